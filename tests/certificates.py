@@ -1,4 +1,4 @@
-"""Certificates to test with, made by the product's own authority."""
+"""Test certificates, issued by engram's own certificate authority."""
 
 import ssl
 from pathlib import Path
@@ -19,7 +19,7 @@ class CertificateFiles(NamedTuple):
     key: Path
 
     def write(self, issued: PemKeyPair) -> None:
-        """Put another certificate there."""
+        """Overwrite the files with the certificate and key of `issued`."""
         self.certificate.write_bytes(issued.certificate)
         self.key.write_bytes(issued.key)
 
@@ -29,18 +29,18 @@ def new_authority() -> CertificateAuthority:
 
 
 def issue_certificate(authority: CertificateAuthority, name: str = HOST, *, has_expired: bool = False) -> PemKeyPair:
-    """Return a certificate for 30 days, or one that ended yesterday."""
+    """Return a certificate that is valid for 30 days or, with `has_expired`, one that expired yesterday."""
     since_ms = SystemClock().now_ms() - (31 * DAY_MS if has_expired else 0)
     return authority.issue(name, now_ms=since_ms, days=30)
 
 
 def client_ssl_context(authority: CertificateAuthority) -> ssl.SSLContext:
-    """Return what a client needs that trusts this authority alone."""
+    """Return a client SSL context that trusts only `authority`."""
     return ssl.create_default_context(cadata=authority.pem.certificate.decode())
 
 
 def write_node_certificates(folder: Path, issued: PemKeyPair, roots: bytes) -> None:
-    """Give a node its files, as `engram cluster certs` names them."""
+    """Write a node's TLS files to `folder`, under the names that `engram cluster certs` uses."""
     folder.mkdir(parents=True, exist_ok=True)
     for name, data in ((CA_FILE, roots), (KEY_FILE, issued.key), (CERTIFICATE_FILE, issued.certificate)):
         (folder / name).write_bytes(data)

@@ -1,4 +1,4 @@
-"""What every test gets: hypothesis profiles, a watch for blocking calls on the loop, and free ports."""
+"""Shared test setup: hypothesis profiles, detection of blocking calls on the event loop, and free ports."""
 
 import asyncio
 import gc
@@ -34,28 +34,28 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci" if os.environ.ge
 ServerProcess.is_forked = True
 
 SHRINK_S = 400
-"""hypothesis makes a counterexample smaller for up to five minutes: a limit that ends it before would hide what it found."""
+"""Timeout of property tests. hypothesis shrinks a counterexample for up to five minutes; a shorter timeout would hide it."""
 
 
 def pytest_xdist_auto_num_workers() -> int:
-    """Let one process more than there are cores run tests, four at most: many a test waits for a server that it started."""
+    """Use one more worker than there are cores, at most four: many tests wait for a server that they started."""
     return min((os.cpu_count() or 1) + 1, 4)
 
 
 def pytest_collection() -> None:
-    """Let no search for cycles read again and again what is only made: it took a fifth of the collection."""
+    """Disable the cyclic garbage collector during test collection: rescanning new objects took a fifth of that time."""
     gc.disable()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Run only the quick tests if neither a path nor `-m` says which."""
+    """Run only the quick tests unless a path or `-m` is given."""
     if not config.option.markexpr and not config.option.file_or_dir:
         config.option.markexpr = "not (slow or node or drill)"
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give properties time to report what they found, and mark the tests that use the node of the client's tests."""
+    """Give property tests time to shrink, and add the `node` marker to client tests that use the `node` fixture."""
     client_tests = Path(__file__).parent / "client"
     for item in items:
         if is_hypothesis_test(getattr(item, "obj", None)) and item.get_closest_marker("timeout") is None:
@@ -69,7 +69,7 @@ MEASURED_EXAMPLES = 10
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
-    """Measure the coverage of a property's first examples only: the others go the same ways, and take twice as long measured."""
+    """Measure coverage only for a property's first examples: the rest take the same paths, and measuring doubles their time."""
     measuring = coverage.Coverage.current()
     handle = getattr(getattr(item, "obj", None), "hypothesis", None)
     if measuring is None or handle is None:
@@ -91,7 +91,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
 
 
 def pytest_collection_finish() -> None:
-    """Keep what stays for the whole run, thousands of tests and all modules, out of every later search for cycles."""
+    """Exclude long-lived objects (thousands of tests, all modules) from later garbage collections, and re-enable them."""
     gc.collect()
     gc.freeze()
     gc.enable()
@@ -99,11 +99,11 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture(scope="session", autouse=True)
 def blockbuster() -> Iterator[BlockBuster]:
-    """Fail a test whose code of ours blocks the event loop: sleeps, files, sockets, locks, SQLite.
+    """Fail a test in which engram's code blocks the event loop: sleeps, files, sockets, locks, SQLite.
 
-    Calls that the tests themselves make are left alone, and so are those that cannot wait for a device: imports, which
-    happen once, the metrics' reads of /proc, which is memory, and the measuring of coverage, which notes lines under a lock. Small
-    questions to SQLite may run there within their limits.
+    Calls made by the tests themselves are exempt. So are calls that cannot wait for a device: imports, which happen once,
+    the metrics' reads of /proc, which is in memory, and coverage measurement, which records lines under a lock. Small
+    SQLite queries may run on the loop within their limits.
     """
     with blockbuster_ctx("engram") as watch:
         for function in watch.functions.values():
@@ -118,10 +118,10 @@ def blockbuster() -> Iterator[BlockBuster]:
 
 @pytest.fixture(scope="session", autouse=True)
 def poller() -> None:
-    """Keep gRPC's poller thread for the whole run.
+    """Keep gRPC's poller thread alive for the whole run.
 
-    Else it ends with the last channel or server, whenever that is collected, and the loop waits for it: in the middle of a
-    test, that is a call of ours that blocks.
+    Otherwise it exits whenever the last channel or server is garbage-collected, and the event loop waits for it. In the
+    middle of a test, that counts as a blocking call by engram.
     """
     from grpc import aio  # noqa: PLC0415  after engram, which sets what it reads from the environment
 
@@ -139,7 +139,7 @@ def free_port() -> int:
 
 @pytest.fixture
 def closed_port() -> Iterator[int]:
-    """Return a TCP port of this machine that refuses connections: the test holds it, and nothing listens there."""
+    """Return a local TCP port that refuses connections: it stays bound during the test, but nothing listens on it."""
     is_dual = socket.has_dualstack_ipv6()
     with socket.socket(socket.AF_INET6 if is_dual else socket.AF_INET) as bound_socket:
         if is_dual:

@@ -1,4 +1,4 @@
-"""The deadline for tests that wait for something and are not about time."""
+"""The shared deadline for tests that wait for something but do not test timing."""
 
 DEADLINE_S = 60.0
-"""Only a hang reaches it: a busy machine is no reason to fail."""
+"""Long enough that only a hang reaches it: a busy machine must not fail a test."""

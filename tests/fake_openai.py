@@ -1,6 +1,6 @@
-"""A server that speaks OpenAI's embeddings protocol over a real socket, with faults on demand; and chats a little.
+"""A fake OpenAI server on a real socket: embeddings and minimal chat completions, with injectable faults.
 
-It can have the limits and manners of other servers, which refuse in the words of the real ones.
+It can imitate the limits and quirks of other servers, and rejects requests with their real error messages.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ VOCABULARY = Path(__file__).parent / "bert_uncased_vocabulary.txt"
 
 
 def vector(text: str, dimension: int) -> NDArray[np.float32]:
-    """Return the vector that the server gives to a text: any direction, always the same, not normalized."""
+    """Return the server's embedding of `text`: pseudo-random, deterministic, not normalized."""
     seed = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8])
     return np.random.default_rng(seed).normal(0.1, 1.0, dimension).astype(np.float32)
 
@@ -42,25 +42,25 @@ def _tokenizer() -> Tokenizer:
 
 
 def token_count(text: str) -> int:
-    """Return how many tokens bge, e5 and all-MiniLM make of a text: the words of BERT, and two around them."""
+    """Return the token count of `text` for bge, e5 and all-MiniLM: BERT's word pieces plus two special tokens."""
     return len(_tokenizer().encode(text)) + 2
 
 
 class Limits(NamedTuple):
-    """What an embedding server takes; None: anything."""
+    """The request limits of an embedding server; None means unlimited."""
 
     texts: int | None = None
-    """Of one request."""
+    """Maximum number of texts per request."""
     tokens: int | None = None
-    """Of one text."""
+    """Maximum number of tokens per text."""
     request_bytes: int | None = None
-    """Texts of one request."""
+    """Maximum total size of the texts of one request."""
     takes_dimensions: bool = True
     status: int | None = None
-    """What it answers to all that is too much; None: each server's own."""
+    """HTTP status for any request that exceeds a limit; None uses the status of the real server."""
 
     def refusal(self, body: Mapping[str, Any]) -> web.Response | None:
-        """Return what the real servers say to a request that they do not take."""
+        """Return the real servers' error response for a request that exceeds a limit, or None if it is acceptable."""
         texts = body["input"]
         longest = max(map(token_count, texts)) if self.tokens is not None else 0
         if not self.takes_dimensions and "dimensions" in body:  # vLLM
@@ -79,7 +79,7 @@ class Limits(NamedTuple):
 
 
 class Request(NamedTuple):
-    """What a client sent."""
+    """A request that the server received."""
 
     texts: list[str]
     body: Mapping[str, Any]
@@ -87,7 +87,7 @@ class Request(NamedTuple):
 
 
 class FakeOpenAI:
-    """The server. The next requests meet `faults` in order, one each; a request with poison in it is refused."""
+    """The fake server. Each request consumes the next of `faults`; a request that contains `poison` is rejected."""
 
     def __init__(self, dimension: int = 8) -> None:
         self.dimension = dimension
@@ -96,7 +96,7 @@ class FakeOpenAI:
         self.always: Fault | None = None
         self.limits = Limits()
         self.window: int | None = None
-        """It embeds only so many tokens of a text, and does not say so, as Ollama does."""
+        """Texts are silently truncated to this many tokens before embedding, as in Ollama."""
         self.poison: str | None = None
         self.poison_status = 400
         self.form: Callable[[NDArray[np.float32]], object] = as_base64
@@ -108,15 +108,15 @@ class FakeOpenAI:
         self.chat_reply: object = "An answer."
         self.finish_reason: str | None = "stop"
         self.thinks_tokens = 0
-        """An answer is cut off if the request allows no more tokens than these."""
+        """A chat reply is cut off if the request allows no more than this many tokens."""
         self.refused_fields: set[str] = set()
         self.context_tokens: int | None = None
-        """Of a longer prompt the beginning is not read, as Ollama does it."""
+        """A prompt with more tokens than this loses its beginning, as in Ollama."""
         self.refused_chats = 0
         self.chats: list[Request] = []
         self.chat_faults: deque[Fault] = deque()
         self.chat_always: Callable[[str], Awaitable[None]] | None = None
-        """What it does before each answer."""
+        """A hook that is awaited with the prompt before each chat reply."""
         self._runner: web.AppRunner | None = None
 
     @property
@@ -164,7 +164,7 @@ class FakeOpenAI:
             self.in_flight -= 1
 
     async def _chat(self, request: web.Request) -> web.StreamResponse:
-        """Say the same to everything, once the refusals are used up."""
+        """Respond to every prompt with `chat_reply`, after rejecting the first `refused_chats` requests."""
         if self.refused_chats:
             self.refused_chats -= 1
             return error_response(429, "too many requests")
@@ -191,20 +191,20 @@ class FakeOpenAI:
         return web.json_response({"choices": [choice], "usage": usage})
 
     def read(self, text: str) -> str:
-        """Return the part of a text that it embeds."""
+        """Return the part of `text` that fits into `window` and is embedded."""
         if self.window is None or token_count(text) <= self.window:
             return text
         return text[: _tokenizer().encode(text).offsets[self.window - 3][1]]
 
     def rows(self, texts: Sequence[str]) -> list[dict[str, object]]:
-        """Return the rows of a right answer."""
+        """Return the rows of a correct response."""
         return [
             {"object": "embedding", "index": index, "embedding": self.form(vector(self.read(text), self.dimension))}
             for index, text in enumerate(texts)
         ]
 
     def respond(self, texts: Sequence[str]) -> web.Response:
-        """Return a right answer."""
+        """Return a correct response."""
         return embeddings_response(self.rows(texts))
 
 
@@ -241,13 +241,13 @@ async def works(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) 
 
 
 async def hangs(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Answer only when the test is over, or says so."""
+    """Respond only when the test ends or sets `released`."""
     await server.released.wait()
     return server.respond(texts)
 
 
 async def hangs_on_poison(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Answer only what has no poison in it."""
+    """Hang on requests that contain `poison`, and respond normally to the others."""
     assert server.poison is not None, "it was said what it hangs on"
     return await (hangs if any(server.poison in text for text in texts) else works)(server, request, texts)
 
@@ -255,7 +255,7 @@ async def hangs_on_poison(server: FakeOpenAI, request: web.Request, texts: Seque
 async def waits_for_second_request(
     server: FakeOpenAI, request: web.Request, texts: Sequence[str]
 ) -> web.StreamResponse:
-    """Answer when two requests are in flight, and late enough for a third one to be seen."""
+    """Respond once two requests are in flight, and late enough that a third one would be noticed."""
     if server.in_flight > 1:
         server.released.set()
     await server.released.wait()
@@ -265,7 +265,7 @@ async def waits_for_second_request(
 
 
 def delay_per_text(seconds: float) -> Fault:
-    """Return a server that needs so long for each text, does one request at a time, and works on for a client that has left."""
+    """Return a fault that takes `seconds` per text, serves one request at a time, and keeps working if the client disconnects."""
     busy = asyncio.Lock()
 
     async def fault(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
@@ -278,7 +278,7 @@ def delay_per_text(seconds: float) -> Fault:
 
 
 def delay_per_character(seconds: float) -> Callable[[str], Awaitable[None]]:
-    """Return what lets a server need so long for each character of a prompt, one prompt after another."""
+    """Return a `chat_always` hook that takes `seconds` per character of a prompt, one prompt at a time."""
     busy = asyncio.Lock()
 
     async def read(prompt: str) -> None:
@@ -290,7 +290,7 @@ def delay_per_character(seconds: float) -> Callable[[str], Awaitable[None]]:
 
 
 async def drips(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Send a little now and then, so that no single read takes long, until the test is over."""
+    """Trickle out the response until the test ends, so that no single read takes long."""
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
     await response.prepare(request)
     while not server.released.is_set():
@@ -301,20 +301,20 @@ async def drips(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) 
 
 
 async def resets(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Cut the connection."""
+    """Abort the connection."""
     assert request.transport is not None, "it is connected"
     request.transport.abort()
     return web.Response()
 
 
 async def is_malformed(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Send half an answer as if it were whole."""
+    """Send the first half of the JSON body as a complete response."""
     whole = json.dumps({"data": server.rows(texts)})
     return web.Response(text=whole[: len(whole) // 2], content_type="application/json")
 
 
 async def sends_html_page(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Send what a proxy in between sends."""
+    """Send an HTML page, as an intermediate proxy might."""
     return web.Response(text="<html>Welcome</html>", content_type="text/html")
 
 
@@ -338,7 +338,7 @@ async def has_no_index(server: FakeOpenAI, request: web.Request, texts: Sequence
 
 
 async def leaves_out_index_0(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    """Answer as Gemini does, whose encoder leaves out a field that is zero."""
+    """Respond like Gemini, whose encoder omits fields that are zero."""
     return embeddings_response(
         [{name: value for name, value in row.items() if value != 0} for row in server.rows(texts)]
     )

@@ -1,8 +1,8 @@
-"""Servers that are forked from a process which has imported engram already.
+"""Start servers by forking a process that has already imported engram.
 
-The imports take most of what a start costs the processor, and the tests start hundreds of servers. All that a server does is done
-in the fork, from reading its settings on. What one run forks has one seed for its hashes; tests of what must not depend on them
-start their own interpreters.
+Imports account for most of the CPU time of a start, and the tests start hundreds of servers. Everything else, beginning with
+reading the settings, happens in the fork. All forks of one run share a hash seed, so tests that check independence from the
+seed start their own interpreters.
 
     python -m tests.forked FD       the process that forks; `ForkServer` starts it
 """
@@ -29,7 +29,7 @@ PROJECT: Final = Path(__file__).parents[1]
 MESSAGE_BYTES_MAX: Final = 65_536
 
 BASE: Final = frozenset({"PATH", "HOME", "LANG", "LD_LIBRARY_PATH"})
-"""What a server is told besides its settings. Anything else may change what Python, or a library, does when it is imported."""
+"""Environment variables that a server gets besides its settings. Any other could affect Python or a library at import time."""
 
 SETTING_NAMES: Final = frozenset(setting.name for setting in SETTINGS)
 
@@ -39,11 +39,11 @@ IMPORTED: Final = (
     "engram.inference.builtin_embedder",
     "engram.node.server",
 )
-"""What a server with the usual settings runs on."""
+"""The modules that a server with the usual settings needs; they are imported before forking."""
 
 
 class StartRequest(msgspec.Struct, tag=True):
-    """Asks for a server; the answer is its process id."""
+    """A request to start a server; the reply is its process id."""
 
     folder: str
     environ: dict[str, str]
@@ -51,7 +51,7 @@ class StartRequest(msgspec.Struct, tag=True):
 
 
 class ReapRequest(msgspec.Struct, tag=True):
-    """Asks for the exit code of one that has ended."""
+    """A request for the exit code of a server that has exited."""
 
     pid: int
 
@@ -60,7 +60,7 @@ _question = msgspec.json.Decoder(StartRequest | ReapRequest)
 
 
 class ForkedProcess:
-    """A server's process, with what `subprocess.Popen` has of it."""
+    """A forked server process, with a subset of the `subprocess.Popen` interface."""
 
     def __init__(self, pid: int, template: "ForkServer") -> None:
         self.pid = pid
@@ -69,16 +69,16 @@ class ForkedProcess:
         self._ended = os.pidfd_open(pid)
 
     def poll(self) -> int | None:
-        """Return its exit code; None: it runs."""
+        """Return the exit code, or None if the process is still running."""
         with suppress(subprocess.TimeoutExpired):
             self.wait(0)
         return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        """Return its exit code once it has ended.
+        """Wait for the process to exit, and return its exit code.
 
         Raises:
-            subprocess.TimeoutExpired: It has not, so many seconds later.
+            subprocess.TimeoutExpired: It is still running after `timeout` seconds.
         """
         if self.returncode is None:
             poller = select.poll()
@@ -90,17 +90,17 @@ class ForkedProcess:
         return self.returncode
 
     def send_signal(self, number: int) -> None:
-        """Send it a signal, unless it has ended."""
+        """Send a signal to the process, unless it has exited."""
         if self.poll() is None:
             os.kill(self.pid, number)
 
     def kill(self) -> None:
-        """End it as a power cut would."""
+        """Kill the process with SIGKILL, like a power cut."""
         self.send_signal(signal.SIGKILL)
 
 
 class ForkServer:
-    """The process that forks servers; it ends with this one."""
+    """The helper process that forks servers; it exits when the current process does."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -120,7 +120,7 @@ class ForkServer:
         return ForkedProcess(self.request(StartRequest(str(folder), dict(environ), str(log))), self)
 
     def request(self, request: StartRequest | ReapRequest) -> int:
-        """Ask the process, and return its answer."""
+        """Send `request` to the helper process, and return its reply."""
         with self._lock:
             self._socket.send(msgspec.json.encode(request))
             return int(self._socket.recv(MESSAGE_BYTES_MAX))
@@ -128,12 +128,12 @@ class ForkServer:
 
 @cache
 def get_fork_server() -> ForkServer:
-    """Return the one of this process."""
+    """Return the fork server of this process, starting it on first use."""
     return ForkServer()
 
 
 def can_fork(environ: Mapping[str, str]) -> bool:
-    """Return whether a server with this environment would be the same if it were a fork."""
+    """Return whether a forked server would behave the same as a newly started one with this environment."""
     return (
         hasattr(os, "pidfd_open")
         and environ.get("PYTHONPATH") == str(PROJECT)
@@ -142,7 +142,7 @@ def can_fork(environ: Mapping[str, str]) -> bool:
 
 
 def _serve(start: StartRequest) -> None:
-    """Become a server."""
+    """Run `engram serve` in the forked child."""
     os.setpgid(0, 0)
     os.chdir(start.folder)
     log = os.open(start.log, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666)

@@ -1,8 +1,8 @@
-"""Install engram as its users do, and take the README's walk with it: `make package`.
+"""Install engram as its users do, and run the README's walkthrough against it: `make package`.
 
-The wheels of node and client are built, and each is installed into a fresh environment of its own with the newest version of
-everything that it needs. The other tests run with the pinned versions, so a library whose next version breaks engram is
-noticed here alone.
+The node and client wheels are built, and each is installed into its own fresh environment with the newest versions of its
+dependencies. The other tests use the pinned versions, so only this check notices when a new version of a library breaks
+engram.
 """
 
 import subprocess
@@ -30,14 +30,14 @@ LICENCES = {
     "CC-BY-SA-4.0": "Section 3 -- License Conditions.",
     "LicenseRef-Llama-2-Community": "LLAMA 2 COMMUNITY LICENSE AGREEMENT",
 }
-"""Each with words that only its full text has."""
+"""Each licence, with a phrase that occurs only in its full text."""
 
 BUNDLED = ("cl100k_base.tiktoken", "lexicon.npy", "swagger-ui.css", "wordllama_l2_supercat_256.safetensors")
-"""Files of others, which a notice must name."""
+"""Bundled third-party files, which a licence notice must name."""
 
 
 def main() -> None:
-    """Say each step, and end with an error where one fails."""
+    """Run and print each step; exit with an error if one fails."""
     with tempfile.TemporaryDirectory(prefix="engram-package-") as name:
         folder = Path(name)
         python = install(folder / "engram", PROJECT)
@@ -55,7 +55,7 @@ def main() -> None:
 
 
 def build(folder: Path, source: Path) -> Path:
-    """Return the wheel of what is in `source`."""
+    """Build the wheel of `source` in `folder`, and return its path."""
     pip(Path(sys.executable), "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(source))
     [wheel] = folder.glob("*.whl")
     print_step(f"built {wheel.name}, {wheel.stat().st_size / 1e6:.2f} MB")
@@ -76,7 +76,7 @@ def check_licences(wheel: Path) -> None:
 
 
 def install(folder: Path, source: Path) -> Path:
-    """Return the interpreter of a new environment that has the wheel of `source` and what it asks for."""
+    """Install the wheel of `source` and its dependencies into a new environment, and return that environment's interpreter."""
     wheel = build(folder, source)
     started_s = time.perf_counter()
     venv.create(folder / "venv")  # without a pip of its own, which would take five seconds: this one installs there
@@ -91,14 +91,14 @@ def install(folder: Path, source: Path) -> Path:
 
 
 def versions(lines: Sequence[str]) -> Mapping[str, str]:
-    """Return versions by name."""
+    """Parse `name==version` lines into versions by normalized package name."""
     return {
         name.lower().replace("_", "-"): version for name, mark, version in (x.partition("==") for x in lines) if mark
     }
 
 
 def pip(python: Path, *arguments: str) -> str:
-    """Run pip for `python` and return what it prints; its complaints go to standard error."""
+    """Run pip for `python` and return its standard output; its errors go to standard error."""
     command = [
         sys.executable,
         "-m",
@@ -113,7 +113,7 @@ def pip(python: Path, *arguments: str) -> str:
 
 
 def print_step(text: str) -> None:
-    """Print a step at once."""
+    """Print a progress line and flush it."""
     print(f"package: {text}", flush=True)  # noqa: T201 - what the command is for
 
 

@@ -1,4 +1,4 @@
-"""A real redis-server in a process of its own, for tests, drills and benchmarks that stop, pause, kill and lose it.
+"""A real redis-server in its own process, for tests, drills and benchmarks that stop, pause or kill it, or lose its data.
 
     with RedisServer(tmp_path / "redis", find_free_port()) as server:
         server.url             # redis://127.0.0.1:port/0, for REDIS_URL
@@ -11,7 +11,7 @@
         server.save_copy()     # the bytes of a snapshot of now, for restore(...)
         server.restore(copy)   # an older state comes back under the same address
 
-All calls block; they are for the tests' own code, not for the product's.
+All calls block; they are meant for test code, not for the product.
 """
 
 import contextlib
@@ -29,10 +29,10 @@ from typing import Any, Self
 import redis
 
 HAS_REDIS = shutil.which("redis-server") is not None
-"""Whether there is a redis-server to start; `pytest.mark.skipif(not HAS_REDIS, ...)` where there may be none."""
+"""Whether redis-server is installed; use `pytest.mark.skipif(not HAS_REDIS, ...)` where it may be missing."""
 
 NO_REDIS = "there is no redis-server here (Debian: apt-get install --no-install-recommends redis-server)"
-"""What is said where one is missing."""
+"""The message to show when redis-server is missing."""
 
 START_S_MAX = 20.0
 STOP_S_MAX = 20.0
@@ -40,11 +40,11 @@ POLL_S = 0.01
 
 
 class RedisDiedError(Exception):
-    """The server ended by itself, or never answered; the message has the end of what it wrote."""
+    """The server exited unexpectedly or never responded; the message includes the tail of its log."""
 
 
 class RedisServer:
-    """One redis-server on 127.0.0.1 with its files in `folder`. Without `appendonly` and `save` nothing is on its disk."""
+    """One redis-server on 127.0.0.1 with its files in `folder`. Without `appendonly` or `save` it persists nothing."""
 
     def __init__(
         self,
@@ -75,35 +75,35 @@ class RedisServer:
 
     @property
     def url(self) -> str:
-        """Its address as a setting names it, database 0."""
+        """The URL of database 0, in the form that `REDIS_URL` takes."""
         return self.url_of(0)
 
     def url_of(self, database: int) -> str:
-        """Return its address with another database."""
+        """Return the URL of `database`."""
         secret = f":{self.password}@" if self.password else ""
         return f"redis://{secret}127.0.0.1:{self.port}/{database}"
 
     @property
     def pid(self) -> int:
-        """The process that serves, or served last."""
+        """The id of the current or most recent server process."""
         assert self._process is not None, "not started"
         return self._process.pid
 
     @property
     def is_running(self) -> bool:
-        """Whether its process is there, paused or not."""
+        """Whether the process is alive, paused or not."""
         return self._process is not None and self._process.poll() is None
 
     @property
     def log(self) -> str:
-        """What it has written so far."""
+        """The server's output so far."""
         return self._log_path.read_text(errors="replace") if self._log_path.exists() else ""
 
     def start(self) -> None:
-        """Start it on what its folder holds; returns when it answers.
+        """Start the server on the data in its folder, and wait until it responds.
 
         Raises:
-            RedisDiedError: It ended, or did not answer in time.
+            RedisDiedError: It exited, or did not respond in time.
         """
         assert not self.is_running, "it runs already"
         self.folder.mkdir(parents=True, exist_ok=True)
@@ -113,27 +113,27 @@ class RedisServer:
         self._wait_ready()
 
     def stop(self) -> None:
-        """Ask it to end (SIGTERM) and wait until it has."""
+        """Send SIGTERM and wait for the server to exit."""
         assert self._process is not None, "not started"
         self.resume()
         self._process.send_signal(signal.SIGTERM)
         self._process.wait(STOP_S_MAX)
 
     def kill(self) -> None:
-        """End it as a power cut would."""
+        """Kill the server with SIGKILL, like a power cut."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
             self.is_paused = False
 
     def pause(self) -> None:
-        """Let it hang (SIGSTOP): what is sent to it waits in its sockets."""
+        """Suspend the server (SIGSTOP); requests queue up in its sockets."""
         os.kill(self.pid, signal.SIGSTOP)
         os.waitpid(self.pid, os.WUNTRACED)  # the signal may reach it while it answers
         self.is_paused = True
 
     def resume(self) -> None:
-        """Let it go on (SIGCONT)."""
+        """Resume the server (SIGCONT)."""
         if self.is_paused and self.is_running:
             os.kill(self.pid, signal.SIGCONT)
         self.is_paused = False
@@ -144,7 +144,7 @@ class RedisServer:
             client.flushall()
 
     def client(self, database: int = 0) -> contextlib.AbstractContextManager[Any]:
-        """Return a connection of the test's own, closed when it is left."""
+        """Return a context manager for a separate connection, which is closed on exit."""
         return contextlib.closing(
             redis.Redis(host="127.0.0.1", port=self.port, db=database, password=self.password, socket_timeout=10)
         )
@@ -155,7 +155,7 @@ class RedisServer:
             return {key.decode(errors="replace"): _value(client, key) for key in sorted(client.scan_iter(count=1000))}
 
     def save_copy(self) -> bytes:
-        """Write a snapshot (SAVE) and return its bytes; the node may have asked for one that is still being written."""
+        """Write a snapshot (SAVE) and return its bytes; retry while a snapshot that the node requested is still in progress."""
         with self.client() as client:
             while True:
                 try:
@@ -168,32 +168,32 @@ class RedisServer:
         return self.snapshot_path.read_bytes()
 
     def restore(self, snapshot: bytes) -> None:
-        """Kill it and start it on an older snapshot; its append-only file goes."""
+        """Kill the server, delete its append-only file, and restart it from `snapshot`."""
         self.kill()
         shutil.rmtree(self.folder / "appendonlydir", ignore_errors=True)
         self.snapshot_path.write_bytes(snapshot)
         self._start_from_snapshot()
 
     def erase(self) -> None:
-        """Delete what it has on its disk; only while it does not run."""
+        """Delete the server's persisted data. The server must not be running."""
         assert not self.is_running, "it runs"
         shutil.rmtree(self.folder / "appendonlydir", ignore_errors=True)
         self.snapshot_path.unlink(missing_ok=True)
 
     @property
     def snapshot_path(self) -> Path:
-        """Where its snapshots lie."""
+        """The path of the snapshot file."""
         return self.folder / "dump.rdb"
 
     def files_with(self, marker: str) -> list[Path]:
-        """Return its files, its log left out, that hold `marker`."""
+        """Return the server's files that contain `marker`, excluding its log."""
         while True:
             paths = [path for path in sorted(self.folder.rglob("*")) if path.is_file() and path != self._log_path]
             with contextlib.suppress(FileNotFoundError):  # what it held may be in one that was not there yet
                 return [path for path in paths if marker.encode() in path.read_bytes()]
 
     def _start_from_snapshot(self) -> None:
-        """Start it: with an append-only file it would read that alone, so it gets one of the snapshot first."""
+        """Start with `appendonly` off, or Redis would ignore the snapshot; then rebuild the append-only file if one is used."""
         was_appendonly, self._appendonly = self._appendonly, False
         self.start()
         self._appendonly = was_appendonly
@@ -250,6 +250,6 @@ def _value(client: redis.Redis, key: bytes) -> Any:
 
 
 def _text(value: bytes | str | None) -> str:
-    """Return a value as text; nothing of a key that went while it was asked for."""
+    """Return a value as text; empty if the key was deleted while it was being read."""
     assert not isinstance(value, str), "answers are not decoded"
     return "" if value is None else value.decode(errors="replace")

@@ -21,28 +21,28 @@ from tests.forked import ForkedProcess, can_fork, get_fork_server
 PROJECT = Path(__file__).parents[1]
 
 START_S_MAX = 60.0
-"""Long enough for a busy machine; a server that needs this long is broken."""
+"""Long enough for a busy machine; a server that takes this long to start is broken."""
 
 STOP_S_MAX = 30.0
 
 KILLED_S_MAX = 5.0
-"""Until a killed process is gone for the system, too. Where nobody collects what has no parent, it stays in its lists."""
+"""How long to wait for killed processes to disappear. Where nothing reaps orphans, they stay in the process table."""
 
 POLL_S = 0.01
 
 
 def local_node_environ() -> dict[str, str]:
-    """Return the settings of a node of this folder: one process, since a busy machine would give it fronts at any moment.
+    """Return the environment for a node of this checkout: one process, since on a busy machine frontends could start at any time.
 
-    `TEST_FRONTS=2` gives every node fronts: `make drill TEST_FRONTS=2`, say.
+    `TEST_FRONTS=2` gives every node frontends, for example `make drill TEST_FRONTS=2`.
     """
     return {"PYTHONPATH": str(PROJECT), "ENGRAM_FRONTS": os.environ.get("TEST_FRONTS", "0")}
 
 
 def coverage_environ() -> dict[str, str]:
-    """Return what lets a server and its processes be measured, in a run that measures coverage.
+    """Return the environment that enables coverage in a server and its child processes, if this run measures coverage.
 
-    Not for every test: measuring costs a server half its speed, and what is killed leaves nothing.
+    Not every test uses it: measuring halves a server's speed, and a killed process writes no coverage data.
     """
     if not os.environ.get("COVERED"):
         return {}
@@ -50,24 +50,24 @@ def coverage_environ() -> dict[str, str]:
 
 
 class ServerDiedError(Exception):
-    """The server ended by itself; the message has the end of what it wrote."""
+    """The server exited unexpectedly; the message includes the tail of its log."""
 
 
 def log_tail(log: str) -> str:
-    """Return the end of a server's log: of a crash all that was said, since what crashed comes first."""
+    """Return the tail of a server's log. Include a crash report in full, since its cause comes first."""
     end = max(0, len(log) - 4000)
     crash = log.find("Fatal Python error")
     return log[end if crash < 0 else min(end, crash) :]
 
 
 class ServerProcess:
-    """`python -m engram serve` with its data in `folder`, deaf to the settings of whoever runs the tests.
+    """`python -m engram serve` with its data in `folder`, isolated from the settings of whoever runs the tests.
 
-    `python` is an interpreter that has an engram of its own; else this one runs the engram of this folder.
+    `python` is an interpreter with its own engram installation. By default, the current interpreter runs this checkout.
     """
 
     is_forked = False
-    """Whether servers are forked from a process that has imported engram, where that makes no difference but in time."""
+    """Whether to fork servers from a process that has already imported engram, where that affects only the start time."""
 
     def __init__(
         self, folder: Path, port: int, environ: Mapping[str, str] | None = None, *, python: Path | None = None
@@ -90,20 +90,20 @@ class ServerProcess:
 
     @property
     def pid(self) -> int:
-        """The process that serves, or served last."""
+        """The id of the current or most recent server process."""
         assert self._process is not None, "not started"
         return self._process.pid
 
     @property
     def log(self) -> str:
-        """What it has written to standard output and error so far."""
+        """The server's standard output and error so far."""
         return self._log_path.read_text(errors="replace") if self._log_path.exists() else ""
 
     def start(self) -> float:
-        """Start it and return the seconds until it was ready.
+        """Start the server, and return the seconds it took to become ready.
 
         Raises:
-            ServerDiedError: It ended, or was not ready in time.
+            ServerDiedError: It exited, or was not ready in time.
         """
         started_s = time.perf_counter()
         self._process = self._spawn()
@@ -118,22 +118,22 @@ class ServerProcess:
         return time.perf_counter() - started_s
 
     def start_and_kill(self, after_s: float) -> None:
-        """Start it and kill it `after_s` later, ready or not."""
+        """Start the server and kill it after `after_s` seconds, ready or not."""
         self._process = self._spawn()
         self._ended(after_s)
         self.kill()
 
     def kill(self) -> None:
-        """End it as a power cut would: no handler runs, no buffer is flushed.
+        """Kill the main process like a power cut: no handler runs and no buffer is flushed.
 
-        Its processes hear of it, and may finish what they write first.
+        Its child processes notice this, and may finish their current writes first.
         """
         if self._process is not None:
             self._process.kill()
             self._process.wait()
 
     def end(self) -> None:
-        """Kill it and its processes: once this returns, its folder can be deleted."""
+        """Kill the server and its child processes; afterwards its folder can be deleted."""
         self.kill()
         if self._process is None:
             return
@@ -144,17 +144,17 @@ class ServerProcess:
                 _ = threading.Event().wait(POLL_S)  # nobody is told of the end of a process that is no child of his
 
     def stop(self) -> int:
-        """Ask it to end (SIGTERM) and return its exit code."""
+        """Send SIGTERM, wait for the server to exit, and return its exit code."""
         assert self._process is not None, "not started"
         self._process.send_signal(signal.SIGTERM)
         return self._process.wait(STOP_S_MAX)
 
     def leave_alone(self) -> None:
-        """Ask it nothing for a moment: between two questions whether a thing is done, it needs the processor to do it."""
+        """Pause briefly between two polls, so that the server gets the CPU time to do the awaited work."""
         self._ended(POLL_S)
 
     def rss_bytes(self) -> int:
-        """Return the memory it has resident."""
+        """Return the resident memory of the main process."""
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE")
 
@@ -190,7 +190,7 @@ class ServerProcess:
             return False
 
     def _ended(self, within_s: float) -> bool:
-        """Wait for its end, for so long at most."""
+        """Wait up to `within_s` seconds for the process to exit, and return whether it did."""
         assert self._process is not None, "not started"
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._process.wait(within_s)
@@ -213,8 +213,8 @@ _ports = itertools.cycle(_port_range())
 def find_free_port() -> int:
     """Return a TCP port of 127.0.0.1 that was free a moment ago.
 
-    It is none of those that the system gives to connections: one that a test's client got would be taken from a node,
-    and a client that dials a node that is away would be connected with itself.
+    The port is outside the ephemeral range. Otherwise a test's client could be assigned a node's port, and a client that
+    dials a stopped node could connect to itself.
     """
     for port in _ports:
         with socket.socket() as listener, contextlib.suppress(OSError):

@@ -1,4 +1,4 @@
-"""Whole nodes in a cluster, each in a process of its own: what only shows when all parts of several are there."""
+"""Complete nodes in a cluster, each in its own process: behaviour that appears only when several full nodes run together."""
 
 import asyncio
 import json

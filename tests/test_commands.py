@@ -1,4 +1,4 @@
-"""Commands: what becomes which event, and which values are refused with which words."""
+"""Commands: the events that each one produces, and the values that are rejected, with their error messages."""
 
 import string
 

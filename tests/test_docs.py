@@ -1,4 +1,4 @@
-"""The documents tell everything that is published, and nothing that is not there."""
+"""The docs describe the whole public interface, and nothing that does not exist."""
 
 import re
 from collections.abc import Iterator
@@ -23,7 +23,7 @@ FOLDERS = ("", "docs", "benchmarks", "client", "tests", "tests/everyday")
 PAGES = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
 
 NAMING = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
-"""Folders whose files name pages of the manual, as `docs/api.md`."""
+"""Folders whose files refer to pages of the manual, such as `docs/api.md`."""
 
 COMMON_FIELDS = ("session_id", "at_ms", "tenant", "clock_back", "by", "reach")
 
@@ -39,7 +39,7 @@ def rows(name: str, section: str = "") -> Iterator[list[str]]:
 
 
 def documented_names(name: str) -> list[str]:
-    """Return what stands in backticks in the first column of a page's tables, in order."""
+    """Return the names in backticks in the first column of a page's tables, in order."""
     return [cells[0].strip("`") for cells in rows(name)]
 
 
@@ -110,7 +110,7 @@ class TestErrors:
         assert error_codes - {errors.RequestError.code} <= PROBLEMS.keys()
 
     def codes(self, base: type[errors.EngramError]) -> set[str]:
-        """Return the codes of the errors below `base` that cross packages."""
+        """Return the codes of the subclasses of `base` in `engram.errors`, which holds the errors that cross packages."""
         kinds = [kind for kind in vars(errors).values() if isinstance(kind, type) and issubclass(kind, base)]
         return {kind.code for kind in kinds if kind is not base}
 
@@ -128,19 +128,19 @@ class TestRoutes:
 
 
 def route_shape(route: str) -> str:
-    """Return a route with its placeholders nameless: the page may call an id what it likes."""
+    """Return `route` without the names of its placeholders, since the page may name an id differently."""
     return re.sub(r"\{[^}]*\}", "{}", route)
 
 
 def anchors(page: Path) -> set[str]:
-    """Return what a link to a heading of the page can have after `#`, as GitHub makes it."""
+    """Return the anchors that GitHub generates for the headings of `page`."""
     prose = re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
     headings = re.findall(r"^#+ (.+)$", prose, re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def link_resolves(target: Path, anchor: str) -> bool:
-    """Return whether there is such a file, with such a heading if one is named."""
+    """Return whether `target` exists and, if `anchor` is given, has that heading."""
     return target.exists() and (not anchor or anchor in anchors(target))
 
 

@@ -1,4 +1,4 @@
-"""Events: what was written once is read for ever, and what was never written stops the node."""
+"""Events: every payload that was ever written stays readable, and an invalid payload stops the node."""
 
 import hashlib
 from pathlib import Path
@@ -261,7 +261,7 @@ GOLDEN: dict[str, tuple[Event, str]] = {
         "c82ddcec405ef082f848c3c5bf0c14847bbda8b284c84497e1dcb4ba45b16102",
     ),
 }
-"""File name -> the event in it, and the SHA-256 of the file. A line is added with a new event, never changed."""
+"""File name -> the file's event and SHA-256. Add an entry for each new event; never change an existing one."""
 
 
 def test_every_event_has_a_golden_payload() -> None:
@@ -319,7 +319,7 @@ def test_legacy_format_drops_fields_that_legacy_nodes_ignore() -> None:
 
 
 def _rewrite_as_legacy_node(payload: bytes) -> bytes:
-    """Return an entry as a node writes it that skipped the later fields when it read it."""
+    """Return an entry as a legacy node would rewrite it, without the `LATER` fields that it skipped on reading."""
     return msgspec.msgpack.encode(
         [{key: value for key, value in event.items() if key not in LATER} for event in msgspec.msgpack.decode(payload)]
     )

@@ -1,4 +1,4 @@
-"""From one node to three, and back from the last that is left: as an operator does it, on real processes."""
+"""Grow one node to three, and recover from the last surviving node, as an operator would, with real processes."""
 
 import asyncio
 import os
@@ -30,7 +30,7 @@ async def message_ids(port: int) -> list[str]:
 
 
 async def run_command(cluster: Cluster, node_id: int, *arguments: str) -> str:
-    """Run a command with the settings of a node; return what it said."""
+    """Run an engram command with a node's settings; return its standard error."""
     node = cluster.nodes[node_id]
     environ = {
         **{name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ},

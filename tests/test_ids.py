@@ -1,4 +1,4 @@
-"""Ids that a node makes."""
+"""The ids that a node generates."""
 
 from collections.abc import Sequence
 from itertools import pairwise
@@ -11,7 +11,7 @@ from engram.util.clock import SystemClock
 
 
 class SetClock:
-    """A clock that tells the given times, the last of them for ever."""
+    """A clock that returns the given times in order, and then repeats the last one."""
 
     def __init__(self, times_ms: Sequence[int]) -> None:
         self._times_ms = list(times_ms)

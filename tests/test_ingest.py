@@ -1,4 +1,4 @@
-"""Preparing texts: together when they come together, each request getting its own."""
+"""Text preparation: concurrent requests share a batch, and each gets its own results back."""
 
 import asyncio
 from collections.abc import Sequence
@@ -13,7 +13,7 @@ from tests.api.node import Letters, StoppedClock, Words
 
 
 class Watched(Letters):
-    """Remembers which texts came together, and fails on one that says so."""
+    """An embedder that records each batch of texts, and raises if one of them is "fail"."""
 
     def __init__(self) -> None:
         self.calls: list[list[str]] = []

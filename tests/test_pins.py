@@ -1,4 +1,4 @@
-"""What `make` and the image install is told by version and by the hashes of its files, and not by where it comes from."""
+"""The packages that `make` and the image install are pinned by version and file hashes, not by their source."""
 
 import re
 from pathlib import Path

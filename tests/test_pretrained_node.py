@@ -1,4 +1,4 @@
-"""A node moves to a pretrained model while it answers, stays with it, and takes no other in its place."""
+"""A node switches to a pretrained model while serving requests, keeps it, and refuses a different model in its place."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The walk through README.md, word for word, against a real server."""
+"""The walkthrough in README.md, run verbatim against a real server."""
 
 import re
 import shutil
@@ -14,7 +14,7 @@ README = Path(__file__).parents[1] / "README.md"
 
 
 def steps() -> Iterator[tuple[str, str]]:
-    """Yield each command of the console blocks with the lines that it is said to print."""
+    """Yield each command of the console blocks with its documented output."""
     for block in re.findall(r"```console\n(.*?)```", README.read_text(), re.DOTALL):
         for step in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]:
             command, _, printed = step.partition("\n")
@@ -22,15 +22,15 @@ def steps() -> Iterator[tuple[str, str]]:
 
 
 def as_pattern(printed: str) -> str:
-    """Return a pattern for what is printed; an ellipsis stands for anything."""
+    """Return a regular expression for the documented output; an ellipsis matches anything."""
     return ".*".join(map(re.escape, printed.split("…")))
 
 
 def walk(port: int) -> int:
-    """Take every step with the node at `port` of this machine, and return their number.
+    """Run every step against the local node at `port`, and return the number of steps.
 
     Raises:
-        AssertionError: One prints something else.
+        AssertionError: A step's output differs from the README.
     """
     step_count = 0
     for command, printed in steps():

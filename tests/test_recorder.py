@@ -1,4 +1,4 @@
-"""The recorder: one entry, one verdict, and what a caller may conclude when none comes."""
+"""The recorder: one entry, one verdict, and what a caller may conclude when no verdict arrives."""
 
 import asyncio
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ ACCEPTED = Verdict(Outcome.ACCEPTED, 7)
 
 
 class StoppedClock:
-    """A clock that shows what it is told."""
+    """A clock that returns the time that the test sets."""
 
     def __init__(self, now_ms: int) -> None:
         self.time_ms = now_ms
@@ -47,7 +47,7 @@ class OneNodeLog:
 
 
 class FullLog:
-    """Refuses, as a log does whose uncommitted bytes are at the limit."""
+    """Rejects proposals, like a log whose uncommitted bytes are at the limit."""
 
     def propose(self, data: bytes) -> LogPosition:
         raise OverloadedError(f"no room for {len(data)} bytes")
@@ -57,7 +57,7 @@ class FullLog:
 
 
 class TransferringLog:
-    """A leader that is about to be one no more, to node 2 or, if that fails, to nobody."""
+    """A leader that is transferring leadership to node 2, and stays leader if the transfer fails."""
 
     def __init__(self, *, succeeds: bool) -> None:
         self._succeeds = succeeds
@@ -75,7 +75,7 @@ class TransferringLog:
 
 
 class FixedVerdicts:
-    """Answers at once with what it was made with."""
+    """Resolves immediately with the verdicts or the error that it was created with."""
 
     def __init__(self, outcome: Sequence[Verdict] | Exception) -> None:
         self._outcome = outcome
@@ -149,7 +149,7 @@ async def test_write_succeeds_after_a_failed_leadership_transfer() -> None:
 
 
 def stamps(*clock_ms: int, folded_ms: Sequence[int] = ()) -> list[int]:
-    """Return the stamps at such times of the clock, each when so much was the latest in the log."""
+    """Return the timestamps issued at the clock times `clock_ms`; `folded_ms` has the log's latest time at each of them."""
     clock, folded = StoppedClock(0), [0]
     stamping = Recorder(
         OneNodeLog(), FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S
@@ -206,7 +206,7 @@ async def test_imported_events_have_no_clock_back_flag() -> None:
 
 
 class FillingLog(OneNodeLog):
-    """Takes one entry, refuses the next, and would take more then."""
+    """Accepts one entry, rejects the next, and would accept later ones."""
 
     def propose(self, data: bytes) -> LogPosition:
         if len(self.entries) == 1:

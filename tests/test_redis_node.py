@@ -1,4 +1,4 @@
-"""A whole node with a real Redis: requests go on whatever becomes of it, and /ready and /metrics tell."""
+"""A complete node with a real Redis: requests succeed whatever happens to Redis, and /ready and /metrics report its state."""
 
 import asyncio
 import json
@@ -35,7 +35,7 @@ def node(tmp_path: Path, redis: RedisServer) -> Iterator[ServerProcess]:
 
 
 async def dependency(node: ServerProcess) -> dict[str, Any]:
-    """Return what /ready says of Redis."""
+    """Return the status of Redis in /ready."""
     ready = json.loads(await request_in_thread(f"{node.url}/ready"))
     (redis_status,) = [each for each in ready["dependencies"] if each["name"] == "redis"]
     return dict(redis_status)

@@ -1,4 +1,4 @@
-"""Moving a running node, and a cluster, to another embedder: nothing is away, nothing is lost, whoever dies in between."""
+"""Re-embedding a running node and a cluster with another embedder: no downtime and no data loss, even if a node dies midway."""
 
 import asyncio
 import json
@@ -23,7 +23,7 @@ from tests.server_process import ServerProcess
 pytestmark = pytest.mark.node
 
 BATCH = INITIAL_BATCH_SIZE
-"""Messages of the first request to an embedder, after which a move has begun."""
+"""The number of messages in the first request to an embedder, after which a re-embedding has started."""
 
 WIDTH = 384
 NEW = "new-model"
@@ -31,7 +31,7 @@ WITHIN_S = 60.0
 
 
 class Gate:
-    """Lets queries, single messages and so many batches through, and holds the rest until it is opened."""
+    """Passes queries, single messages and the first `batches` batches, and blocks further batches until `opened` is set."""
 
     def __init__(self, batches: int) -> None:
         self._batches = batches
@@ -66,7 +66,7 @@ async def request_json(port: int, method: str, path: str, body: object = None) -
 
 
 async def request_rejected_reembed(port: int, body: object) -> tuple[int, str, str]:
-    """Return the status, the code and the words of a refused move."""
+    """Return the status, problem code and detail of a rejected re-embedding request."""
     response = await send_request(port, "POST", "/admin/reembed", body, timeout_s=20)
     assert response is not None
     problem = json.loads(response.body)
@@ -119,7 +119,7 @@ def reembed_body(server: FakeOpenAI) -> dict[str, object]:
 
 
 async def assert_all_found(port: int, numbers: Sequence[int]) -> None:
-    """See each of the messages found first, by a vector of whoever has read it."""
+    """Assert that each message is the top hit for its text, by a vector of whichever model embedded it."""
     for number in numbers:
         hit = await search(port, number)
         assert hit.message_id == f"m{number}"
@@ -129,7 +129,7 @@ async def assert_all_found(port: int, numbers: Sequence[int]) -> None:
 
 
 async def long_term(folder: Path, model: str, dimension: int, count: int) -> None:
-    """See LanceDB hold so many vectors of a model, and none of another."""
+    """Wait until LanceDB holds `count` vectors of `model`, and none of another model."""
     lance = LanceStore(str(folder / "data" / "lancedb"), model=model, dimension=dimension)
 
     async def holds() -> bool:
@@ -142,7 +142,7 @@ async def long_term(folder: Path, model: str, dimension: int, count: int) -> Non
 
 
 async def begun(port: int, server: FakeOpenAI) -> None:
-    """Begin a move that stops behind its first batch; write a message while it does."""
+    """Start a re-embedding that stalls after its first batch, and write a message while it is stalled."""
     began = await request_json(port, "POST", "/admin/reembed", reembed_body(server))
     await write(port, [200])
     await wait_until_embedded(port, 200)
@@ -156,7 +156,7 @@ async def begun(port: int, server: FakeOpenAI) -> None:
 
 
 async def resumed(port: int) -> None:
-    """See the move under way after a kill, as far as it was."""
+    """Assert that the re-embedding is running again after a kill, with its progress intact."""
     await wait_for_both_models(port)
     now = await get_reembed_status(port)
 

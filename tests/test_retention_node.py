@@ -1,4 +1,4 @@
-"""A node that is told to keep less history: seen from outside, with old entries in its log."""
+"""A black-box test of a node that has old entries in its log and is configured to keep less history."""
 
 import json
 import time
@@ -29,7 +29,7 @@ def request_json(server: ServerProcess, path: str, body: object = None) -> Any:
 
 
 def reads(server: ServerProcess) -> list[Any]:
-    """Return what readers get, without the index that it is answered at: each start adds an entry."""
+    """Return the responses to several reads, without their log index: each start adds an entry."""
     responses = [
         request_json(server, "/sessions/s1/context?query=coffee"),
         request_json(server, "/sessions/s1/messages"),

@@ -1,4 +1,4 @@
-"""The style page, as far as a program can check it: the length of functions, imports, and what tests must not do."""
+"""The automatically checkable rules of the style page: function length, imports, and what tests must not do."""
 
 import ast
 import gc
@@ -22,7 +22,7 @@ TESTS = sorted((PROJECT / "tests").rglob("*.py"))
 AROUND = sorted(path for folder in ("benchmarks", "examples", "tools") for path in (PROJECT / folder).rglob("*.py"))
 
 IN_REAL_TIME = [path for path in TESTS if "simulation" not in path.parts]
-"""In the simulation time is made up: a pause there takes none, and the clock, gRPC and SQLite's thread are exchanged for it."""
+"""Excludes the simulation: its time is virtual, so a sleep takes none, and it replaces the clock, gRPC and SQLite's thread."""
 
 FUNCTION_LINES_MAX = 50
 
@@ -51,15 +51,15 @@ FRAMEWORKS = {
     "pydantic_ai": "pydantic-ai-slim",
     "strands": "strands-agents",
 }
-"""What is not installed here, as the adapters import it, and the distribution that has it."""
+"""Import name -> distribution, for the frameworks that the adapters import and that are not installed here."""
 
 FORBIDDEN_IN_TESTS = frozenset({"time.sleep", "asyncio.sleep"})
-"""A test waits for a thing, never for a time. asyncio.sleep(0) only lets others run, so it is no wait."""
+"""A test waits for a condition, never for a duration. asyncio.sleep(0) is allowed: it only yields to other tasks."""
 
 
 @pytest.fixture(autouse=True, scope="module")
 def _uncollected() -> Iterator[None]:
-    """All files parsed are a million objects that stay: looking through them again and again takes longer than parsing."""
+    """Disable garbage collection: the parsed files are a million live objects, and rescanning them takes longer than parsing."""
     gc.disable()
     yield
     gc.enable()
@@ -108,7 +108,7 @@ def imported_names(node: ast.AST) -> list[str]:
 
 
 def offences(paths: Iterable[Path], find_offences: Callable[[Path], Sequence[str]]) -> list[str]:
-    """Return what a rule finds in the files, each with its file."""
+    """Return the violations that `find_offences` finds in `paths`, each prefixed with its file."""
     return [f"{relative_path(path)}: {offence}" for path in paths for offence in find_offences(path)]
 
 
@@ -163,7 +163,7 @@ def test_every_public_name_has_a_docstring() -> None:
     ("package", "folder", "paths"), [("engram", PROJECT, NODE), ("engram_client", PROJECT / "client", CLIENT)]
 )
 def test_what_is_imported_is_declared(package: str, folder: Path, paths: Sequence[Path]) -> None:
-    """Not only by a package of ours needing a package that needs it."""
+    """Require a direct declaration; being a transitive dependency is not enough."""
     imported = {name.partition(".")[0] for path in paths for node in nodes(path) for name in imported_names(node)} - {
         package,
         *sys.stdlib_module_names,
@@ -184,7 +184,7 @@ def test_what_is_imported_is_declared(package: str, folder: Path, paths: Sequenc
 
 @pytest.mark.parametrize("folder", [PROJECT, PROJECT / "client"], ids=["node", "client"])
 def test_imports_go_down_only(folder: Path) -> None:
-    """The contracts of import-linter in each pyproject.toml."""
+    """Check the import-linter contracts in each pyproject.toml."""
     outcome = subprocess.run(
         [Path(sys.executable).parent / "lint-imports", "--no-cache"],
         cwd=folder,

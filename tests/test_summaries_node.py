@@ -1,4 +1,4 @@
-"""Long conversations are summarized by real nodes: by themselves, once, the same everywhere, whoever dies."""
+"""Real nodes summarize long conversations automatically, once, and identically on every node, even if a node dies."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.node
 
 WITHIN_S = 60.0
 EAGER = {"CONSOLIDATION_THRESHOLD": "12", "CONSOLIDATION_TARGET_WINDOW": "5"}
-"""60 messages are more than four times as many: nobody waits until the conversation rests."""
+"""60 messages are more than four times this threshold, so summarizing does not wait for the conversation to go idle."""
 
 Json = dict[str, Any]
 
@@ -35,7 +35,7 @@ async def write(port: int, count: int, first: int = 0) -> None:
 
 
 async def summaries(port: int, count: int) -> list[Json]:
-    """Return the summaries once there are so many."""
+    """Wait until there are `count` summaries, and return them."""
     listed: list[Json] = []
 
     async def has_all_summaries() -> bool:

@@ -27,8 +27,8 @@ class EngramSystem:
         """Run three nodes; entered once each has opened all of its stores.
 
         Raises:
-            AnswerError: A node ended, or refused to be part of a cluster.
-            NeverError: They were not ready in time.
+            UnexpectedResponseError: A node ended, or refused to be part of a cluster.
+            WaitTimeoutError: They were not ready in time.
         """
         async with Cluster.running(folder, PLAN) as cluster:
             ports = {node.node_id: node.port for node in cluster.nodes.values()}

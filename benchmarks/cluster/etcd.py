@@ -83,7 +83,7 @@ class EtcdSystem:
 
         Raises:
             EtcdDiedError: One ended by itself.
-            NeverError: They did not find a leader.
+            WaitTimeoutError: They did not find a leader.
         """
         await asyncio.to_thread(folder.mkdir)
         ports, peer_ports = ([find_free_port() for _ in range(NODES)] for _ in range(2))

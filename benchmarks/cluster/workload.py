@@ -122,7 +122,7 @@ async def time_writes(port: int, requests: Sequence[Sequence[bytes]], seconds: f
     """Send each list of requests over a connection of its own, again and again, for so long.
 
     Raises:
-        LeaderMovedError, WrongAnswerError: In an exception group; one was not stored.
+        LeaderMovedError, UnexpectedResponseError: In an exception group; one was not stored.
     """
     connections = [await HttpConnection.open(port) for _ in requests]
     latencies_s: list[float] = []

@@ -70,7 +70,7 @@ def load_beam(selection: BeamSelection) -> tuple[list[Haystack], dict[str, Quest
     """Return the conversations, and by their names the files of questions, where there are any.
 
     Raises:
-        WrongDataError: The format of the data is unknown.
+        InvalidDatasetError: The format of the data is unknown.
     """
     path = selection.path
     if selection.form == "beam-chats" or (selection.form == "auto" and not path.is_file()):

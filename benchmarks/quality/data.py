@@ -65,7 +65,7 @@ def read_json(path: Path) -> Json:
     """Return what a JSON file holds, packed with xz or gzip or not at all.
 
     Raises:
-        WrongDataError: There is no such file, or it holds something else.
+        InvalidDatasetError: There is no such file, or it holds something else.
     """
     try:
         with OPENERS.get(path.suffix, open)(path, "rt", encoding="utf-8") as file:
@@ -80,7 +80,7 @@ def require_field(entry: Json, name: str, kind: type, where: str) -> Json:
     """Return a field of an object.
 
     Raises:
-        WrongDataError: It is not there, or not of that kind.
+        InvalidDatasetError: It is not there, or not of that kind.
     """
     if not isinstance(entry, dict):
         raise InvalidDatasetError(f"{where} is {_describe_value_type(entry)}; an object was expected")
@@ -97,7 +97,7 @@ def load_longmemeval(path: Path) -> list[Haystack]:
     """Return a haystack of its own for each question of LongMemEval's file.
 
     Raises:
-        WrongDataError: The file is something else.
+        InvalidDatasetError: The file is something else.
     """
     data = read_json(path)
     if not isinstance(data, list):
@@ -113,7 +113,7 @@ def load_locomo(path: Path, audit: Path | None, categories: frozenset[int]) -> l
     `audit` is a list of errors in its evidence, which is then corrected.
 
     Raises:
-        WrongDataError: A file is something else.
+        InvalidDatasetError: A file is something else.
     """
     data = read_json(path)
     errors = [] if audit is None else read_json(audit)

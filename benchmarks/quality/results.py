@@ -124,7 +124,7 @@ class ResultsFile(Generic[ResultT]):
         """Start without results, or with `resume` from those of an earlier run.
 
         Raises:
-            WrongDataError: The file is not of such a run.
+            InvalidDatasetError: The file is not of such a run.
         """
         self.path = path
         self.rows: list[ResultT] = []
@@ -181,7 +181,7 @@ def resume_or_start_run(path: Path, config: RunConfig, *, resume: bool) -> RunCo
     """Return the run to resume; if there is none, write `config` to the file and return it.
 
     Raises:
-        WrongDataError: The run to resume had other options.
+        InvalidDatasetError: The run to resume had other options.
     """
     if resume and path.exists():
         try:

@@ -87,7 +87,7 @@ def load_turns_and_questions(paths: Sequence[Path]) -> tuple[list[Turn], list[st
     """Return all that was said and asked in some data sets, at least one of each.
 
     Raises:
-        WrongDataError: There is nothing, or its format is unknown.
+        InvalidDatasetError: There is nothing, or its format is unknown.
     """
     haystacks = [haystack for path in paths for haystack in load_dataset(path)]
     turns = [turn for haystack in haystacks for turn in haystack.turns]
@@ -101,7 +101,7 @@ def load_dataset(path: Path) -> list[Haystack]:
     """Return the conversations of a file of LongMemEval or LoCoMo, or of BEAM in any form that has its questions.
 
     Raises:
-        WrongDataError: It is none of them.
+        InvalidDatasetError: It is none of them.
     """
     data = None if path.is_dir() else read_json(path)
     first = data[0] if isinstance(data, list) and data and isinstance(data[0], dict) else {}

@@ -103,7 +103,7 @@ class ConnectionServer(web.Server):
             transport.abort()  # closes this process's copy only: the client notices nothing
 
     def close_stalled_connections(self) -> None:
-        """Close the connections of clients that are too slow; repeated every `look_s`."""
+        """Close the connections of clients that are too slow; repeated every `check_interval_s`."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
         for connection in self.connections:

@@ -2,7 +2,7 @@
 """Arabic, Hebrew and Persian write conjunctions, prepositions, the article and possessive pronouns as parts of a word.
 
 Spelling does not tell whether a first letter is a preposition or belongs to the word, so each function returns every reading; two words
-match if they share one. Words are as `letters.plain_letters` returns them.
+match if they share one. Words are as `letters.normalize_confusables` returns them.
 """
 
 import re

@@ -58,7 +58,7 @@ VerdictsFuture = asyncio.Future[Sequence[Verdict]]
 class Projector:
     """Folds the log into a store, and answers requests that wait for an entry.
 
-    `may_rest` is called after each batch: whether the next one may be delayed for readers that do not wait for an entry here.
+    `may_delay` is called after each batch: whether the next one may be delayed for readers that do not wait for an entry here.
     """
 
     def __init__(self, log: LiveLog, store: PrimaryStore, *, may_delay: Callable[[], bool] = lambda: False) -> None:

@@ -1,4 +1,4 @@
-"""A server on a free port, in front of a node on a log in memory, and a client for it."""
+"""Fixtures: a node with an in-memory log, an HTTP server for it on a free port, and a client."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -20,20 +20,20 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
 
 @pytest.fixture
 def cluster(node: Node) -> FakeCluster:
-    """Make the node one of a cluster; ask for it before `server` or `http`."""
+    """Make the node a member of a fake cluster. Request this fixture before `server` or `http`."""
     node.cluster = FakeCluster()
     return node.cluster
 
 
 @pytest.fixture
 def impatient(node: Node) -> None:
-    """Make the node wait for no entry and no erasure; ask for it before `server` or `http`."""
+    """Shorten the node's wait for log entries and erasures. Request this fixture before `server` or `http`."""
     node.wait_s = 0.2
 
 
 @pytest.fixture
 def hasty(node: Node) -> None:
-    """Make the node wait for no body; ask for it before `server` or `http`."""
+    """Shorten the node's deadline for request bodies. Request this fixture before `server` or `http`."""
     node.body_deadline_s = 0.05
 
 

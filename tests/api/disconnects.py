@@ -1,4 +1,4 @@
-"""Clients that hang up in the middle, and what stays of their requests while Python does not look for cycles."""
+"""Clients that disconnect mid-request, and checks that their requests are freed without the cyclic garbage collector."""
 
 import asyncio
 import gc
@@ -18,7 +18,7 @@ LONG = "All work and no play. " * 11_000
 
 
 class HangUp(NamedTuple):
-    """What a client sends, and whether it waits for the first byte of an answer before it goes."""
+    """What a client sends, and whether it waits for the first byte of the response before it disconnects."""
 
     name: str
     sent: bytes
@@ -38,7 +38,7 @@ HANG_UPS = (
 
 
 async def connected_to_nobody(server: HttpServer) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Return a connection of which nothing is read, not even by the system."""
+    """Return a connection with minimal receive buffers, so that not even the operating system drains it."""
     receiver = socket.socket()
     receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     receiver.settimeout(0)
@@ -55,12 +55,12 @@ async def write_large_session(server: HttpServer) -> None:
 
 
 def requests() -> set[int]:
-    """Return which requests are in memory."""
+    """Return the `id()` of every request object in memory."""
     return {id(each) for each in gc.get_objects() if isinstance(each, web.BaseRequest)}
 
 
 async def hang_up(server: HttpServer, how: HangUp) -> None:
-    """Hang up, and return when nothing of the request is in memory any more."""
+    """Send a request, disconnect, and wait until the request object is freed."""
     earlier = requests()  # other tests of this process may keep some
     reader, writer = await connected_to_nobody(server)
     writer.write(how.sent)
@@ -77,9 +77,9 @@ async def hang_up(server: HttpServer, how: HangUp) -> None:
 
 
 def run_uncollected(claim: Coroutine[Any, Any, None]) -> None:
-    """Run `claim` while no garbage is collected: that can be after many more requests.
+    """Run `claim` with garbage collection disabled, since in a node the next collection can be many requests away.
 
-    It runs in the loop of a node: asyncio's own tells less of why a connection is lost.
+    Use uvloop, as a node does: asyncio's own loop reports less about why a connection was lost.
     """
     gc.collect()
     gc.disable()

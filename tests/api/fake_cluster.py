@@ -1,4 +1,4 @@
-"""A cluster that is what a test says it is, and only writes down what it is told to do."""
+"""A fake cluster whose state is set by the test, and which only records the operations requested of it."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
@@ -9,7 +9,7 @@ from engram.log.status import ClusterStatus, MemberView, StateDigest
 
 
 class FakeCluster(Cluster):
-    """One of voters 1 to 3 and learner 4. Node 1 leads until a test says otherwise."""
+    """One member of a cluster of voters 1 to 3 and learner 4. Node 1 is the leader unless a test changes it."""
 
     def __init__(self, node_id: int = 1) -> None:
         self.node_id = node_id
@@ -19,18 +19,18 @@ class FakeCluster(Cluster):
         self.refusals: dict[int, str] = {}
         self.trouble = ""
         self.done: list[tuple[object, ...]] = []
-        """What was asked for, in order."""
+        """The requested operations, in order."""
         self.levels = {2: 1, 3: 1}
-        """Which payloads the others can read."""
+        """The payload level that each other member can read."""
         self.elections: Sequence[Election] = ()
         self.folded: Mapping[int, StateDigest] = {}
         self.away: Sequence[int] = ()
         """Members that apply nothing."""
         self.refuse_with: Exception | None = None
         self.readable_at = 0
-        """What `read_index` answers."""
+        """The value that `read_index` returns."""
         self.leader: Callable[[bytes], Awaitable[bytes]] | None = None
-        """Who answers what is passed on; None: a leader that takes nothing."""
+        """Handles forwarded requests. None: the leader accepts none."""
 
     @property
     def is_leader(self) -> bool:

@@ -1,4 +1,4 @@
-"""What Schemathesis has to know of this API, where its configuration cannot say it."""
+"""Schemathesis hooks for properties of this API that its configuration cannot express."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ from engram.api.schemas.resources import INDEX_MAX
 
 @schemathesis.hook
 def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], **__: Any) -> None:
-    """Ask for no index that the log has yet to reach: the node would wait five seconds for each. Invalid ones stay."""
+    """Replace valid minimum indexes with 0: the node waits five seconds for one it has not reached. Keep invalid ones."""
     for values, name in ((case.query, "min_index"), (case.headers, "Engram-Min-Index")):
         index = str(values.get(name))
         if index.isascii() and index.isdigit() and int(index) <= INDEX_MAX:
@@ -21,7 +21,7 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], **__:
 def filter_failure(
     _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
 ) -> bool:
-    """Take the `problem` of an operation for a refusal: a batch of documents has the status 200 all the same."""
+    """Treat a `problem` in an operation's result as a rejection: a document batch has status 200 even then."""
     if isinstance(failure, AcceptedNegativeData) and case.path == "/documents/batch":
         return not any("problem" in result for result in response.json()["results"])
     return True

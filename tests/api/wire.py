@@ -1,4 +1,4 @@
-"""HTTP by hand, for what no client library would send."""
+"""Raw HTTP, for requests that no client library would send."""
 
 import asyncio
 from typing import Any, NamedTuple
@@ -16,7 +16,7 @@ def encode_segment(text: str) -> str:
 
 
 class RawResponse(NamedTuple):
-    """What came back."""
+    """An HTTP response as read from the socket."""
 
     status: int
     headers: dict[str, str]
@@ -27,7 +27,7 @@ class RawResponse(NamedTuple):
 
 
 async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False) -> RawResponse:
-    """Send `data` and return the first answer."""
+    """Send `data` and return the first response."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     try:
         writer.write(data)
@@ -40,7 +40,7 @@ async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False)
 
 
 async def read_response(reader: asyncio.StreamReader) -> RawResponse:
-    """Return the next answer, interim ones skipped."""
+    """Return the next response, skipping interim (1xx) responses."""
     head = await reader.readuntil(b"\r\n\r\n")
     status_line, *lines = head.decode("latin-1").split("\r\n")[:-2]
     status = int(status_line.split()[1])

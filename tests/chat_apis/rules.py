@@ -1,7 +1,7 @@
-"""What OpenAI's and Anthropic's APIs refuse in the messages of a request, mostly in their words.
+"""The rules by which OpenAI's and Anthropic's APIs reject the messages of a request, mostly with their own error texts.
 
-The fields are those of the SDKs' own types (openai 3, anthropic 2): the APIs take no others. Servers that speak OpenAI's protocol
-also take back what a model thought.
+The allowed fields come from the SDKs' types (openai 3, anthropic 2): the APIs accept no others. OpenAI-compatible servers
+also accept a model's reasoning when it is sent back.
 """
 
 import re
@@ -13,7 +13,7 @@ Message = Mapping[str, Any]
 
 
 class RefusedError(Exception):
-    """The API would answer 400; the text is what it says."""
+    """The API would respond with 400. The message is its error text."""
 
 
 _OPENAI_FIELDS: Final = {
@@ -32,7 +32,7 @@ _OPENAI_PARTS: Final = {
     "user": {"text", "image_url", "input_audio", "file"},
     "assistant": {"text", "refusal"},
 }
-"""Of the other roles: text."""
+"""The content part types that each role allows. Other roles allow only text."""
 
 _ANTHROPIC_FIELDS: Final = {
     "text": {"text", "citations"},
@@ -46,11 +46,11 @@ _ANTHROPIC_FIELDS: Final = {
     "server_tool_use": {"id", "name", "input", "caller"},
     "web_search_tool_result": {"tool_use_id", "content", "caller"},
 }
-"""Of a block, besides its type and `cache_control`."""
+"""The fields that each block type allows, besides `type` and `cache_control`."""
 
 
 def check_openai(messages: Sequence[Message]) -> None:
-    """Raise what Chat Completions says to messages that it refuses."""
+    """Raise RefusedError if Chat Completions would reject the messages."""
     _check(bool(messages), "Invalid 'messages': empty array. Expected an array with minimum length 1.")
     waiting: set[str] = set()
     for position, message in enumerate(messages):
@@ -108,9 +108,9 @@ def _check_openai_message(message: Message, where: str) -> None:
 
 
 def check_anthropic(messages: Sequence[Message]) -> None:
-    """Raise what Anthropic's Messages says to messages that it refuses.
+    """Raise RefusedError if Anthropic's Messages API would reject the messages.
 
-    It takes several messages of one role after one another; Bedrock and others that speak its protocol do not.
+    Roles must alternate: Anthropic accepts consecutive messages of one role, but Bedrock and other compatible servers do not.
     """
     _check(bool(messages), "messages: at least one message is required")
     for position, message in enumerate(messages):
@@ -172,7 +172,7 @@ def _blocks(message: Message) -> Sequence[Message]:
 
 
 def _all_blocks(blocks: Sequence[Message]) -> Iterator[Message]:
-    """Yield blocks, and those inside of results."""
+    """Yield the blocks, including those nested in tool results."""
     for block in blocks:
         yield block
         if block.get("type") == "tool_result" and isinstance(block.get("content"), list):

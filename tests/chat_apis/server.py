@@ -1,7 +1,7 @@
-"""A server in the place of OpenAI's, Anthropic's and Google's, for programs that are run as a person would run them.
+"""A fake of the OpenAI, Anthropic and Google APIs, for programs that are run as a user would run them.
 
-It refuses what the real ones refuse (`rules.py`). The model behind it is a rule: it repeats what it was told that fits the question
-best, so an answer shows what stood in the request.
+It rejects what the real APIs reject (`rules.py`). Its model repeats the line of the request that best matches the question,
+so a reply shows what the request contained.
 """
 
 import itertools
@@ -40,7 +40,7 @@ _numbers = itertools.count(1)
 
 _WORDS: Final = re.compile(r"\w{2,}")
 _SPEAKER: Final = re.compile(r"^(- )?(\[[^]]*\] )?(\w+: )?")
-"""What stands before what was said, in contexts of engram and in those of frameworks."""
+"""Matches the prefix before a message's text, in the contexts of engram and of frameworks."""
 
 
 def _new_id(kind: str) -> str:
@@ -48,7 +48,7 @@ def _new_id(kind: str) -> str:
 
 
 def reply_to(texts: Sequence[str]) -> str:
-    """Return the line that has most words of the last text, if it has two of them; a question says nothing."""
+    """Return the earlier line that shares the most words with the last text, if it shares at least two. Ignore questions."""
     question_words = set(_WORDS.findall(texts[-1].lower()))
     lines = [_SPEAKER.sub("", line.strip()) for text in texts[:-1] for line in text.splitlines()]
     statements = [line for line in lines if line and not line.endswith("?")]
@@ -69,7 +69,7 @@ def _extract_texts(value: Any) -> Iterator[str]:
 
 
 def _handle_chat_completions(body: Json) -> Json:
-    """Answer as Chat Completions does."""
+    """Respond like OpenAI's Chat Completions."""
     _check_fields(body, CompletionCreateParamsBase.__annotations__.keys() | {"stream"}, "Unknown parameter: '{}'.")
     check_openai(body["messages"])
     message: Json = {
@@ -91,7 +91,7 @@ def _handle_chat_completions(body: Json) -> Json:
 
 
 def _handle_responses(body: Json) -> Json:
-    """Answer as OpenAI's Responses does."""
+    """Respond like OpenAI's Responses API."""
     _check_fields(body, ResponseCreateParamsBase.__annotations__.keys() | {"stream"}, "Unknown parameter: '{}'.")
     items = [{"role": "user", "content": body["input"]}] if isinstance(body["input"], str) else body["input"]
     called = {item["call_id"] for item in items if item.get("type") == "function_call"}
@@ -115,7 +115,7 @@ def _handle_responses(body: Json) -> Json:
 
 
 def _handle_anthropic_messages(body: Json) -> Json:
-    """Answer as Anthropic's Messages does."""
+    """Respond like Anthropic's Messages API."""
     _check_fields(body, _ANTHROPIC_PARAMETERS, "{}: Extra inputs are not permitted")
     if not isinstance(body.get("system", ""), str) or body.get("system") == "":
         raise RefusedError("system: text content blocks must be non-empty")
@@ -136,7 +136,7 @@ def _handle_anthropic_messages(body: Json) -> Json:
 
 
 def _handle_generate_content(body: Json) -> Json:
-    """Answer as Google's generateContent does."""
+    """Respond like Google's generateContent."""
     contents = body["contents"]
     if [each for each in contents if each.get("role") not in {"user", "model"} or not each.get("parts")]:
         raise RefusedError("Please use a valid role: user, model, and parts that are not empty.")
@@ -151,7 +151,7 @@ ROUTES: Final[Mapping[str, Callable[[Json], Json]]] = {
     "/v1/messages": _handle_anthropic_messages,
     ":generateContent": _handle_generate_content,
 }
-"""By how a path ends."""
+"""Handlers by path suffix."""
 
 
 def _check_fields(body: Json, allowed: frozenset[str] | set[str], refusal: str) -> None:
@@ -191,11 +191,11 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(data)
 
     def log_message(self, *_: object) -> None:
-        """Say nothing: a refusal is seen by who sent the request."""
+        """Log nothing: the client sees any rejection."""
 
 
 class ModelServer:
-    """The server, on a port of its own; `environ` leads the SDKs to it."""
+    """The fake server, on its own port. `environ` points the SDKs at it."""
 
     def __init__(self) -> None:
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)

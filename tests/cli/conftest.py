@@ -11,7 +11,7 @@ from tests.cli.data_folder import DataFolder
 
 
 class Output(NamedTuple):
-    """What a command came to."""
+    """The exit code and output of a command."""
 
     code: int
     out: str
@@ -23,7 +23,7 @@ Run = Callable[..., Output]
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataFolder:
-    """Return a data folder that the settings name, and nothing else of the settings of whoever runs the tests."""
+    """Return a data folder that ENGRAM_DATA_DIR points to, with the settings inherited from the environment removed."""
     for name in list(os.environ):
         if name.startswith(("ENGRAM_", "RAFT_", "LANCE", "OPENAI_", "EMBED")):
             monkeypatch.delenv(name)
@@ -35,7 +35,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataFolder:
 
 @pytest.fixture
 def run(capfd: pytest.CaptureFixture[str]) -> Iterator[Run]:
-    """Return a function that runs a command in this process; logging is afterwards as it was before."""
+    """Yield a function that runs a command in this process, and restore the logging configuration afterwards."""
     root, ours = logging.getLogger(), logging.getLogger("engram")
     before = (root.handlers[:], root.level, ours.level)
 

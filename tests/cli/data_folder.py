@@ -28,7 +28,7 @@ TEXT = "the coffee machine is on the third floor"
 
 
 class DataFolder:
-    """`path` is what ENGRAM_DATA_DIR names."""
+    """A node's data folder. `path` is the value of ENGRAM_DATA_DIR."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -37,7 +37,7 @@ class DataFolder:
         self.lance_path = path / "lancedb"
 
     async def write(self, entries: Sequence[Sequence[Event]], *, folded: int | None = None) -> None:
-        """Make the log of `entries` behind the empty one that a term begins with, and fold it up to index `folded`."""
+        """Write a log of a term's initial empty entry followed by `entries`, and fold it up to index `folded`."""
         await asyncio.to_thread(self.log_path.parent.mkdir, parents=True)
         rows = [Entry(term=1, index=1)]
         rows += [Entry(term=1, index=index, data=encode(events)) for index, events in enumerate(entries, 2)]
@@ -101,7 +101,7 @@ def message(session_id: str, message_id: str, text: str, model: str = MODEL) -> 
 
 
 def document(key: str, value: str, *, labels: Sequence[str] = ("users", "ann")) -> list[Event]:
-    """Return an entry in which a document gets a value."""
+    """Return an entry that writes a document."""
     return [RecordPut(session_id=namespace_session_id(labels), at_ms=AT_MS, key=key, value=value)]
 
 

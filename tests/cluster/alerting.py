@@ -1,11 +1,12 @@
-"""Hurt a cluster while Prometheus watches it, and tell which alerts fire, how soon, and when they are gone again.
+"""Inject faults into a cluster that Prometheus monitors, and report which alerts fire, how soon, and when they resolve.
 
     python -m tests.cluster.alerting                      all faults, ten minutes; needs prometheus (Debian: prometheus) and root
     python -m tests.cluster.alerting --only "a node is killed"
 
-The rules are those of `deploy/prometheus/alerts.yml`, with every time in them (`for`, and the ranges of rates) divided by 20, so
-that a fault takes less than a minute; but `for` is five seconds at least. Prometheus asks every two seconds. Afterwards every panel of the dashboard is asked for what it would show.
-Everything listens on 127.0.0.1. The exit code is 1 when an alert did not fire that should have, or one that should not.
+The rules are those of `deploy/prometheus/alerts.yml`, with every duration (`for`, and the ranges of rates) divided by 20, so
+that a fault takes less than a minute; `for` is at least five seconds. Prometheus scrapes every two seconds. Afterwards the
+queries of every dashboard panel are run. Everything listens on 127.0.0.1. The exit code is 1 if an expected alert did not fire,
+or an unexpected one did.
 """
 
 import argparse
@@ -40,18 +41,18 @@ RULES = PROJECT / "deploy" / "prometheus" / "alerts.yml"
 SCALE = 20
 SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 FOR_S_MIN = 5
-"""No alert waits for less: an election must not be one."""
+"""Minimum `for` duration of an alert, so that an election does not trigger one."""
 HOLD_S = 45.0
-"""How long a fault lasts. An alert that waits for ten minutes waits for thirty seconds here."""
+"""Duration of a fault. An alert with a `for` of ten minutes fires after thirty seconds here."""
 CALM_S = 30.0
-"""Between two faults no alert fires for so long."""
+"""Required time without alerts between two faults."""
 RESOLVE_S_MAX = 300.0
 DISK_BYTES = 2 * 1024**3
-"""Twice what is too little for the alert."""
+"""Twice the threshold of the low disk space alert."""
 PLAN = ClusterOptions(
     has_network=True, disk_bytes=DISK_BYTES, heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_FRONTS": "0"}
 )
-"""Slow elections, so that a machine with other work sees those alone that it should."""
+"""Slow elections, so that a busy machine causes no unintended ones."""
 WORKLOAD_OPTIONS = WorkloadOptions(writers=1, pause_s=0.2, read_every_s=0.5, timeout_s=2.0)
 CONFIG = """
 global: {{scrape_interval: 2s, scrape_timeout: 2s, evaluation_interval: 1s}}
@@ -71,7 +72,7 @@ def _now_s() -> float:
 
 
 async def _find_leader_and_follower(cluster: Cluster) -> tuple[int, int]:
-    """Return the leader and one that follows it."""
+    """Return the ids of the leader and of one follower."""
     leader = await cluster.find_leader()
     return leader, next(node_id for node_id in sorted(cluster.ports) if node_id != leader)
 
@@ -122,9 +123,9 @@ async def _fill_leader_disk(cluster: Cluster) -> AsyncIterator[None]:
 
 
 class AlertFault(NamedTuple):
-    """What is done to the nodes, and the alerts that it has to set off; others that it may are in `allowed_alerts`.
+    """A fault, the alerts that it must trigger (`required_alerts`), and those that it may trigger (`allowed_alerts`).
 
-    Some writes fail during an election: more than one in a hundred of fifteen seconds, though not of five minutes.
+    Some writes fail during an election: more than 1 % in a window of fifteen seconds, though not in one of five minutes.
     """
 
     inject: FaultInjector
@@ -149,14 +150,14 @@ FAULTS: Mapping[str, AlertFault] = {
 
 
 class TimeSpan(NamedTuple):
-    """From when to when something was so, in seconds since 1970."""
+    """A time interval, in seconds since 1970."""
 
     begun_s: float
     ended_s: float
 
 
 class PrometheusServer:
-    """A Prometheus on a free port, with the rules that are shipped."""
+    """A Prometheus process on a free port, with the shipped alert rules."""
 
     def __init__(self, folder: Path, targets: Iterable[int]) -> None:
         self.port = find_free_port()
@@ -167,7 +168,7 @@ class PrometheusServer:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator["PrometheusServer"]:
-        """Run it, and end it."""
+        """Run Prometheus for the duration of the context."""
         with (self._folder / "prometheus.log").open("wb") as log:
             process = await asyncio.create_subprocess_exec(
                 "prometheus",
@@ -185,7 +186,7 @@ class PrometheusServer:
             await process.wait()
 
     async def query_range(self, query: str, span: TimeSpan) -> Sequence[Mapping[str, Any]]:
-        """Return what a query gives for each second of a time."""
+        """Return the result of `query` for each second of `span`."""
         query_string = urlencode({"query": query, "start": span.begun_s, "end": span.ended_s, "step": 1})
         response = await get_json(self.port, f"/api/v1/query_range?{query_string}", timeout_s=30.0)
         assert response is not None, f"Prometheus does not take {query}"
@@ -221,7 +222,7 @@ def scale_rule_times(rules: str) -> str:
 async def run_fault(
     fault: AlertFault, cluster: Cluster, prometheus: PrometheusServer, ignored_alerts: Collection[str]
 ) -> tuple[TimeSpan, Mapping[str, TimeSpan]]:
-    """Hurt a cluster for a while; return when that was, and which alerts fired from then until only `ignored_alerts` ones do."""
+    """Inject a fault for a while; return its time span, and the alerts that fired until only `ignored_alerts` were left."""
 
     async def is_calm() -> bool:
         return not {*await prometheus.fetch_fired_alerts(TimeSpan(_now_s() - CALM_S, _now_s()))} - {*ignored_alerts}
@@ -236,7 +237,7 @@ async def run_fault(
 
 
 def format_rows(name: str, fault: AlertFault, span: TimeSpan, fired: Mapping[str, TimeSpan]) -> Iterator[str]:
-    """Yield what a fault came to, as lines of a table."""
+    """Yield the table rows for the alerts of one fault."""
     for alert in sorted({*fired, *fault.required_alerts}):
         if alert not in fired:
             yield f"| {name} | {alert} | NEVER | |"
@@ -247,7 +248,7 @@ def format_rows(name: str, fault: AlertFault, span: TimeSpan, fired: Mapping[str
 
 
 async def generate_dashboard_traffic(cluster: Cluster) -> None:
-    """Let the cluster do what the workload does not, so that the dashboard has something to show of it."""
+    """Send the kinds of request that the workload does not, so that their dashboard panels have data."""
     port = cluster.ports[await cluster.find_leader()]
     await send_request(port, "POST", "/sessions/shown/messages", {"role": "user", "content": "We take the train."})
     for _ in range(5):
@@ -258,7 +259,7 @@ async def generate_dashboard_traffic(cluster: Cluster) -> None:
 
 
 async def find_empty_panels(prometheus: PrometheusServer, span: TimeSpan) -> list[str]:
-    """Return the panels of the dashboard, with their queries, that show nothing of all this time."""
+    """Return the dashboard panels, with their queries, that have no data in `span`."""
     names = {"$job": "engram", "$instance": ".*", "$__rate_interval": "10s"}
     empty = []
     for panel in build_dashboard()["panels"]:
@@ -273,7 +274,7 @@ async def find_empty_panels(prometheus: PrometheusServer, span: TimeSpan) -> lis
 
 
 async def run(names: Sequence[str], folder: Path, log: Callable[[str], None]) -> bool:
-    """Go through faults; return whether the right alerts fired, and no others."""
+    """Inject the named faults in turn; return whether the required alerts fired, and no unexpected ones."""
     lines: list[str] = []
     rng, begun_s = random.Random(1), _now_s()
     async with Cluster.running(folder, PLAN) as cluster:
@@ -299,7 +300,7 @@ async def run(names: Sequence[str], folder: Path, log: Callable[[str], None]) ->
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run it, and show what came of it."""
+    """Run the alert drill and print the results."""
     parser = argparse.ArgumentParser(prog="alerting", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--only", action="append", choices=sorted(FAULTS), metavar="FAULT", help="; ".join(FAULTS))
     options = parser.parse_args(arguments)

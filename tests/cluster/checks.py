@@ -1,4 +1,4 @@
-"""What must hold when all is over, whatever happened: nothing lost, nothing twice, and every node says the same."""
+"""Invariants checked after every drill: no message is lost or duplicated, and all nodes agree."""
 
 import asyncio
 import shutil
@@ -19,23 +19,23 @@ PAGE_S_MAX = 30.0
 
 
 class StoredMessage(NamedTuple):
-    """A message as a node gives it."""
+    """A message as a node returns it."""
 
     message_id: str
     content: str
 
 
 class Findings(NamedTuple):
-    """What is wrong, one line for each case; all empty is what must be."""
+    """Violations, one line for each case. All lists must be empty."""
 
     lost: list[str]
-    """Acknowledged and not there."""
+    """Messages that were acknowledged but are missing."""
     duplicates: list[str]
-    """There more than once, whether acknowledged or not."""
+    """Messages stored more than once, whether acknowledged or not."""
     disordered: list[str]
-    """Acknowledged in another order than it stands in."""
+    """Messages stored in a different order than they were acknowledged in."""
     altered: list[str]
-    """With another text, or never sent."""
+    """Messages whose text differs from what was sent, or that were never sent."""
 
     def __add__(self, other: tuple[Any, ...]) -> "Findings":
         assert isinstance(other, Findings)
@@ -48,9 +48,9 @@ NO_FINDINGS = Findings([], [], [], [])
 def compare_session(
     label: str, acknowledged: Sequence[str], sent: Mapping[str, str], stored: Sequence[StoredMessage]
 ) -> Findings:
-    """Compare one session on one node, called `label`, with what its writer knows.
+    """Compare one session on one node with its writer's records. `label` names it in the findings.
 
-    What was sent and never acknowledged may be there once, or not.
+    A message that was sent but never acknowledged may be stored once, or be missing.
     """
     times = Counter(message.message_id for message in stored)
     promised = set(acknowledged)
@@ -131,10 +131,10 @@ async def _get(connection: HttpConnection, path: str) -> HttpResponse:
 
 
 async def compute_node_digests(folders: Mapping[int, Path], scratch: Path, *, index: int) -> dict[int, dict[str, str]]:
-    """Return the digest of each read model of each node, none of which runs; their files stay as they are.
+    """Return the digest of each read model of each node. The nodes must be stopped; their files are not modified.
 
     Raises:
-        AnswerError: A node has not folded the entry at `index`: its read models are of another time.
+        UnexpectedResponseError: A node has not folded the entry at `index`, so its read models are out of date.
     """
     return {
         node_id: await _compute_node_digest(folder, scratch / f"node-{node_id}", index)

@@ -29,62 +29,62 @@ INIT_ATTEMPTS = 5
 
 @dataclass(frozen=True, kw_only=True)
 class ClusterOptions:
-    """What a cluster is made of."""
+    """Configuration of a test cluster."""
 
     size: int = 3
     heartbeat_ms: int = 15
     election_ms: int = 100
     has_network: bool = False
-    """Nodes talk through a network that can be cut; else directly, which costs less."""
+    """Whether nodes communicate through a proxy network that can be partitioned. Direct connections are cheaper."""
     disk_bytes: int | None = None
     """Each node's data is in a file system of its own, of this size; needs root."""
     environ: Mapping[str, str] = field(default_factory=dict)
     revision: str | None = None
-    """Nodes begin with the engram of this git revision; else with that of this checkout."""
+    """The git revision of engram that the nodes initially run; None for this checkout."""
 
 
 class Node(ServerProcess):
-    """One node's process. Nothing here waits on the event loop."""
+    """One node's process. Its methods do not block the event loop."""
 
     def __init__(self, node_id: int, folder: Path, *, port: int, raft_port: int, announced_port: int) -> None:
         super().__init__(folder, port)
         self.node_id = node_id
         self.raft_port = raft_port
         self.announced_port = announced_port
-        """Where others dial it: its ingress, or the port itself."""
+        """The port that other nodes dial: the node's proxy ingress, or `raft_port` itself."""
         self.data = folder / "data"
         self.is_launched = False
 
     def launch(self, environ: Mapping[str, str]) -> None:
-        """Start it with these settings, without waiting for anything."""
+        """Start the process with these settings, without waiting for it."""
         self._environ = dict(environ)
         self._process = self._spawn()
         self.is_launched = True
 
     @property
     def exit_code(self) -> int | None:
-        """None while it runs; negative for a signal."""
+        """The exit code: None while the process runs, negative if a signal killed it."""
         return None if self._process is None else self._process.poll()
 
     def signal(self, number: int) -> None:
-        """Send it a signal."""
+        """Send a signal to the process."""
         os.kill(self.pid, number)
 
     async def kill_now(self) -> None:
-        """Kill it; returns once it is gone."""
+        """Send SIGKILL and wait until the process has exited."""
         self.signal(signal.SIGKILL)
         await self.wait_ended()
 
     async def stop_now(self) -> int:
-        """Ask it to end and return its exit code."""
+        """Send SIGTERM and return the exit code."""
         self.signal(signal.SIGTERM)
         return await self.wait_ended()
 
     async def wait_ended(self, within_s: float = STOP_S_MAX) -> int:
-        """Return its exit code once it has ended.
+        """Wait until the process exits, and return its exit code.
 
         Raises:
-            NeverError: It does not end.
+            WaitTimeoutError: It does not exit within `within_s`.
         """
         await wait_until(self._has_ended, f"node {self.node_id} ends", within_s=within_s, every_s=0.005)
         assert self.exit_code is not None
@@ -101,11 +101,11 @@ class Cluster:
         self.plan = plan
         self.nodes: dict[int, Node] = {}
         self.ports: dict[int, int] = {}
-        """HTTP ports of the members, whom clients ask; they see every change of it."""
+        """HTTP ports of the members, by node id. Clients share this dict, so they see every change."""
         self.old_version_ids: set[int] = set()
-        """Nodes that run the revision of the plan when they are started next."""
+        """Nodes that will run `plan.revision` at their next start."""
         self.settings: dict[int, dict[str, str]] = {}
-        """What a node is told besides when it is started next."""
+        """Additional settings for each node's next start."""
         self._folder = folder
         self._network = network
         self._mounts: list[Path] = []
@@ -114,7 +114,7 @@ class Cluster:
     @classmethod
     @asynccontextmanager
     async def running(cls, folder: Path, plan: ClusterOptions) -> AsyncIterator["Cluster"]:
-        """Start a cluster and initialize it; at the end everything is killed."""
+        """Start and initialize a cluster; kill all nodes on exit."""
         async with AsyncExitStack() as opened:
             network: ProxyNetwork | None = None
             cluster: Cluster | None = None
@@ -136,12 +136,12 @@ class Cluster:
 
     @property
     def network(self) -> ProxyNetwork:
-        """What lies between the nodes; only where the plan asks for it."""
+        """The proxy network between the nodes; requires `plan.has_network`."""
         assert self._network is not None, "the plan has no network"
         return self._network
 
     async def add_node(self, node_id: int) -> Node:
-        """Make a node that is not started yet."""
+        """Create a node without starting it."""
         port, raft_port = find_free_port(), find_free_port()
         announced_port = find_free_port() if self._network else raft_port
         folder = self._folder / f"node-{node_id}"
@@ -158,7 +158,7 @@ class Cluster:
         await asyncio.to_thread(self.nodes[node_id].launch, self.environ(node_id))
 
     async def initialize(self) -> None:
-        """Make a cluster of the nodes that run, and wait until all of them serve."""
+        """Form a cluster from the running nodes, and wait until all are ready."""
         for node_id in self.nodes:
             await self.wait_responding(node_id)
         response: HttpResponse | None = None
@@ -171,23 +171,23 @@ class Cluster:
         await self.wait_ready(self.nodes)
 
     async def status(self, node_id: int) -> dict[str, Any] | None:
-        """Return what a node says of its cluster, None when it does not answer."""
+        """Return the cluster status that a node reports, or None if it does not respond."""
         return await get_json(self.nodes[node_id].port, "/cluster")
 
     async def metric(self, node_id: int, name: str) -> float:
-        """Return a metric without labels, as a node gives it; 0 when it gives none."""
+        """Return the value of a node's unlabelled metric, or 0 if the node does not report it."""
         response = await send_request(self.nodes[node_id].port, "GET", "/metrics")
         lines = [] if response is None else response.body.decode().splitlines()
         return next((float(line.split()[1]) for line in lines if line.startswith(f"{name} ")), 0.0)
 
     async def describe(self) -> str:
-        """Return what each member says of itself, in one line: what to look at when something does not happen."""
+        """Return the status of all members in one line, for diagnosing timeouts."""
         return "; ".join(
             [f"node {node_id}: {_format_status(await self.status(node_id))}" for node_id in sorted(self.ports)]
         )
 
     async def find_leader(self, among: Collection[int] | None = None) -> int:
-        """Return the leader, once there is one that the others among these nodes, or all members, follow."""
+        """Wait until the nodes in `among` (default: all members) follow one leader, and return its id."""
         leader_id = 0
 
         async def is_followed() -> bool:
@@ -202,7 +202,7 @@ class Cluster:
         return leader_id
 
     async def wait_responding(self, node_id: int) -> None:
-        """Wait until a node serves, whether it is of use yet or not."""
+        """Wait until a node responds to HTTP requests, whether it is ready or not."""
 
         async def is_responding() -> bool:
             self._check_alive(node_id)
@@ -211,12 +211,12 @@ class Cluster:
         await wait_until(is_responding, f"node {node_id} answers", within_s=START_S_MAX)
 
     async def wait_ready(self, node_ids: Collection[int]) -> None:
-        """Wait until these nodes say that they are ready."""
+        """Wait until these nodes report that they are ready."""
         for node_id in node_ids:
             await wait_until(partial(self._is_ready, node_id), f"node {node_id} is ready", within_s=START_S_MAX)
 
     async def wait_complete(self, node_id: int) -> None:
-        """Wait until a node has all it can have: the long-term store is opened when it serves already."""
+        """Wait until all of a node's dependencies are ready: the long-term store opens after the node begins to serve."""
 
         async def is_complete() -> bool:
             self._check_alive(node_id)
@@ -226,7 +226,7 @@ class Cluster:
         await wait_until(is_complete, f"node {node_id} is complete", within_s=START_S_MAX, every_s=0.1)
 
     async def wait_caught_up(self, node_id: int, leader_id: int) -> None:
-        """Wait until a node has applied what the leader has applied now, and serves."""
+        """Wait until a node has reached the leader's current applied index and is ready."""
         leader = await self.status(leader_id)
         target_index = 0 if leader is None else leader["last_applied_index"]
 
@@ -239,7 +239,7 @@ class Cluster:
         await self.wait_ready([node_id])
 
     async def wait_settled(self, node_ids: Collection[int]) -> int:
-        """Wait until these nodes have applied the same, while nobody writes; return the index."""
+        """Wait until these nodes have the same applied index and writes have ceased; return that index."""
         indexes: list[int] = []
 
         async def are_equal() -> bool:
@@ -256,10 +256,10 @@ class Cluster:
         return indexes[0]
 
     async def post_to_leader(self, path: str, body: object) -> HttpResponse:
-        """Send a request of the operator's to the leader, following it once where it moves.
+        """Send an operator request to the leader, retrying if leadership moves.
 
         Raises:
-            AnswerError: It was not done.
+            UnexpectedResponseError: The request did not succeed.
         """
         response: HttpResponse | None = None
         deadline_s = asyncio.get_running_loop().time() + CHANGE_S_MAX
@@ -273,18 +273,18 @@ class Cluster:
         raise UnexpectedResponseError(f"{path} with {body} on the leader: {format_response(response)}")
 
     async def stop_all(self) -> dict[int, int]:
-        """Ask all nodes that run to end; return their exit codes."""
+        """Send SIGTERM to all running nodes; return their exit codes."""
         running = [node for node in self.nodes.values() if node.is_launched and node.exit_code is None]
         async with asyncio.TaskGroup() as group:
             stops = {node.node_id: group.create_task(node.stop_now()) for node in running}
         return {node_id: stop.result() for node_id, stop in stops.items()}
 
     async def wipe(self, node_id: int) -> None:
-        """Delete what a node that does not run has on its disk."""
+        """Delete the data folder of a stopped node."""
         await asyncio.to_thread(shutil.rmtree, self.nodes[node_id].data)
 
     async def undo_faults(self) -> None:
-        """Undo what was done to the members: cuts, stops and kills."""
+        """Heal partitions, resume paused members and restart killed ones."""
         if self._network is not None:
             self._network.heal(reset=True)
         for node_id in self.ports:
@@ -294,7 +294,7 @@ class Cluster:
                 await self.launch(node_id)
 
     def close(self) -> None:
-        """End everything, gently to nobody."""
+        """Kill all nodes and unmount their file systems."""
         for node in self.nodes.values():
             node.end()
         for folder in self._mounts:

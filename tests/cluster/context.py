@@ -1,4 +1,4 @@
-"""What a drill has at hand: the cluster, its clients, and the watch that times what happens to them."""
+"""The context of a drill: the cluster, its clients, and the timing of faults as the clients see them."""
 
 import random
 from collections.abc import Collection
@@ -14,19 +14,19 @@ from tests.cluster.workload import Workload
 
 WRITTEN_S_MAX = 60.0
 LEADS_S_MAX = 2.0
-"""A leader that accepts nothing for so long is none any more."""
+"""A leader that accepts no write for this long is considered deposed."""
 CALM_S = (0.3, 0.8)
-"""Writes before a fault, so that it comes at any moment of whatever the nodes do again and again."""
+"""Range of the write time before a fault. It is random, so that faults hit any phase of the nodes' periodic work."""
 
 AFTER_S = 0.3
-"""Writes after a fault, so that all clients have noticed."""
+"""Write time after a fault, so that all clients notice it."""
 
 
 class RoundResult(msgspec.Struct, kw_only=True):
-    """What one fault meant for the clients, in milliseconds."""
+    """The effect of one fault on the clients, in milliseconds."""
 
     first_write_ms: float
-    """From the fault to the first write that a node accepted which did not fail."""
+    """Time from the fault to the first write accepted by an unaffected node."""
     gap_ms: float
     """The longest time without any accepted write, from the fault to the end of the round."""
     slowest_write_ms: float
@@ -35,7 +35,7 @@ class RoundResult(msgspec.Struct, kw_only=True):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InjectedFault:
-    """Something that was done to nodes."""
+    """When a fault was injected, and into which nodes."""
 
     at_s: float
     victims: Collection[int]
@@ -43,23 +43,23 @@ class InjectedFault:
 
 @dataclass
 class DrillContext:
-    """One drill under way."""
+    """The state of a running drill."""
 
     cluster: Cluster
     workload: Workload
     rng: random.Random
     scale: float = 1.0
-    """Of what takes long in full."""
+    """Factor applied to the long-running parts; 1 in a full run."""
     rounds: list[RoundResult] = field(default_factory=list)
     notes: dict[str, list[float]] = field(default_factory=dict)
-    """Further measurements, by what they say."""
+    """Additional measurements, by description."""
 
     async def let_clients_write(self, low_s: float = AFTER_S, high_s: float | None = None) -> None:
-        """Let the clients write for some time between these."""
+        """Let the clients write for a random time between `low_s` and `high_s`."""
         await pause(self.rng.uniform(low_s, high_s or low_s))
 
     async def find_active_leader(self) -> int:
-        """Return the leader, after some writes, the last of which it accepted just now."""
+        """Let the clients write for a while, then return the leader as soon as it has accepted another write."""
         await self.let_clients_write(*CALM_S)
         while True:  # between the nodes' answers and ours there may have been an election
             leader = await self.cluster.find_leader()
@@ -69,12 +69,12 @@ class DrillContext:
                 return leader
 
     async def pick_follower(self) -> int:
-        """Return one of the nodes that do not lead, after some writes."""
+        """Let the clients write for a while, then return a random follower."""
         leader = await self.find_active_leader()
         return self.rng.choice([node_id for node_id in self.cluster.ports if node_id != leader])
 
     def begin_fault(self, *victims: int) -> InjectedFault:
-        """Note that these nodes fail now: to be called right before it is done to them."""
+        """Record that these nodes fail now. Call this immediately before injecting the fault."""
         self.workload.avoid_nodes(victims)
         return InjectedFault(at_s=perf_counter(), victims=victims)
 
@@ -89,7 +89,7 @@ class DrillContext:
         return 1000 * (first_s - fault.at_s)
 
     def end_fault(self, fault: InjectedFault, first_write_ms: float) -> None:
-        """Keep what the clients saw of a fault."""
+        """Record the fault's effect on the clients as a `RoundResult`."""
         now_s = perf_counter()
         self.workload.avoid_nodes(())
         self.rounds.append(
@@ -101,11 +101,11 @@ class DrillContext:
         )
 
     def record_measurement(self, what: str, value: float) -> None:
-        """Keep a further measurement."""
+        """Record an additional measurement."""
         self.notes.setdefault(what, []).append(round(value, 1))
 
     async def restart_nodes(self, *node_ids: int) -> None:
-        """Start nodes that do not run, and wait until they have caught up; note how long that took."""
+        """Start stopped nodes, wait until they have caught up, and record how long that took."""
         started_s = perf_counter()
         for node_id in node_ids:
             await self.cluster.launch(node_id)

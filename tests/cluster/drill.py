@@ -1,12 +1,12 @@
-"""Hurt a cluster of real processes under load in every way that a cluster has to stand, and look what became of it.
+"""Inject every fault that a cluster must tolerate into real processes under load, and check the result.
 
     python -m tests.cluster.drill                             every drill, a few rounds each
     python -m tests.cluster.drill --only kill-leader --rounds 100
     python -m tests.cluster.drill --full                      as many rounds and entries as the promises name
 
-Eight clients write, and two read back what was acknowledged, while nodes are killed, stopped, cut off, restarted, or
-lose their disks. Afterwards every acknowledged message has to stand once, in order, on every node, and the digests of
-all read models have to be equal.
+Eight clients write, and two read back acknowledged messages, while nodes are killed, paused, partitioned, restarted, or
+lose their disks. Afterwards every node must have every acknowledged message exactly once and in order, and the digests of
+all read models must be equal.
 """
 
 import argparse
@@ -36,24 +36,24 @@ from tests.cluster.report import DrillResult
 from tests.cluster.workload import Workload, WorkloadOptions
 
 EXAMPLES_MAX = 5
-"""How many cases of one kind are told."""
+"""Maximum number of reported cases of each kind."""
 LOGGED_ERRORS_MAX = 20
 STARTUP_BANNER = " serves http://"
-"""The one line of a node that is for people."""
+"""Identifies the only line of a node's output that is meant for humans and is not a log record."""
 TABLE_COLUMNS = 150
-"""Where it does not go to a terminal, whose width is its own."""
+"""Output width when stdout is not a terminal."""
 QUICK_SCALE = 0.2
-"""Of what takes long, without --full."""
+"""Factor applied to the long-running parts without --full."""
 
 LIGHT_WORKLOAD = WorkloadOptions(pause_s=0.05)
-"""What a stop costs a write is asked, not what a machine without a free core does."""
+"""A light load, to measure how much stopping a node delays writes rather than the effect of CPU saturation."""
 
 SMALL_DISK_BYTES = 96 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drill:
-    """One way to hurt a cluster."""
+    """One fault scenario."""
 
     run_round: Callable[[DrillContext], Awaitable[None]]
     rounds: int = 3
@@ -100,18 +100,18 @@ DRILLS: Mapping[str, Drill] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillOptions:
-    """How drills are to be run."""
+    """Options for running drills."""
 
     seed: int
     rounds: int | None = None
-    """None: as many as each drill wants."""
+    """None uses each drill's default."""
     heartbeat_ms: int = 15
     election_ms: int = 100
     full: bool = False
     gentle: bool = False
-    """Fewer clients, who take their time: for a machine that has other work. What they see go wrong is the same."""
+    """Use fewer and slower clients, for a busy machine. They detect the same failures."""
     keep: Path | None = None
-    """Where the nodes' logs go when something is wrong."""
+    """Folder in which the nodes' logs are saved if a drill finds problems."""
 
 
 def count_rounds(name: str, drill_options: DrillOptions) -> int:
@@ -120,7 +120,7 @@ def count_rounds(name: str, drill_options: DrillOptions) -> int:
 
 
 async def run_drill(name: str, drill_options: DrillOptions, folder: Path, tick: Callable[[], None]) -> DrillResult:
-    """Run one drill on a fresh cluster in `folder`; `tick` is called after each round. Raises nothing that it finds."""
+    """Run one drill on a fresh cluster in `folder`, calling `tick` after each round. Problems are returned, not raised."""
     drill = DRILLS[name]
     rng = random.Random(f"{drill_options.seed} {name}")
     plan = replace(drill.plan, heartbeat_ms=drill_options.heartbeat_ms, election_ms=drill_options.election_ms)
@@ -159,7 +159,7 @@ async def _run_rounds(
     outcome: DrillResult,
     tick: Callable[[], None],
 ) -> Workload:
-    """Go through the rounds and let the clients finish."""
+    """Run the rounds and let the clients finish."""
     workload_options = (
         replace(drill.workload_options, writers=3, pause_s=0.05, read_every_s=0.1)
         if drill_options.gentle
@@ -191,7 +191,7 @@ async def _run_rounds(
 
 
 async def _check_messages(cluster: Cluster, workload: Workload, outcome: DrillResult) -> None:
-    """Look for what was promised on every node, also when they do not come to rest: then it matters most."""
+    """Check the acknowledged messages on every node, even if the nodes do not converge: that is when it matters most."""
     try:
         await cluster.wait_settled(sorted(cluster.ports))
     except AssertionError as error:
@@ -204,7 +204,7 @@ async def _check_messages(cluster: Cluster, workload: Workload, outcome: DrillRe
 
 
 async def _compare_digests(cluster: Cluster, outcome: DrillResult, scratch: Path, index: int) -> None:
-    """Stop all nodes and compare what they have folded."""
+    """Stop all nodes and compare the digests of their read models."""
     codes = await cluster.stop_all()
     outcome.problems += [f"node {node_id} ended with exit code {code}" for node_id, code in codes.items() if code]
     folders = {node_id: cluster.nodes[node_id].data for node_id in cluster.ports}
@@ -214,7 +214,7 @@ async def _compare_digests(cluster: Cluster, outcome: DrillResult, scratch: Path
 
 
 def _count_logged_errors(nodes: Iterable[Node]) -> dict[str, int]:
-    """Return which errors stand in the nodes' logs and how often; a line that is no log line is one, too."""
+    """Count the errors in the nodes' logs, by message. A line that is not a log record also counts as an error."""
     complaints: Counter[str] = Counter()
     for node in nodes:
         for line in node.log.splitlines():
@@ -235,14 +235,14 @@ def _save_logs(nodes: Iterable[Node], folder: Path) -> None:
 
 
 def _format_errors(error: BaseException) -> list[str]:
-    """Return what went wrong, a line for each error of a group."""
+    """Format an error as lines, one for each member of an exception group."""
     if isinstance(error, BaseExceptionGroup):
         return [line for one in error.exceptions for line in _format_errors(one)]
     return [f"{type(error).__name__}: {error}"]
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run drills, show what came of them, and keep it; the exit code is 1 when a promise was broken."""
+    """Run drills, then print and save the results. The exit code is 1 if a guarantee was violated."""
     parser = argparse.ArgumentParser(prog="drill", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--only", action="append", choices=sorted(DRILLS), metavar="NAME", help=", ".join(DRILLS))
     parser.add_argument("--rounds", type=int, help="default: a few; as many as each drill needs with --full")
@@ -297,7 +297,7 @@ def _run_drills(names: Sequence[str], drill_options: DrillOptions, parent_folder
 
 
 async def _cancel_on_sigterm(running: Coroutine[None, None, DrillResult]) -> DrillResult:
-    """Do it, or end it on SIGTERM: the nodes must not outlive their drill."""
+    """Await `running`, cancelling it on SIGTERM so that the nodes do not outlive the drill."""
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)

@@ -1,4 +1,4 @@
-"""A cluster that talks in plain text changes over to TLS, and then to another authority, while clients write."""
+"""Drill: migrate a plain-text cluster to TLS, and then to another certificate authority, while clients write."""
 
 import asyncio
 import signal
@@ -16,7 +16,7 @@ RELOAD_S_MAX = 30.0
 
 
 async def migrate_to_tls(context: DrillContext) -> None:
-    """Restart all nodes one by one, twice; then exchange their certificates and their authority without a restart."""
+    """Do two rolling restarts, then replace the nodes' certificates and their authority without a restart."""
     cluster, first, second = context.cluster, new_authority(), new_authority()
     for node_id in cluster.ports:
         await _install_certificate(context, node_id, first, first.pem.certificate)
@@ -32,7 +32,7 @@ async def migrate_to_tls(context: DrillContext) -> None:
 
 
 async def _force_new_connections(context: DrillContext) -> None:
-    """Restart the leader, so that there are connections which the new certificates were needed for."""
+    """Restart the leader to force new connections, which need the new certificates."""
     leader = await context.find_active_leader()
     fault = context.begin_fault(leader)
     await context.cluster.nodes[leader].kill_now()

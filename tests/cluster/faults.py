@@ -1,4 +1,4 @@
-"""Drills on processes and on the network. Each function is one round; what it leaves behind works again."""
+"""Drills with process and network faults. Each function runs one round and leaves the cluster healthy."""
 
 import asyncio
 import signal
@@ -14,7 +14,7 @@ CUT_S = (1.0, 2.0)
 STOPPED_S = (0.5, 1.5)
 FAULTS_PER_ROUND = (3, 8)
 DEPOSED_S_MAX = 20.0
-"""After so long the predecessor's leader, cut off from all others, still called itself leader."""
+"""The predecessor's leader still reported itself as leader after being isolated for this long."""
 
 
 async def kill_leader(context: DrillContext) -> None:
@@ -31,7 +31,7 @@ async def kill_leader(context: DrillContext) -> None:
 
 
 async def stop_leader(context: DrillContext) -> None:
-    """Stop the leader's process for a while: no connection breaks, nothing answers, and then it thinks it leads."""
+    """Pause the leader's process: connections stay open but get no response, and on resuming it still believes that it leads."""
     leader = await context.find_active_leader()
     node = context.cluster.nodes[leader]
     fault = context.begin_fault(leader)
@@ -63,9 +63,9 @@ async def kill_all(context: DrillContext) -> None:
 
 
 async def restart_one_by_one(context: DrillContext) -> None:
-    """Restart every node, each when the one before is complete again: an upgrade. No client is told.
+    """Do a rolling restart as in an upgrade, waiting until each node is fully ready. The clients are not notified.
 
-    What a stop costs is told apart from what a start does: here a node that starts takes the others' processors.
+    The costs of stopping and of starting are measured separately, because here a starting node takes CPU time from the others.
     """
     for node_id in sorted(context.cluster.ports):
         leader = await context.find_active_leader()
@@ -90,7 +90,7 @@ async def restart_one_by_one(context: DrillContext) -> None:
 def _record_stop_latency(
     context: DrillContext, kind: str, at_s: float, stopped_s: float, first_write_ms: float
 ) -> None:
-    """Keep what writes waited from a SIGTERM until the node was gone and another accepted writes, and before that."""
+    """Record the write latency from SIGTERM until the node has exited and another accepts writes, and for as long before."""
     took_s = max(stopped_s - at_s, first_write_ms / 1000)
     slowest_s = context.workload.slowest_s(at_s, at_s + took_s)
     before_s = context.workload.slowest_s(at_s - took_s, at_s)
@@ -100,13 +100,13 @@ def _record_stop_latency(
 
 
 async def isolate_leader(context: DrillContext) -> None:
-    """Cut the leader off from all others, both ways. It must not go on thinking that it leads."""
+    """Partition the leader from all other nodes, in both directions. It must step down."""
     leader = await context.find_active_leader()
     await _partition_and_heal(context, leader, _links_both_ways(context, leader), is_deposed=True)
 
 
 async def isolate_follower(context: DrillContext) -> None:
-    """Cut a follower off from all others, both ways. Nobody should notice, then or when it comes back."""
+    """Partition a follower from all other nodes, in both directions. Neither this nor its return should disrupt the cluster."""
     follower = await context.pick_follower()
     term = await _fetch_term(context)
     await _partition_and_heal(context, follower, _links_both_ways(context, follower), is_deposed=False)
@@ -114,7 +114,7 @@ async def isolate_follower(context: DrillContext) -> None:
 
 
 async def silence_leader(context: DrillContext) -> None:
-    """Let the leader hear all others, and none of them hear it."""
+    """Block the leader's outgoing traffic; it still receives from the other nodes."""
     leader = await context.find_active_leader()
     await _partition_and_heal(
         context, leader, [(leader, other) for other in _other_node_ids(context, leader)], is_deposed=True
@@ -122,7 +122,7 @@ async def silence_leader(context: DrillContext) -> None:
 
 
 async def deafen_leader(context: DrillContext) -> None:
-    """Let all others hear the leader, which hears none of them: its heartbeats must not keep it in office."""
+    """Block the leader's incoming traffic. Its heartbeats still arrive, but must not keep it the leader."""
     leader = await context.find_active_leader()
     await _partition_and_heal(
         context, leader, [(other, leader) for other in _other_node_ids(context, leader)], is_deposed=True
@@ -130,7 +130,7 @@ async def deafen_leader(context: DrillContext) -> None:
 
 
 async def inject_random_faults(context: DrillContext) -> None:
-    """Do several of the above at once, to any nodes, a majority included, and then mend it all."""
+    """Inject several overlapping faults into random nodes, possibly a majority, and then undo them all."""
     cluster = context.cluster
     await context.let_clients_write(*CALM_S)
     for _ in range(context.rng.randint(*FAULTS_PER_ROUND)):

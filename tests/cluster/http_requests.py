@@ -1,4 +1,4 @@
-"""One request at a time to whichever node, with a limit of time: what an operator does, not what a client does."""
+"""Single HTTP requests with a timeout to any node, as an operator sends them, not as a client does."""
 
 import asyncio
 from typing import Any
@@ -11,13 +11,13 @@ REQUEST_TIMEOUT_S = 2.0
 
 
 class UnexpectedResponseError(AssertionError):
-    """A node answered what it must not."""
+    """A node returned a response that it must not."""
 
 
 async def send_request(
     port: int, method: str, path: str, body: object = None, *, timeout_s: float = REQUEST_TIMEOUT_S
 ) -> HttpResponse | None:
-    """Send one request over a connection of its own; None when no answer comes."""
+    """Send one request over a new connection; return None if no response arrives."""
     try:
         async with asyncio.timeout(timeout_s), HttpConnection.connect(port) as connection:
             return await connection.send(build_request(method, path, body))
@@ -26,7 +26,7 @@ async def send_request(
 
 
 async def get_json(port: int, path: str, *, timeout_s: float = REQUEST_TIMEOUT_S) -> dict[str, Any] | None:
-    """Return what a GET answers, None unless that is 200 and JSON."""
+    """Return the JSON body of a GET request, or None unless the status is 200."""
     response = await send_request(port, "GET", path, timeout_s=timeout_s)
     if response is None or response.status != 200:
         return None
@@ -35,7 +35,7 @@ async def get_json(port: int, path: str, *, timeout_s: float = REQUEST_TIMEOUT_S
 
 
 def get_header(response: HttpResponse, name: bytes) -> bytes | None:
-    """Return a header of an answer; `name` in lower case."""
+    """Return a response header; `name` must be lower case."""
     start = response.head.lower().find(b"\r\n" + name + b":")
     if start < 0:
         return None
@@ -44,5 +44,5 @@ def get_header(response: HttpResponse, name: bytes) -> bytes | None:
 
 
 def format_response(response: HttpResponse | None) -> str:
-    """Return an answer in words, for a message."""
+    """Format a response for an error message."""
     return "no answer" if response is None else f"{response.status}: {response.body[:500].decode(errors='replace')}"

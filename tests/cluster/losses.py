@@ -1,4 +1,4 @@
-"""Drills on disks, absences and the membership. Each function is one round; what it leaves behind works again."""
+"""Drills with disk faults, long outages and membership changes. Each function runs one round and leaves the cluster healthy."""
 
 import os
 import signal
@@ -12,16 +12,16 @@ from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.waiting import WaitTimeoutError, wait_until
 
 ABSENCE_ENTRIES = 100_000
-"""At scale 1."""
+"""Log entries that the stopped follower misses, at scale 1."""
 ABSENCE_S_MAX = 1_800.0
 NO_QUORUM_WAIT_S = 1.5
-"""How long two nodes are left alone, one of which must not count: many elections long."""
+"""How long two nodes run alone, one of which must not count towards a quorum. It spans many elections."""
 
 BLOCK_BYTES = 64 * 1024
 
 
 async def fill_disk(context: DrillContext) -> None:
-    """Let the leader's disk run full: it has to make way, and works again once there is room."""
+    """Fill the leader's disk. It must give up leadership, and work again once space is free."""
     leader = await context.find_active_leader()
     node = context.cluster.nodes[leader]
     fault = context.begin_fault(leader)
@@ -37,7 +37,7 @@ async def fill_disk(context: DrillContext) -> None:
 
 
 async def wipe_disk(context: DrillContext) -> None:
-    """Lose a follower's disk. It comes back without knowing what it promised, so it must not count until it is let in."""
+    """Wipe a follower's disk. It has forgotten what it promised, so it must not count in a quorum until it is re-added."""
     cluster = context.cluster
     leader = await context.find_active_leader()
     wiped, other = context.rng.sample([node_id for node_id in cluster.ports if node_id != leader], 2)
@@ -54,7 +54,7 @@ async def wipe_disk(context: DrillContext) -> None:
 
 
 async def catch_up_by_snapshot(context: DrillContext) -> None:
-    """Keep a follower away for so many entries that it can only be brought back by a snapshot."""
+    """Keep a follower stopped for so many entries that it can only catch up from a snapshot."""
     cluster = context.cluster
     follower = await context.pick_follower()
     fault = context.begin_fault(follower)
@@ -80,7 +80,7 @@ async def catch_up_by_snapshot(context: DrillContext) -> None:
 
 
 async def replace_member(context: DrillContext) -> None:
-    """Add a node and remove another, by turns a follower and the leader itself, while clients write."""
+    """Add a node and remove another, alternately a follower and the leader, while clients write."""
     cluster = context.cluster
     leader = await context.find_active_leader()
     newcomer = next((node_id for node_id in cluster.nodes if node_id not in cluster.ports), len(cluster.nodes) + 1)
@@ -106,7 +106,7 @@ async def replace_member(context: DrillContext) -> None:
 
 
 async def _add_voter(context: DrillContext, node_id: int) -> None:
-    """Make a voter of a node that runs on an empty disk."""
+    """Add a node that runs on an empty disk as a voter."""
     cluster = context.cluster
     node = cluster.nodes[node_id]
     await cluster.wait_responding(node_id)
@@ -118,10 +118,10 @@ async def _add_voter(context: DrillContext, node_id: int) -> None:
 
 
 async def _expect_no_majority(context: DrillContext, wiped: int, *, stopped: int) -> None:
-    """Stop another node: the leader and the one that lost its disk must not accept a write between them.
+    """Pause another node, and check that the leader and the wiped node alone accept no write.
 
     Raises:
-        AnswerError: They do.
+        UnexpectedResponseError: They accept a write.
     """
     await context.cluster.wait_responding(wiped)
     node = context.cluster.nodes[stopped]
@@ -149,7 +149,7 @@ async def _fetch_last_applied(context: DrillContext) -> int:
 
 @contextmanager
 def full_file_system(folder: Path) -> Iterator[None]:
-    """Leave no room in the file system of `folder`."""
+    """Keep the file system of `folder` full for the duration of the context."""
     path = folder / "filler"
     descriptor = os.open(path, os.O_CREAT | os.O_WRONLY)
     try:

@@ -1,8 +1,8 @@
-"""The network between the nodes: it can lose what one node says to another, in one direction or in both.
+"""A proxy network between the nodes that can block traffic from one node to another, in one direction or in both.
 
-In front of each node's gRPC port stands an ingress, and that is the address which the node announces. Whoever dials
-it is told apart by the process that owns the dialling socket, so nothing of the traffic is looked at, and nothing of a
-node needs to know. A cut is what a cable pulled out is: bytes stop, no connection ends, a new one is never answered.
+Each node's gRPC port is behind an ingress, whose address the node announces. The dialling node is identified by the process
+that owns the dialling socket, so the traffic is not inspected and the nodes need not know of the proxy. A cut acts like an
+unplugged cable: bytes stop flowing, no connection is closed, and new connections get no response.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ from typing import Self, cast
 HOST = "127.0.0.1"
 
 _LINGER_ZERO = struct.pack("ii", 1, 0)
-"""Lingering for no time: the other end gets a reset."""
+"""SO_LINGER with a timeout of zero: the peer gets a reset."""
 
 Direction = tuple[int, int]
 """Sender and receiver."""
@@ -51,24 +51,24 @@ class ProxyNetwork:
         await self._group.__aexit__(kind, error, at)
 
     async def open(self, node_id: int, *, ingress_port: int, port: int) -> None:
-        """Stand in front of `port`, where node `node_id` listens or will."""
+        """Start proxying `ingress_port` to `port`, where node `node_id` listens or will listen."""
         factory = partial(self._create_accepting_endpoint, node_id, ingress_port, port)
         self._servers[node_id] = await asyncio.get_running_loop().create_server(factory, HOST, ingress_port)
 
     def cut(self, sender: int, receiver: int) -> None:
-        """Let nothing that `sender` says reach `receiver` from now on."""
+        """Block all traffic from `sender` to `receiver`."""
         self._cuts.add((sender, receiver))
         for link in self._links:
             link.adjust()
 
     def separate(self, one: int, *others: int) -> None:
-        """Let `one` and each of `others` hear nothing of one another from now on."""
+        """Block traffic in both directions between `one` and each of `others`."""
         for other in others:
             self.cut(one, other)
             self.cut(other, one)
 
     def heal(self, *, reset: bool) -> None:
-        """End all cuts. What was held flows on, or with `reset` the connections that were cut break."""
+        """Remove all cuts. Buffered bytes are delivered; with `reset`, the connections that were cut are reset instead."""
         cuts, self._cuts = self._cuts, set()
         for link in list(self._links):
             if reset and not cuts.isdisjoint(link.directions):
@@ -77,7 +77,7 @@ class ProxyNetwork:
                 link.adjust()
 
     def is_cut(self, direction: Direction) -> bool:
-        """Whether what the first says does not reach the second."""
+        """Return whether traffic in this direction is blocked."""
         return direction in self._cuts
 
     def _create_accepting_endpoint(self, node_id: int, ingress_port: int, port: int) -> asyncio.Protocol:
@@ -97,16 +97,16 @@ class ProxyNetwork:
         link.adjust()
 
     def remove_link(self, link: "_Link") -> None:
-        """Let go of a link that has ended."""
+        """Stop tracking a closed link."""
         self._links.discard(link)
 
     def connect(self, link: "_Link") -> None:
-        """Connect a link with the node that it leads to."""
+        """Connect a link to its target node."""
         self._group.create_task(link.connect())
 
 
 class _Endpoint(asyncio.Protocol):
-    """One socket of a link. What arrives here goes out at the other end, unless it is cut."""
+    """One socket of a link. It forwards incoming bytes to the other endpoint, unless that direction is cut."""
 
     def __init__(self) -> None:
         self.transport: asyncio.Transport | None = None
@@ -115,9 +115,9 @@ class _Endpoint(asyncio.Protocol):
         self.is_closed = False
         self._buffer = bytearray()
         self._is_cut = True
-        """Until there is another end, and nothing between them."""
+        """True until the other endpoint exists and no cut separates them."""
         self._is_full = False
-        """The other end does not take more for now."""
+        """Whether the other endpoint currently accepts no more data."""
 
     @property
     def peer_port(self) -> int:
@@ -126,7 +126,7 @@ class _Endpoint(asyncio.Protocol):
         return port
 
     def adjust(self, *, is_cut: bool) -> None:
-        """Hold what arrives, or let it through."""
+        """Buffer incoming bytes if `is_cut`, otherwise forward them."""
         self._is_cut = is_cut
         self._update_reading()
         if not is_cut and self.other is not None and self.other.transport is not None:
@@ -137,7 +137,7 @@ class _Endpoint(asyncio.Protocol):
                 self.other.transport.close()
 
     def abort(self) -> None:
-        """Break the connection as a reset does, not as one that was closed."""
+        """Reset the connection instead of closing it cleanly."""
         if self.transport is not None and not self.is_closed:
             self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_ZERO)
             self.transport.abort()
@@ -161,7 +161,7 @@ class _Endpoint(asyncio.Protocol):
             self.other.throttle(is_full=False)
 
     def throttle(self, *, is_full: bool) -> None:
-        """Take no more than the other end can pass on."""
+        """Pause reading while the other endpoint's write buffer is full."""
         self._is_full = is_full
         self._update_reading()
 
@@ -185,7 +185,7 @@ class _Endpoint(asyncio.Protocol):
 
 
 class _AcceptedEndpoint(_Endpoint):
-    """The end that was dialled."""
+    """The endpoint of a connection accepted at an ingress."""
 
     def __init__(self, accept: Callable[[_Endpoint], None]) -> None:
         super().__init__()
@@ -210,7 +210,7 @@ class _Link:
         near.on_lost = self._on_connection_lost
 
     def adjust(self) -> None:
-        """Follow the network's cuts."""
+        """Apply the network's current cuts."""
         forth, back = self._network.is_cut(self._forth), self._network.is_cut(self._back)
         if self._far is not None:
             self._near.adjust(is_cut=forth)
@@ -220,7 +220,7 @@ class _Link:
             self._network.connect(self)
 
     async def connect(self) -> None:
-        """Dial the node; who dialled here hears of it when nobody answers."""
+        """Connect to the target node; reset the dialler's connection if that fails."""
         try:
             _, far = await asyncio.get_running_loop().create_connection(_Endpoint, HOST, self._port)
         except OSError:
@@ -234,7 +234,7 @@ class _Link:
             far.abort()
 
     def abort(self) -> None:
-        """Break both halves."""
+        """Reset both halves."""
         self._near.abort()
         if self._far is not None:
             self._far.abort()

@@ -1,4 +1,4 @@
-"""What the drills came to: a table, a file of results, and a picture of how long clients could not write."""
+"""Drill results: a table, a results file, and a plot of how long clients could not write."""
 
 import importlib
 import importlib.util
@@ -12,16 +12,16 @@ from benchmarks.measurement.timing import Timing
 from tests.cluster.context import RoundResult
 
 PREDECESSOR_MS = 763.0
-"""Its median from the kill of the leader to the first accepted write."""
+"""The predecessor's median time from killing the leader to the first accepted write."""
 COLOURS = 10
 LINE_STYLES = ("-", "--")
-"""One for the first ten, one for those that have the same colours."""
+"""One style for the first ten lines, and one for those that reuse their colours."""
 TARGETS_MS = (150.0, 500.0)
-"""For the median and the 99th percentile."""
+"""Targets for the median and the 99th percentile."""
 
 
 class DrillResult(msgspec.Struct, kw_only=True):
-    """One drill. The lists of messages are cut short; the numbers are not."""
+    """The result of one drill. The lists of messages are truncated; the counts are complete."""
 
     drill: str
     heartbeat_ms: int
@@ -34,28 +34,28 @@ class DrillResult(msgspec.Struct, kw_only=True):
     disordered: int = 0
     altered: int = 0
     reads: int = 0
-    """Answers to reads that asked for what was acknowledged."""
+    """Number of reads of acknowledged messages that got a response."""
     stale_reads: int = 0
     digests_equal: bool = False
     rounds: list[RoundResult] = msgspec.field(default_factory=list)
     notes: dict[str, list[float]] = msgspec.field(default_factory=dict)
     outcomes: dict[str, int] = msgspec.field(default_factory=dict)
-    """What the writers' attempts met with, and how often."""
+    """Number of write attempts, by outcome."""
     complaints: dict[str, int] = msgspec.field(default_factory=dict)
-    """Errors in the nodes' logs, and how often."""
+    """Number of errors in the nodes' logs, by message."""
     problems: list[str] = msgspec.field(default_factory=list)
-    """What must not be, in words; the evidence for the numbers above comes first."""
+    """Descriptions of the violations; the evidence for the counts above comes first."""
     skipped: str = ""
-    """Why it could not be tried here."""
+    """Why the drill could not run on this machine."""
 
     @property
     def has_passed(self) -> bool:
-        """Nothing lost, doubled, disordered or unequal, and nothing else went wrong."""
+        """Whether nothing was lost, duplicated, misordered or unequal, and nothing else went wrong."""
         return not self.problems and (self.digests_equal or bool(self.skipped))
 
 
 def build_table(outcomes: Sequence[DrillResult]) -> Table:
-    """Return the outcomes, one line for each drill."""
+    """Build a table with one row for each drill."""
     results_table = Table(
         "drill", "heartbeat/\nelection ms", "rounds", "acknow-\nledged", "lost", "dupli-\ncates", "stale\nreads",
         "digests\nequal", "first write after ms\np50 / p99 / max", "longest time\nwithout writes ms", "slowest\nwrite ms", "",
@@ -84,7 +84,7 @@ def build_table(outcomes: Sequence[DrillResult]) -> Table:
 
 
 def format_notes(outcome: DrillResult) -> list[str]:
-    """Return what else was measured, and what went wrong, line by line."""
+    """Return the additional measurements, logged errors and problems, one per line."""
     logged_errors = [f"in the logs, {count} times: {message}" for message, count in outcome.complaints.items()]
     measured = [f"{what}: {_format_quantiles(values, digits=1)}" for what, values in outcome.notes.items()]
     return [
@@ -103,7 +103,7 @@ def _format_quantiles(values: Sequence[float], *, digits: int = 0) -> str:
 
 
 def merge_results(path: Path, outcomes: Sequence[DrillResult]) -> list[DrillResult]:
-    """Return the outcomes that stand in the file, with those of this run instead of older ones of the same drill."""
+    """Return the results in the file, with those of this run replacing older ones of the same drill."""
     existing = msgspec.json.decode(path.read_bytes(), type=_ResultsFile).results if path.exists() else []
     fresh = {_result_key(outcome): outcome for outcome in outcomes if not outcome.skipped}
     return [*(outcome for outcome in existing if _result_key(outcome) not in fresh), *fresh.values()]
@@ -115,7 +115,7 @@ class _ResultsFile(msgspec.Struct):
 
 
 def write_results(path: Path, machine: dict[str, str], outcomes: Sequence[DrillResult]) -> None:
-    """Keep the outcomes."""
+    """Write the results to `path` as JSON."""
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(msgspec.json.format(msgspec.json.encode(_ResultsFile(machine, list(outcomes))), indent=2) + b"\n")
 
@@ -125,9 +125,9 @@ def _result_key(outcome: DrillResult) -> tuple[str, int, int]:
 
 
 def plot_recovery_times(path: Path, outcomes: Sequence[DrillResult]) -> str:
-    """Draw, for each drill, the share of faults after which a write was accepted within a time.
+    """Plot, for each drill, the cumulative distribution of the time from a fault to the first accepted write.
 
-    Returns the addition to the line that says what was written; empty where matplotlib is not installed.
+    Return a suffix for the line that lists the written files; it is empty if matplotlib is not installed.
     """
     if importlib.util.find_spec("matplotlib") is None:
         return ""

@@ -1,4 +1,4 @@
-"""Whose process is at the other end of a connection, as Linux tells it."""
+"""Find the process at the other end of a local connection, using Linux's /proc."""
 
 import re
 from collections.abc import Iterable
@@ -10,7 +10,7 @@ _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))  # gRPC dials 127.0.0.
 def find_dialler(pids: Iterable[tuple[int, int]], *, from_port: int, to_port: int) -> int | None:
     """Return which of the nodes, given as (node id, process id), owns the connection between two local ports.
 
-    None when none does: it is someone else's, or its owner has ended already.
+    Return None if none does: another process owns the connection, or its owner has already exited.
     """
     inode = _find_socket_inode(from_port, to_port)
     if inode is None:
@@ -19,7 +19,7 @@ def find_dialler(pids: Iterable[tuple[int, int]], *, from_port: int, to_port: in
 
 
 def _find_socket_inode(from_port: int, to_port: int) -> str | None:
-    """Return the socket whose local port is `from_port` and whose remote port is `to_port`."""
+    """Return the inode of the socket whose local port is `from_port` and whose remote port is `to_port`."""
     # The tables have thousands of lines, of connections that have ended, and taking each apart would take too long.
     line = re.compile(rf":{from_port:04X} [0-9A-F]+:{to_port:04X} (?:\S+ +){{6}}(\d+)")
     for table in _TABLES:

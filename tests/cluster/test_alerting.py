@@ -1,4 +1,4 @@
-"""How alerts are watched in a drill: the rules with shorter times, and what is told of those that fired."""
+"""Tests of the alert drill: scaling the durations in the rules, and reporting the alerts that fired."""
 
 from tests.cluster.alerting import FAULTS, TimeSpan, format_rows, scale_rule_times
 

@@ -1,4 +1,4 @@
-"""A drill that finds nothing must be one that could have: made-up histories, each with one thing wrong."""
+"""The drill's checks must be able to detect violations: synthetic histories, each with one defect."""
 
 from pathlib import Path
 

@@ -1,6 +1,6 @@
-"""A few rounds of the drills that matter most; `make drill` runs all of them, and more rounds.
+"""A few rounds of the most important drills; `make drill` runs all of them, with more rounds.
 
-The nodes are more patient here than in `make drill`: what is tested is what becomes of the writes, not how soon.
+The nodes have longer timeouts here than in `make drill`: these tests check what happens to the writes, not how quickly.
 """
 
 import shutil

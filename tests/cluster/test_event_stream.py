@@ -1,4 +1,4 @@
-"""The stream of events over real nodes that are killed: from whichever node it is taken up, nothing is missed or doubled."""
+"""The event stream while real nodes are killed: on whichever node it is resumed, no event is missed or duplicated."""
 
 import asyncio
 import itertools
@@ -15,11 +15,11 @@ from tests.cluster.http_requests import get_header, send_request
 from tests.cluster.waiting import pause
 
 WRITES = 40
-"""Of each phase."""
+"""Number of writes in each phase."""
 
 
 async def write(cluster: Cluster, numbers: range) -> None:
-    """Write messages one after the other, each until it is acknowledged, at whichever node leads."""
+    """Write messages in order to the current leader, retrying each until it is acknowledged."""
     ports = itertools.cycle(list(cluster.ports.values()))
     port = next(ports)
     for number in numbers:
@@ -34,7 +34,7 @@ async def write(cluster: Cluster, numbers: range) -> None:
 
 
 class Reader:
-    """Takes the stream, and takes it up again at another node when it breaks off."""
+    """Reads the event stream, and resumes it on another node when it is interrupted."""
 
     def __init__(self, cluster: Cluster, node_id: int) -> None:
         self.node_id = node_id
@@ -43,7 +43,7 @@ class Reader:
         self._cluster = cluster
 
     async def read_until(self, message_id: str) -> None:
-        """Read on until an event is about that message."""
+        """Read until the event for `message_id` arrives."""
         while message_id not in self.messages:
             with suppress(aiohttp.ClientError, TimeoutError):
                 async for event_id, data in self._events():

@@ -1,4 +1,4 @@
-"""A member whose log alone was lost is replaced like one whose whole disk was."""
+"""A member that lost only its log is replaced like one that lost its whole disk."""
 
 import shutil
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""docs/cluster.md, word for word: its commands form a cluster of real processes, grow it, move it, heal it and recover it."""
+"""Run the commands of docs/cluster.md verbatim: they form, grow, move, repair and recover a cluster of real processes."""
 
 import os
 import re
@@ -23,22 +23,22 @@ COMMAND_S_MAX = 90.0
 BECOMES_S_MAX = 60.0
 POLL_S = 0.05
 PORTS = (3000, 3001, 3002, 3003, 9001, 9002, 9003, 9004)
-"""Those of the page. Each is another one here, which is free."""
+"""The ports used in the manual. The test maps each to a free port."""
 
 
 class Reader:
-    """Does what the page says, in a folder of its own."""
+    """Runs the manual's commands in its own folder."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self._ports = {str(port): str(find_free_port()) for port in PORTS}
         self._exported: list[str] = []
         self._started: dict[str, str] = {}
-        """The line that started each node."""
+        """The command line that started each node."""
         self._nodes: dict[str, subprocess.Popen[bytes]] = {}
 
     def here(self, text: str) -> str:
-        """Return what the page says with the ports and the program of this test."""
+        """Return `text` from the manual with this test's ports and executable substituted."""
         text = text.replace(".venv/bin/engram", "engram")
         text = re.sub(r"\bengram (?=serve|cluster|backup|restore)", f"{sys.executable} -m engram ", text)
         text = re.sub(r"\b(3|9)00\d\b", lambda port: self._ports[port[0]], text)
@@ -47,7 +47,7 @@ class Reader:
         return text
 
     def run(self, command: str) -> str:
-        """Do what one line says, and return what it prints; one that ends with & goes on."""
+        """Run one command line and return its output; a line that ends with & keeps running in the background."""
         if command.startswith("export "):
             self._exported.append(command)
         elif command.endswith("&"):
@@ -62,7 +62,7 @@ class Reader:
         return ""
 
     def start(self, command: str) -> None:
-        """Start a node by its line."""
+        """Start a node with its command line."""
         match = re.search(r"NODE_ID=(\d+)", command)
         name = match[1] if match else "1"
         self._started[name] = command
@@ -73,23 +73,23 @@ class Reader:
             )  # fmt: skip
 
     def stop(self, name: str, number: int = signal.SIGTERM) -> None:
-        """End a node."""
+        """Send a signal to a node and wait until it exits."""
         self._nodes[name].send_signal(number)
         self._nodes[name].wait(COMMAND_S_MAX)
 
     def restart(self, name: str, change: Callable[[str], str] = str) -> None:
-        """Start a node as before, but for `change`."""
+        """Start a node with its previous command line, modified by `change`."""
         self.start(change(self._started[name]))
 
     def close(self) -> None:
-        """End all nodes that run."""
+        """Kill all running nodes."""
         for node in self._nodes.values():
             if node.poll() is None:
                 node.kill()
                 node.wait()
 
     def send_request(self, port: int, path: str, body: object = None) -> bytes:
-        """Return what the node answers that is at `port` of the page; empty when it refuses, or is not there."""
+        """Return the response body from the node at the manual's `port`; empty if the node refuses or is unreachable."""
         data = None if body is None else msgspec.json.encode(body)
         url = self.here(f"http://127.0.0.1:{port}{path}")
         request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
@@ -101,7 +101,7 @@ class Reader:
             return b""
 
     def wait_ready(self, port: int) -> None:
-        """Wait until the node at `port` of the page is ready."""
+        """Wait until the node at the manual's `port` is ready."""
         self.until(lambda: bool(self.send_request(port, "/ready")), f"the node on port {port} is ready")
 
     def write(self, text: str) -> None:
@@ -116,7 +116,7 @@ class Reader:
         self.until(is_written, f"{text!r} is written")
 
     def wait_texts(self, port: int, texts: list[str]) -> None:
-        """Wait until the node at `port` of the page has these messages."""
+        """Wait until the node at the manual's `port` has these messages."""
 
         def has_them() -> bool:
             response = self.send_request(port, "/sessions/s/messages")
@@ -125,11 +125,11 @@ class Reader:
         self.until(has_them, f"the node on port {port} has {texts}")
 
     def logs(self) -> str:
-        """Return the end of what each node wrote."""
+        """Return the tail of each node's log."""
         return "\n".join(f"{log.name}:\n{log.read_text()[-2000:]}" for log in sorted(self.folder.glob("*.log")))
 
     def until(self, holds: Callable[[], bool], claim: str) -> None:
-        """Wait until something holds, and say what nodes wrote if it never does."""
+        """Wait until `holds` returns true; on timeout, fail with the nodes' logs."""
         deadline_s = time.perf_counter() + BECOMES_S_MAX
         while not holds():
             assert time.perf_counter() < deadline_s, f"never: {claim}\n{self.logs()}"
@@ -141,27 +141,27 @@ class Reader:
         return ["bash", "-c", "\n".join([*map(self.here, self._exported), command])]
 
     def _environ(self) -> dict[str, str]:
-        """Return the page's defaults: the node that a command asks is the one on port 3000."""
+        """Return an environment with the manual's defaults: commands contact the node on port 3000."""
         passed = {name: os.environ[name] for name in ("PATH", "HOME", "LANG") if name in os.environ}
         return {**passed, "PYTHONPATH": str(PROJECT), "ENGRAM_BIND_ADDR": self.here("127.0.0.1:3000")}
 
 
 def section(title: str) -> str:
-    """Return a section of the page."""
+    """Return a section of the manual."""
     match = re.search(rf"^## {re.escape(title)}\n(.*?)(?=^## |\Z)", MANUAL.read_text(), re.DOTALL | re.MULTILINE)
     assert match is not None, f"the page has no section {title!r}"
     return match[1]
 
 
 def block(title: str) -> list[str]:
-    """Return the lines of the first block of a section."""
+    """Return the lines of a section's first code block."""
     match = re.search(r"^```\n(.*?)^```", section(title), re.DOTALL | re.MULTILINE)
     assert match is not None, f"{title!r} has no commands"
     return match[1].splitlines()
 
 
 def command(title: str, beginning: str) -> str:
-    """Return the command within a section's text that begins so."""
+    """Return the inline command in a section that starts with `beginning`."""
     match = re.search(rf"`({re.escape(beginning)}[^`]*)`", section(title))
     assert match is not None, f"{title!r} does not say `{beginning}`"
     return match[1]
@@ -222,7 +222,7 @@ def test_cluster_runs_as_documented(reader: Reader) -> None:
 
 
 def _moved(line: str) -> str:
-    """Return node 2's line with another folder and other addresses, and no old one of its own in the list."""
+    """Return node 2's command line with a new folder and new addresses, and without its old address in the peer list."""
     moved = line.replace("9002", "9004").replace("3001", "3003").replace("data/2", "moved")
     return f"CLUSTER_PEERS=1:127.0.0.1:9001,3:127.0.0.1:9003 {moved}"
 

@@ -1,4 +1,4 @@
-"""The network loses what it is told to lose, and nothing else."""
+"""The proxy network blocks the traffic that was cut, and nothing else."""
 
 import asyncio
 import os
@@ -14,14 +14,14 @@ from tests.server_process import find_free_port
 
 WAIT_S = 60.0
 SILENCE_S = 0.1
-"""Long enough for anything on its way within one machine."""
+"""Long enough for any bytes in flight to arrive on one machine."""
 
 DIALLER, LISTENER = 1, 2
 
 
 @dataclass
 class Listening:
-    """What node 2 hears and says; it says what it hears."""
+    """Node 2: an echo server that records what it receives."""
 
     heard: list[bytes] = field(default_factory=list)
 

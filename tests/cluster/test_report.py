@@ -1,4 +1,4 @@
-"""What is kept of the drills, and what is told."""
+"""How drill results are saved and printed."""
 
 from pathlib import Path
 

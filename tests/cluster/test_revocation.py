@@ -1,4 +1,4 @@
-"""A revoked key on real nodes: once that is acknowledged no node serves it, whoever leads and whatever was in flight."""
+"""Key revocation on real nodes: once it is acknowledged, no node accepts the key, whichever leads and whatever was in flight."""
 
 import asyncio
 from collections.abc import Mapping
@@ -12,11 +12,11 @@ from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.waiting import pause
 
 ENDED_S = 30
-"""For a stream to end: a second, on a machine with time."""
+"""Time allowed for a stream to close; it takes a second on an idle machine."""
 
 
 class Client:
-    """Asks any node, with any key."""
+    """Sends requests to any node, with any key."""
 
     def __init__(self, http: aiohttp.ClientSession, cluster: Cluster) -> None:
         self._http = http
@@ -34,7 +34,7 @@ class Client:
             return created_key
 
     async def write_until_refused(self, node_id: int, key: str, revoked: asyncio.Event) -> int:
-        """Write through a node; return how many writes were acknowledged, none of them sent after the revocation was."""
+        """Write through a node until refused; return the acknowledged count. No write sent after `revoked` is set may succeed."""
         acknowledged = 0
         while True:
             is_late = revoked.is_set()

@@ -1,4 +1,4 @@
-"""Clients do not lose what they were promised, and notice when a node does."""
+"""The workload's clients keep track of acknowledged writes, and detect when a node loses one."""
 
 import asyncio
 import random

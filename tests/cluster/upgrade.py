@@ -1,4 +1,4 @@
-"""A released version is replaced by this one, node by node, while clients write; each version leads for a time in between."""
+"""Drill: a rolling upgrade from a released version to this one while clients write. Each version leads for a time."""
 
 import os
 
@@ -9,17 +9,17 @@ from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, chec
 from tests.cluster.workload import WorkloadOptions
 
 RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
-"""The commit that the nodes begin with: 95d9928 or 81004bc. Whatever they wrote, and whoever talks to them, has to work for ever."""
+"""The commit that the nodes initially run: 95d9928 or 81004bc. Their data and their clients must stay supported forever."""
 MISSED_SESSIONS = 5
-"""More than a leader keeps in memory for a node that is a little late."""
+"""More than a leader keeps in memory for a slightly lagging node."""
 
 PLAN = ClusterOptions(revision=RELEASED_REVISION)
 WORKLOAD_OPTIONS = WorkloadOptions(pause_s=0.05, timeout_s=5.0)
-"""Nodes that start take the processors of the others: who asks again too soon only adds to it."""
+"""Starting nodes take CPU time from the others, and clients that retry too soon only add to the load."""
 
 
 async def upgrade(context: DrillContext) -> None:
-    """Upgrade all nodes. The first goes back for a while; the last is away, and gets what the others wrote as a snapshot."""
+    """Upgrade all nodes. The first is rolled back for a while; the last misses writes and catches up from a snapshot."""
     cluster, new_feature_client = context.cluster, NewFeatureClient()
     first, second, last = context.rng.sample(sorted(cluster.ports), 3)
     async with DeletingClient(cluster.ports, context.rng) as deleting_client:
@@ -42,7 +42,7 @@ async def upgrade(context: DrillContext) -> None:
 async def _restart_as_version(
     context: DrillContext, node_id: int, *, is_older: bool, missed: NewFeatureClient | None = None
 ) -> None:
-    """Stop a node as an operator does, and start it as one of the versions. What `missed` writes comes as a snapshot."""
+    """Stop a node with SIGTERM and start it as the old or new version. The writes of `missed` reach it in a snapshot."""
     cluster = context.cluster
     await context.let_clients_write()
     fault = context.begin_fault(node_id)

@@ -1,4 +1,4 @@
-"""Clients of a cluster that is upgraded: one that deletes, and one that uses what only the new version knows."""
+"""Clients for the upgrade drill: one that deletes, and one that uses features of the new version."""
 
 import asyncio
 import random
@@ -15,22 +15,22 @@ from tests.cluster.waiting import pause
 from tests.cluster.workload import FailoverClient, WorkloadOptions
 
 LONG_TIMEOUT_OPTIONS = WorkloadOptions(timeout_s=20.0)
-"""A deletion is answered when the text is gone from the disk."""
+"""A deletion gets its response only after the text is erased from disk."""
 PAUSE_S = 0.05
 DELETED_EVERY = 8
-"""Sessions, of which one is deleted as a whole."""
+"""One in this many sessions is deleted entirely."""
 PICTURE_BYTES = 1536 * 1024
 LONG_BYTES = 1024 * 1024
-"""The longest text of a message. The released version itself accepts a quarter of it."""
+"""Maximum size of a message's text. The released version accepts a quarter of that."""
 DOCUMENT, FORGOTTEN_DOCUMENT = "/documents/pioneer/state", "/documents/pioneer.own/state"
 
 
 class DeletingClient:
-    """Writes batches and facts, deletes some of them, and remembers what has to be left."""
+    """Writes batches and facts, deletes some of them, and records what must remain."""
 
     def __init__(self, ports: Mapping[int, int], rng: random.Random) -> None:
         self.messages: dict[str, list[str]] = {}
-        """Texts that each session must have, in order; none: it was deleted."""
+        """The texts that each session must have, in order; empty if the session was deleted."""
         self.facts: dict[str, list[str]] = {}
         self._caller = FailoverClient(ports, rng, LONG_TIMEOUT_OPTIONS)
         self._stopping = asyncio.Event()
@@ -77,16 +77,16 @@ class DeletingClient:
 
 
 class NewFeatureClient:
-    """Sends batches with everything that the released version does not know, and deletes one message of each."""
+    """Sends batches that use every feature the released version lacks, and deletes one message of each."""
 
     def __init__(self) -> None:
         self.sent: dict[str, list[dict[str, Any]]] = {}
-        """What each session must have: fields of its messages, as they are given back."""
+        """The expected message fields of each session, as the API returns them."""
         self.document: Mapping[str, int] | None = None
         """The value that DOCUMENT must have."""
 
     async def write(self, cluster: Cluster) -> None:
-        """Write one session, by way of nodes of the new version alone."""
+        """Write one session, using only nodes of the new version."""
         session_id = f"pioneer-{len(self.sent)}"
         drafts = [_build_draft(session_id, number) for number in range(3)]
         long = {"id": "long", "role": "user", "content": f"{session_id} " + "long text " * (LONG_BYTES // 10 - 10)}
@@ -109,7 +109,7 @@ class NewFeatureClient:
         ]
 
     async def change_documents(self, cluster: Cluster) -> None:
-        """Write a document, and forget a user: refused while a node could not read that, and done once all can."""
+        """Write a document and forget a user. Both must be refused while any node is too old to read them, then succeed."""
         value = {"sessions": len(self.sent)}
         forgotten = {"value": value, "user_id": "pioneer"}
         for request in (
@@ -124,7 +124,7 @@ class NewFeatureClient:
 async def _send_to_new_leader(
     cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False
 ) -> None:
-    """Have a node of the new version do it, which leads, or is made to lead again; with `is_too_new` it must refuse."""
+    """Send a request to a new-version leader, transferring leadership if needed. With `is_too_new`, expect a refusal."""
     while True:
         leader = await cluster.find_leader()
         if leader in cluster.old_version_ids:
@@ -156,7 +156,7 @@ def _build_draft(session_id: str, number: int) -> dict[str, Any]:
 async def check_remaining_data(
     cluster: Cluster, deleting_client: DeletingClient, new_feature_client: NewFeatureClient
 ) -> list[str]:
-    """Return what any node has otherwise than the two left it."""
+    """Return the differences between each node's data and what the two clients expect."""
     problems: list[str] = []
     for node_id, port in cluster.ports.items():
         async with HttpConnection.connect(port) as connection:

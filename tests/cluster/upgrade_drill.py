@@ -4,7 +4,7 @@
     python -m tests.cluster.upgrade_drill --rounds 10 --seed 7      ten, each in another order
     UPGRADE_FROM=81004bc python -m tests.cluster.upgrade_drill      from that release, not from the first
 
-What is done is told in `upgrade`, and how clients are looked after in `drill`.
+See `upgrade` for the steps, and `drill` for how the clients' writes are checked.
 """
 
 import argparse
@@ -16,7 +16,7 @@ from tests.cluster import drill
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Upgrade one cluster after the other; the exit code is 1 when a promise was broken. Other arguments are the drill's."""
+    """Upgrade clusters one after another; the exit code is 1 if a guarantee was violated. Other arguments go to `drill`."""
     parser = argparse.ArgumentParser(prog="upgrade_drill", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--rounds", type=int, default=1, help="clusters to upgrade")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))

@@ -1,4 +1,4 @@
-"""Waiting in a drill: for a thing to become so, and for a moment that the seed picked."""
+"""Waiting in drills: for a condition, or for a duration chosen by the seed."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -7,11 +7,11 @@ POLL_S = 0.02
 
 
 class WaitTimeoutError(AssertionError):
-    """What had to become so did not, in the time that it was given."""
+    """A condition did not become true in time."""
 
 
 async def pause(seconds: float) -> None:
-    """Let the others run for so long: a client's time to think, or to wait before it tries again."""
+    """Let other tasks run for `seconds`: a client's think time, or its delay before a retry."""
     over = asyncio.Event()
     timer = asyncio.get_running_loop().call_later(seconds, over.set)
     try:
@@ -23,10 +23,10 @@ async def pause(seconds: float) -> None:
 async def wait_until(
     condition: Callable[[], Awaitable[bool]], claim: str, *, within_s: float, every_s: float = POLL_S
 ) -> None:
-    """Ask again and again until `condition` says yes.
+    """Poll until `condition` returns true.
 
     Raises:
-        NeverError: It does not within `within_s`; the message is `claim`.
+        WaitTimeoutError: It does not within `within_s`; the message contains `claim`.
     """
     try:
         async with asyncio.timeout(within_s):

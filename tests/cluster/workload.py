@@ -1,8 +1,8 @@
-"""Clients that write all the time, as clients should: one message after the other, and the same one until it is taken.
+"""Well-behaved clients that write continuously: one message at a time, each retried until it is accepted.
 
-Each writer has a session of its own and goes on with another node, and the same message ids, whenever a node refuses,
-is gone, or does not answer in time. So every message it ever sent is acknowledged in the end, and stands in the
-session once and in the order of sending, whatever happened to the nodes.
+Each writer has its own session. Whenever a node refuses, is down, or times out, the writer retries on another node with the
+same message ids. So every message it sent is eventually acknowledged, and is stored in the session exactly once and in the
+order of sending, whatever happened to the nodes.
 """
 
 import asyncio
@@ -22,11 +22,11 @@ from tests.cluster.waiting import pause, wait_until
 
 BATCH_MESSAGES = 5
 FINISH_S_MAX = 60.0
-"""How long the writers may need, once all is healed, for what they have begun."""
+"""Time allowed for the writers to finish their pending writes after all faults are undone."""
 
 
 class GuaranteeViolationError(AssertionError):
-    """A node answered what no client may ever see."""
+    """A node returned a response that no client may ever see."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,21 +35,21 @@ class WorkloadOptions:
 
     writers: int = 8
     pause_s: float = 0.010
-    """Between two writes of a writer: with none, the machine's cores are what is measured."""
+    """Pause between two writes of one writer. Without it, the drill measures the machine's CPU capacity."""
     retry_s: float = 0.005
     timeout_s: float = 0.5
-    """A node that has not answered by then is taken for dead. Sending again costs nothing, as ids make it one write."""
+    """A node that has not responded by then is presumed dead. Retrying is harmless: message ids make writes idempotent."""
     batch_share: float = 0.1
     text_bytes: int = 100
     read_every_s: float = 0.025
 
 
 class Acknowledgement(NamedTuple):
-    """A write that was promised to be durable."""
+    """A write that a node acknowledged as durable."""
 
     ids: tuple[str, ...]
     node_id: int
-    """Who promised it."""
+    """The node that acknowledged the write."""
     begun_s: float
     """When it was first sent, by the clock of `perf_counter`."""
     at_s: float
@@ -63,32 +63,32 @@ class Acknowledgement(NamedTuple):
 
 
 def build_message_text(session_id: str, message_id: str, size_bytes: int) -> str:
-    """Return what a message says, so that it can be told apart from any other."""
+    """Return a text that distinguishes this message from all others."""
     text = f"message {message_id} of {session_id} says that "
     return text + "it was acknowledged " * (max(0, size_bytes - len(text)) // 20)
 
 
 class FailoverClient:
-    """A client's way to the nodes: one connection, to the node that it thinks leads."""
+    """A client with one connection, to the node that it believes to be the leader."""
 
     def __init__(self, ports: Mapping[int, int], rng: random.Random, options: WorkloadOptions) -> None:
         self.node_id = rng.choice(sorted(ports))
-        """Whom it asks next."""
+        """The node that gets the next request."""
         self.avoided_ids: Collection[int] = ()
-        """Nodes that it has been told not to ask."""
+        """Nodes that this client must not contact."""
         self.outcomes: Counter[str] = Counter()
         self.failures: list[str] = []
-        """Answers that say that a node is broken. Another may not be, so a client goes on; but no fault excuses them."""
+        """Responses that show that a node is broken. The client continues with another node, but no fault excuses them."""
         self._ports = ports
         self._options = options
         self._connection: HttpConnection | None = None
         self._connected_to = 0
 
     async def attempt(self, request: bytes, accepted: Collection[int]) -> HttpResponse | None:
-        """Ask once, following one redirect; None when it has to be tried again, with another node.
+        """Send the request once, following one redirect; return None if it must be retried on another node.
 
         Raises:
-            BrokenPromiseError: The answer is none of those that a client must expect.
+            GuaranteeViolationError: The response is not one that a client must expect.
         """
         response: HttpResponse | None = None
         for _ in range(2):
@@ -113,7 +113,7 @@ class FailoverClient:
         return None
 
     def switch_node(self) -> None:
-        """Turn to the next node."""
+        """Switch to the next node."""
         candidates = [node_id for node_id in sorted(self._ports) if node_id not in self.avoided_ids] or sorted(
             self._ports
         )
@@ -126,7 +126,7 @@ class FailoverClient:
             self._connection = None
 
     async def _send(self, request: bytes) -> HttpResponse | None:
-        """Return the answer of the node, None if it has none in time."""
+        """Return the node's response, or None if none arrives in time."""
         try:
             async with asyncio.timeout(self._options.timeout_s):
                 if self._connection is None or not self._connection.is_open or self._connected_to != self.node_id:
@@ -144,7 +144,7 @@ class FailoverClient:
         return None
 
     def _follow_redirect(self, response: HttpResponse) -> bool:
-        """Turn to the node that a redirect names; return whether that is one to ask."""
+        """Switch to the node that a redirect names; return whether that node may be contacted."""
         location = get_header(response, b"location")
         assert location is not None, f"node {self.node_id} redirects to nowhere"
         port = urlsplit(location.decode()).port
@@ -170,7 +170,7 @@ class Writer:
         self._asking: asyncio.Task[None] | None = None
 
     async def run(self, stopping: asyncio.Event) -> None:
-        """Write until told to stop, and finish what was begun."""
+        """Write until `stopping` is set, finishing the pending write."""
         try:
             while not stopping.is_set():
                 await self._write(self._next_ids())
@@ -200,7 +200,7 @@ class Writer:
 
 
 class Reader:
-    """Asks random nodes for what was just acknowledged: an answer without it is a lie."""
+    """Reads just-acknowledged messages from random nodes. A response without the message is a stale read."""
 
     def __init__(
         self, caller: FailoverClient, rng: random.Random, options: WorkloadOptions, writers: Sequence[Writer]
@@ -208,14 +208,14 @@ class Reader:
         self.caller = caller
         self.stale: list[str] = []
         self.answered: Counter[str] = Counter()
-        """Reads that got an answer, by kind."""
+        """Number of reads that got a response, by kind."""
         self.unanswered: Counter[str] = Counter()
         self._rng = rng
         self._options = options
         self._writers = writers
 
     async def run(self, stopping: asyncio.Event, ports: Mapping[int, int]) -> None:
-        """Read until told to stop."""
+        """Read until `stopping` is set."""
         try:
             while not stopping.is_set():
                 await pause(self._options.read_every_s)
@@ -245,7 +245,7 @@ class Reader:
 
 
 class Workload:
-    """Writers and readers that run while something happens to the nodes."""
+    """Writers and readers that run while faults are injected."""
 
     def __init__(self, ports: Mapping[int, int], rng: random.Random, options: WorkloadOptions) -> None:
         self._ports = ports
@@ -255,8 +255,10 @@ class Workload:
             for number in range(options.writers)
         ]
         self._informed_writer = Writer("s-informed", FailoverClient(ports, rng, options), rng, options)
-        """The one who is told at once when a node fails, as a client is whose connection breaks. It measures when
-        writing is possible again, where the others measure how soon they notice."""
+        """The writer that is notified as soon as a node fails, like a client whose connection breaks.
+
+        It measures when writing is possible again; the others measure how soon clients notice.
+        """
         self.writers.append(self._informed_writer)
         self.readers = [Reader(FailoverClient(ports, rng, options), rng, options, self.writers) for _ in range(2)]
         self._stopping = asyncio.Event()
@@ -289,21 +291,21 @@ class Workload:
         return sum(len(done.ids) for done in self.acknowledgements())
 
     def acknowledgements(self) -> Iterator[Acknowledgement]:
-        """Yield all of them, in no order."""
+        """Yield the acknowledgements of all writers, in no particular order."""
         for writer in self.writers:
             yield from writer.acknowledged
 
     def outcomes(self) -> Counter[str]:
-        """Return what the writers were answered, and how often."""
+        """Count the writers' attempts by outcome."""
         return sum((writer.caller.outcomes for writer in self.writers), Counter())
 
     def failures(self) -> list[str]:
-        """Return what was answered, to writers and readers, that no fault of a node excuses."""
+        """Return the responses, to writers and readers, that no injected fault excuses."""
         callers = [writer.caller for writer in self.writers] + [reader.caller for reader in self.readers]
         return [failure for caller in callers for failure in caller.failures]
 
     def avoid_nodes(self, node_ids: Collection[int]) -> None:
-        """Tell the informed client which nodes have failed; nobody else."""
+        """Notify only the informed writer that these nodes have failed."""
         caller = self._informed_writer.caller
         caller.avoided_ids = frozenset(node_ids)
         if caller.node_id in caller.avoided_ids:
@@ -311,10 +313,10 @@ class Workload:
             caller.disconnect()  # what it waits for there ends with an error, and it goes on
 
     async def wait_written(self, since_s: float, *, excluded_ids: Collection[int], within_s: float) -> float:
-        """Return when the first write after `since_s` was acknowledged by none of the nodes `excluded_ids`.
+        """Wait until a node not in `excluded_ids` acknowledges a write after `since_s`; return the time of the first such write.
 
         Raises:
-            NeverError: None was within `within_s`.
+            WaitTimeoutError: There was none within `within_s`.
         """
 
         async def is_written() -> bool:
@@ -335,14 +337,14 @@ class Workload:
         return min(times_s, default=None)
 
     def longest_gap_s(self, from_s: float, to_s: float) -> float:
-        """Return the longest time without any acknowledgement that ended, or lasted, between these moments."""
+        """Return the longest period without any acknowledgement that overlaps the interval from `from_s` to `to_s`."""
         times_s = [done.at_s for writer in self.writers for done in _acknowledged_since(writer.acknowledged, from_s)]
         before_s = [at_s for writer in self.writers if (at_s := _last_acknowledged_before(writer, from_s)) is not None]
         marks_s = [max(before_s, default=from_s), *sorted(at_s for at_s in times_s if at_s <= to_s), to_s]
         return max(later - earlier for earlier, later in itertools.pairwise(marks_s))
 
     def slowest_s(self, from_s: float, to_s: float) -> float:
-        """Return the longest wait of a client whose write was under way between these moments."""
+        """Return the highest latency of the writes that were in flight between `from_s` and `to_s`."""
         waits_s = [
             done.latency_s
             for writer in self.writers
@@ -353,12 +355,12 @@ class Workload:
 
 
 def get_log_index(response: HttpResponse) -> int:
-    """Return an answer's Engram-Index, 0 without one."""
+    """Return a response's Engram-Index header, or 0 if it has none."""
     return int(get_header(response, b"engram-index") or 0)
 
 
 def _acknowledged_since(acknowledged: Sequence[Acknowledgement], from_s: float) -> Iterator[Acknowledgement]:
-    """Yield those after `from_s`, newest first: a writer's are in order, and most are older."""
+    """Yield the acknowledgements after `from_s`, newest first: a writer's list is sorted, and most entries are older."""
     for done in reversed(acknowledged):
         if done.at_s < from_s:
             return

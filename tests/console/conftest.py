@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 
 
 LOOK_MS = 30_000
-"""How long a page may take to show what is expected: a busy machine is slow, and how fast the console is, others measure."""
+"""How long a page may take to show what is expected. A busy machine is slow, and the console's speed is measured elsewhere."""
 
 
 @pytest.fixture(scope="session")
 def browser() -> Iterator["Browser"]:
-    """Chromium, as the system has it."""
+    """Launch the system's Chromium."""
     playing = pytest.importorskip(
         "playwright.sync_api", reason="NOT CHECKED: the console in a browser; `make console` does"
     )
@@ -32,7 +32,10 @@ def browser() -> Iterator["Browser"]:
 
 @pytest.fixture
 def page(browser: "Browser", node: ServerProcess) -> Iterator["Page"]:
-    """A page that may ask the node alone, and whose faults are faults. Each module of tests has a `node` of its own."""
+    """Yield a page that fails the test on script errors, dialogs, and requests to anything but the node.
+
+    Each test module provides its own `node` fixture.
+    """
     context = browser.new_context(viewport={"width": 1280, "height": 900}, base_url=node.url)
     page = context.new_page()
     faults: list[str] = []

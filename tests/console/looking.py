@@ -1,4 +1,4 @@
-"""How tests ask a node, and wait for what a person sees."""
+"""Helpers that call a node's API and wait for the console to render."""
 
 import json
 import urllib.request
@@ -9,11 +9,11 @@ from playwright.sync_api import Page, expect
 from tests.server_process import ServerProcess
 
 HOSTILE = '<img src=x onerror="document.title=1"><script>document.title=2</script>\u202e'
-"""Somebody who talks to an agent writes this."""
+"""Malicious markup that a user could send to an agent."""
 
 
 def call_api(node: ServerProcess, method: str, path: str, body: Any = None, request_id: str = "r") -> Any:
-    """Return the answer of a node."""
+    """Send a request to the node and return the JSON response."""
     headers = {"Content-Type": "application/json", "X-Request-ID": request_id}
     request = urllib.request.Request(
         node.url + path, method=method, data=None if body is None else json.dumps(body).encode(), headers=headers
@@ -24,7 +24,7 @@ def call_api(node: ServerProcess, method: str, path: str, body: Any = None, requ
 
 
 def open_screen(page: Page, fragment: str) -> Page:
-    """Open a place and return the page once all of it is there."""
+    """Open the screen at `fragment` and return the page once it has fully loaded."""
     page.goto(f"/{fragment}")
     wait_until_idle(page)
     return page

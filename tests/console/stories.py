@@ -1,6 +1,6 @@
-"""Conversations of some people with their agents, for the pictures of the manual and the tests that ask what a person would ask.
+"""Sample conversations between users and their agents, for the manual's screenshots and for tests of typical console tasks.
 
-A node gets them as an export, which keeps the times: what was said yesterday was said yesterday.
+They are imported as an export file, which preserves their timestamps.
 """
 
 import json
@@ -17,8 +17,8 @@ from engram.util.clock import SystemClock
 class Story(NamedTuple):
     """A conversation.
 
-    A line begins with who speaks: `>` the user, `<` the agent, `+` a fact that is kept, `@` a tool that the agent calls, with
-    its arguments, and `=` what the tool said.
+    The first character of a line gives its kind: `>` the user, `<` the agent, `+` a pinned fact, `@` a tool call with its
+    arguments, and `=` the tool's result.
     """
 
     session_id: str
@@ -99,7 +99,7 @@ STORIES: Final = (
 )  # fmt: skip
 
 MINUTES: Final = 2
-"""Between two lines."""
+"""The time between two lines."""
 
 STATEMENTS: Final = (
     ("lives_in", "Lisbon", "weekend", "weekend-0"),
@@ -107,11 +107,11 @@ STATEMENTS: Final = (
     ("works_as", "architect", "job", "job-0"),
     ("has_brother", "Tiago", "job", "job-2"),
 )
-"""What an agent states about Ann, and the message that says it."""
+"""Statements that an agent records about Ann, each with its source message."""
 
 
 def import_stories(url: str) -> None:
-    """Import the conversations into a node, and state what is known of Ann."""
+    """Import the conversations into a node, and record the statements about Ann."""
     export = b"".join(_export(STORIES))
     assert _post(f"{url}/import", export, "application/x-ndjson")["refused"] == 0
     for relation, target, session_id, message_id in STATEMENTS:

@@ -1,4 +1,4 @@
-"""Three nodes in containers, as `make cluster` runs them: where there is Docker, and when it is asked for."""
+"""Three nodes in containers, as `make cluster` runs them. Requires Docker, and runs only on request."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""What `scripts/cluster-verify.sh digests` says of three real nodes, of which one's read models are altered."""
+"""The output of `scripts/cluster-verify.sh digests` for three real nodes, one of which has altered read models."""
 
 import asyncio
 import os

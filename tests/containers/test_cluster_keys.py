@@ -1,4 +1,4 @@
-"""The scripts for a cluster in containers, on three real nodes that ask for a key from their first moment."""
+"""The container cluster scripts, run against three real nodes that require a key from the start."""
 
 import asyncio
 import os
@@ -13,7 +13,7 @@ SCRIPTS = Path(__file__).parents[2] / "scripts"
 KEY = "k" * 40
 
 PASSED = ("election", "replication", "redirect", "linearizable", "metrics", "summary", "knowledge")
-"""What does not need containers to be killed."""
+"""The criteria that do not require killing containers."""
 
 
 def run(cluster: Cluster, script: str, **environ: str) -> subprocess.CompletedProcess[str]:

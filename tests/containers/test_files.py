@@ -1,4 +1,4 @@
-"""What the container files say: settings that exist, and only what old and new builders and Compose take."""
+"""The container files use only existing settings, and only syntax that old and new builders and Compose versions accept."""
 
 import os
 import re
@@ -17,12 +17,12 @@ COMPOSE_FILES = [pytest.param(ONE, id="one"), pytest.param(CLUSTER, id="cluster"
 
 
 def variables(path: Path) -> dict[str, str]:
-    """Return the names that a compose file takes from outside, with their defaults."""
+    """Return the variables that a compose file interpolates, with their defaults."""
     return dict(re.findall(r"\$\{([A-Z0-9_]+):-([^}]*)\}", path.read_text()))
 
 
 def environment(path: Path, service: str, overrides: Mapping[str, str]) -> dict[str, str]:
-    """Return what a node is told when `overrides` is set outside: what all share, and what is its own."""
+    """Return a node's environment, both shared and service-specific, when `overrides` is set on the host."""
     text = path.read_text()
     shared = text[text.index("x-settings") : text.index("x-redis")] if "x-settings" in text else ""
     own = re.search(rf"^  {service}:\n(.*?)^  \w", text, re.MULTILINE | re.DOTALL)
@@ -80,7 +80,7 @@ OF_THE_FILES = {
     "ENGRAM_BIND_ADDR", "ENGRAM_DATA_DIR", "RAFT_DB_PATH", "REDIS_URL", "NODE_ID", "RAFT_ADDR", "RAFT_ADVERTISE_ADDR",
     "ENGRAM_ADVERTISE_ADDR", "CLUSTER_PEERS", "CLUSTER_HTTP_PEERS",
 }  # fmt: skip
-"""What follows from their ports, volumes and services."""
+"""Settings that follow from the compose files' ports, volumes and services."""
 
 OF_A_CLUSTER = {"RAFT_TLS", "RAFT_TLS_DIR", "ENGRAM_HEARTBEAT_MS", "ENGRAM_ELECTION_MS", "ENGRAM_REPLACE_LOST_DISKS"}
 
@@ -88,7 +88,7 @@ OF_A_CLUSTER = {"RAFT_TLS", "RAFT_TLS_DIR", "ENGRAM_HEARTBEAT_MS", "ENGRAM_ELECT
 class TestCompose:
     @pytest.mark.parametrize(("path", "service", "others"), [(ONE, "engram", OF_A_CLUSTER), (CLUSTER, "node-1", set())])
     def test_every_setting_reaches_the_node(self, path: Path, service: str, others: set[str]) -> None:
-        """Compose reads `.env` for the file's own `${...}` alone: a container gets what its environment names."""
+        """Compose reads `.env` only to interpolate `${...}`: a container gets only the variables listed in its environment."""
         setting_names = {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others
         overrides = {name: f"said of {name}" for name in setting_names}
 

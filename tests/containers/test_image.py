@@ -1,4 +1,4 @@
-"""The image's commands, with nothing that they may write to but the data folder and /tmp: where there is Docker, and when it is asked for."""
+"""Run the image's commands with only the data folder and /tmp writable. Requires Docker, and runs only on request."""
 
 import os
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 IMAGE = os.environ.get("NODE_IMAGE", "engram:local")
-"""As the compose files name it."""
+"""The image name that the compose files use."""
 
 CONFINED = [
     "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--user=10001:10001", "--network=none",
@@ -28,7 +28,7 @@ if touch /usr/local/x 2>/dev/null; then echo 'the image can be written to'; exit
 @pytest.mark.drill
 @pytest.mark.timeout(600)
 def test_commands_run_as_a_user_that_can_write_nothing_else() -> None:
-    """The cluster's test has built the image, where it can be."""
+    """The cluster test has already built the image, where that is possible."""
     try:
         subprocess.run(["docker", "image", "inspect", IMAGE], capture_output=True, check=True)
     except (FileNotFoundError, subprocess.CalledProcessError):

@@ -1,4 +1,4 @@
-"""What every embedder promises, wherever it runs: one suite, run by each of them."""
+"""Contract tests that every embedder must pass, wherever it runs."""
 
 import asyncio
 from collections.abc import Sequence
@@ -29,7 +29,7 @@ def lengths(vectors: Matrix) -> list[float]:
 
 
 class EmbedderContract:
-    """Subclasses give a fixture `embedder`; one that answers at once is asked for queries as `query_embedder`."""
+    """Subclasses provide the fixture `embedder`, and override `query_embedder` if queries use a synchronous embedder."""
 
     @pytest.fixture
     def query_embedder(self, embedder: RemoteEmbedder) -> Embedder:

@@ -1,4 +1,4 @@
-"""What short-term and core memory promise, wherever they are kept: the same events in, the same reads out."""
+"""Contract tests for short-term and core memory: the same events must give the same reads in every store."""
 
 import asyncio
 from typing import Protocol
@@ -10,10 +10,10 @@ from tests.projections.histories import appended, created, deleted, embedded, pi
 
 
 class ShortTerm(Protocol):
-    """A store, with the log that it is fed from in front of it."""
+    """A store together with the log that feeds it."""
 
     async def write(self, *events: Event) -> None:
-        """Let one entry of `events` be applied; reads see it when this returns."""
+        """Apply `events` as one entry. Reads see it when this returns."""
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages and its facts; None when it is unknown."""
@@ -23,7 +23,7 @@ class ShortTerm(Protocol):
 
 
 class ShortTermContract:
-    """Tests of a `ShortTerm`; a class that inherits it says which, with a fixture `memory`."""
+    """Tests of a `ShortTerm`. Subclasses provide the implementation as the fixture `memory`."""
 
     async def ids(self, memory: ShortTerm, session_id: str = "s", limit: int = 20) -> list[str]:
         conversation = await memory.conversation(session_id, TENANT_DEFAULT, limit)

@@ -1,6 +1,6 @@
-"""What every `Storage` promises to Raft, as tests; each implementation is run through all of them.
+"""Contract tests for Raft's `Storage`, which every implementation must pass.
 
-`Written` is how the suite writes: the protocol has only the side that Raft reads.
+The suite writes through `Written`, because `Storage` has only the methods that Raft reads with.
 """
 
 from collections.abc import Sequence
@@ -15,23 +15,23 @@ MEMBERS = ConfState(voters=(1, 2, 3))
 
 
 class Written(Protocol):
-    """A storage and the ways to fill it."""
+    """A storage and the methods that write to it."""
 
     @property
     def storage(self) -> Storage:
-        """What Raft reads."""
+        """The storage that Raft reads."""
 
     async def append(self, entries: Sequence[Entry]) -> None:
-        """Add `entries` in place of whatever is at their first index and beyond."""
+        """Append `entries`, replacing existing entries from their first index on."""
 
     async def set_hard_state(self, hard_state: HardState) -> None:
         """Record the state."""
 
     async def make_snapshot(self, index: int, members: ConfState) -> None:
-        """Make entry `index`, where `members` belonged to the cluster, the snapshot; all entries stay."""
+        """Create a snapshot at `index` with the membership `members`, and keep all entries."""
 
     async def compact(self, index: int, members: ConfState) -> None:
-        """Make entry `index`, where `members` belonged to the cluster, the snapshot, and let the log begin after it."""
+        """Create a snapshot at `index` with the membership `members`, and discard the entries up to it."""
 
 
 def entry(index: int, term: int, size: int = 0) -> Entry:
@@ -40,7 +40,7 @@ def entry(index: int, term: int, size: int = 0) -> Entry:
 
 
 class StorageContract:
-    """The suite. A subclass gives the fixture `written`, empty."""
+    """The contract tests. Subclasses provide an empty storage as the fixture `written`."""
 
     async def test_a_new_log_has_no_entry_and_term_0(self, written: Written) -> None:
         storage = written.storage

@@ -1,4 +1,4 @@
-"""What a store of vectors promises, wherever they are kept: the same events in, the same neighbours out."""
+"""Contract tests for vector stores: the same events must give the same neighbours in every store."""
 
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
@@ -16,7 +16,7 @@ ALL = SearchScope("default")
 
 
 class Neighbour(NamedTuple):
-    """A chunk that a vector is near to."""
+    """A chunk returned by a nearest-neighbour search."""
 
     session_id: str
     message_id: str
@@ -24,14 +24,14 @@ class Neighbour(NamedTuple):
     log_index: int
     """The entry that gave it its vector."""
     similarity: float
-    """Cosine."""
+    """The cosine similarity."""
 
 
 class Vectors(Protocol):
-    """A store, with the log that it is fed from in front of it."""
+    """A store together with the log that feeds it."""
 
     async def write(self, *events: Event) -> None:
-        """Let one entry of `events` be applied, and everything that it forgets be erased; reads see it then."""
+        """Apply `events` as one entry and erase everything that it forgets. Reads see it when this returns."""
 
     async def nearest(self, query: npt.NDArray[np.float32], scope: SearchScope, k: int) -> Sequence[Neighbour]:
         """Return the `k` chunks of `scope` nearest to `query`, the nearest first."""
@@ -54,7 +54,7 @@ def embedded(
 
 
 class VectorsContract:
-    """Tests of `Vectors`; a class that inherits it says which, with a fixture `vectors`."""
+    """Tests of `Vectors`. Subclasses provide the implementation as the fixture `vectors`."""
 
     async def ids(self, vectors: Vectors, scope: SearchScope = ALL) -> list[tuple[str, str]]:
         neighbours = await vectors.nearest(as_query(1), scope, 100)

@@ -1,14 +1,14 @@
-"""Kill a server under load, again and again, and look for every message that it acknowledged.
+"""Repeatedly kill a server under load, and check that every acknowledged message survives.
 
     python -m tests.crash.crash --rounds 20 --seed 7
 
-Eight clients write over HTTP, one by one and in small batches, each into a session of its own. Some time after the first
-acknowledgement, which the seed picks, the server is killed (SIGKILL: no handler runs, no buffer is flushed) and started
-again, now and then killed once more while it starts. Then:
+Eight clients write over HTTP, single messages and small batches, each into its own session. After the first acknowledgement,
+and a delay that the seed picks, the server is killed (SIGKILL: no handler runs, no buffer is flushed) and restarted.
+Sometimes it is killed once more during startup. Then the drill checks that:
 
-* every acknowledged message stands exactly once, in its order, among the session's messages and in its context;
-* it is found by a search for the one word that only it has, once;
-* a write whose answer never came was done once or not at all, and sending it again makes it once.
+* every acknowledged message appears exactly once, in order, in the session's messages and in its context;
+* a search for the message's unique word finds it exactly once;
+* a write that got no response was applied once or not at all, and is stored exactly once after a retry.
 """
 
 import argparse
@@ -38,38 +38,38 @@ CLIENTS = 8
 BATCH_MESSAGES = 5
 BATCH_SHARE = 0.2
 SEARCHES_MAX = 25
-"""Searches a session and round: the newest messages, which a crash endangers most."""
+"""Searches per session and round. They cover the newest messages, which a crash endangers most."""
 
 KILL_AFTER_S = (0.05, 1.0)
-"""Counted from the round's first acknowledgement: on a busy machine that alone can take a second."""
+"""Counted from the round's first acknowledgement, which itself can take a second on a busy machine."""
 
 STARTING_KILL_SHARE = 0.25
 STARTING_KILL_AFTER_S = (0.05, 1.0)
 
 ENVIRON = {"SHORT_TERM_COUNT": "100000", "SUMMARIZER": "off", "LOG_LEVEL": "warning"}
-"""The whole session is its conversation and nothing else quotes it, so a context shows every message once."""
+"""The whole session fits into the conversation and nothing else quotes it, so a context includes every message once."""
 
 
 class LostWriteError(AssertionError):
-    """A promise was broken; the message names session, message and round."""
+    """A durability guarantee was violated; the error message identifies the session and the messages affected."""
 
 
 class Round(NamedTuple):
-    """What happened in one round."""
+    """The statistics of one round."""
 
     number: int
     acknowledged: int
     unknown: int
-    """Writes whose answer never came."""
+    """Writes that got no response."""
     survived: int
-    """Of these, those that were done all the same."""
+    """The writes in `unknown` that were applied anyway."""
     kills: int
     ready_s: float
 
 
 @dataclass
 class Client:
-    """One session, and what its only writer knows about it."""
+    """The only writer of one session, with a record of what it has sent."""
 
     session_id: str
     generator: ConversationGenerator
@@ -78,10 +78,10 @@ class Client:
     acknowledged: list[str] = field(default_factory=list)
     """Ids in the order of their acknowledgement, which is the order in which they were sent."""
     unknown: list[str] = field(default_factory=list)
-    """Ids of the one write whose answer never came."""
+    """Message ids of the one write that got no response."""
 
     def next_ids(self, count: int) -> list[str]:
-        """Make up messages, each with a word that no other has, and return their ids."""
+        """Generate `count` messages, each with a unique word, and return their ids."""
         ids = [f"m{len(self.texts) + number}" for number in range(count)]
         for message_id in ids:
             self.texts[message_id] = f"{self.generator.text()} {self.word(message_id)}"
@@ -98,26 +98,26 @@ class Client:
         return build_request("POST", session_path(self.session_id, "/messages"), body)
 
     def settle(self, ids: Sequence[str]) -> None:
-        """Note that these are acknowledged."""
+        """Record these messages as acknowledged."""
         self.acknowledged += ids
         self.unknown = []
 
 
 class Drill:
-    """A server, its clients, and the rounds they go through."""
+    """Runs rounds of writing, killing and checking against one server."""
 
     def __init__(self, folder: Path, seed: int) -> None:
         self._random = random.Random(seed)
         self._server = ServerProcess(folder, find_free_port(), ENVIRON)
         self._clients = [Client(f"s-{number}", ConversationGenerator(seed + number)) for number in range(CLIENTS)]
         self._kill_after_s: float | None = None
-        """Until the round's first acknowledgement."""
+        """The delay of this round's kill; None once the first acknowledgement has scheduled it."""
 
     def run(self, rounds: int, done: Callable[[Round], None]) -> None:
-        """Go through `rounds` rounds; afterwards the server must end by itself when it is asked to.
+        """Run `rounds` rounds; afterwards the server must exit cleanly on SIGTERM.
 
         Raises:
-            LostError: A promise was broken.
+            LostWriteError: A guarantee was violated.
         """
         with self._server:
             for number in range(1, rounds + 1):
@@ -145,7 +145,7 @@ class Drill:
             raise broken.exceptions[0] from None
 
     async def _write(self, client: Client) -> None:
-        """Write until the server is gone."""
+        """Write until the server is killed."""
         with contextlib.suppress(OSError):
             async with HttpConnection.connect(self._server.port) as connection:
                 while True:
@@ -156,13 +156,13 @@ class Drill:
                     self._kill_soon()
 
     def _kill_soon(self) -> None:
-        """Let the server be killed after the time that this round has picked, if that is not settled already."""
+        """Schedule the kill after this round's delay, unless it is already scheduled."""
         if self._kill_after_s is not None:
             asyncio.get_running_loop().call_later(self._kill_after_s, os.kill, self._server.pid, signal.SIGKILL)
             self._kill_after_s = None
 
     def _restart(self) -> tuple[int, float]:
-        """Start the server again, sometimes after one more kill; return the kills and the seconds to ready."""
+        """Restart the server, sometimes killing it again during startup; return the kill count and the seconds until ready."""
         self._server.kill()
         kills = 1
         if self._random.random() < STARTING_KILL_SHARE:
@@ -181,7 +181,10 @@ class Drill:
 
 
 async def _check_outcome(connection: HttpConnection, client: Client) -> int:
-    """Compare the session's messages with what was acknowledged; send again what is unknown; return what survived."""
+    """Compare the stored messages with the acknowledged ones, and retry the write that got no response.
+
+    Return how many messages of that write had survived the kill.
+    """
     stored = await _fetch_stored_ids(connection, client)
     lost = [message_id for message_id in client.acknowledged if message_id not in stored]
     if lost:
@@ -200,7 +203,7 @@ async def _check_outcome(connection: HttpConnection, client: Client) -> int:
 
 
 async def _fetch_stored_ids(connection: HttpConnection, client: Client) -> list[str]:
-    """Return the ids of the session's messages in order, having compared their texts."""
+    """Return the ids of the session's messages in order, checking that each has the text that was sent."""
     ids: list[str] = []
     cursor = ""
     while True:
@@ -251,7 +254,7 @@ def _expect_status(response: HttpResponse, statuses: set[int]) -> HttpResponse:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run the drill and print a table; the exit code is 1 when a promise was broken."""
+    """Run the drill and print a table; return exit code 1 if a guarantee was violated."""
     parser = argparse.ArgumentParser(prog="crash", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))

@@ -1,4 +1,4 @@
-"""A round of the drill, with a fixed seed, two in CI; `make crash` runs twenty."""
+"""Runs the crash drill with a fixed seed: one round, or two in CI. `make crash` runs twenty."""
 
 import os
 from pathlib import Path

@@ -1,8 +1,8 @@
-"""SQLite on a `Disk`: a VFS of apsw, and the log's own `Database` over a connection of apsw.
+"""SQLite on a simulated `Disk`: an apsw VFS, and the log's own `Database` over an apsw connection.
 
-Python's sqlite3 is linked to a SQLite of its own, which knows nothing of this VFS. So what engram runs here is all its
-own code above `sqlite3.connect`, over a newer SQLite than the system's. No thread and no event loop: every coroutine of
-the log runs to its end at once, and a seed repeats a run to the byte.
+Python's sqlite3 links its own SQLite, which cannot see this VFS. So all of engram's code above `sqlite3.connect` runs here,
+but on a newer SQLite than the system's. There is no thread and no event loop: each coroutine of the log runs to completion
+immediately, and a seed reproduces a run byte for byte.
 """
 
 import ctypes
@@ -40,7 +40,7 @@ _SYNCED_WITH_NAME = apsw.SQLITE_OPEN_WAL | apsw.SQLITE_OPEN_MAIN_JOURNAL
 
 
 class DiskPath(PosixPath):
-    """The log's path: it is on the disk that is mounted, not on this machine's."""
+    """A path on the mounted simulated disk, not on the real file system."""
 
     def exists(self) -> bool:
         return self.as_posix() in _VFS.disk.files
@@ -50,7 +50,7 @@ PATH = DiskPath("/disk/raft.db")
 
 
 class _File:
-    """An open file. As SQLite's VFS for Unix: a journal's first sync makes its name durable too."""
+    """An open file. As in SQLite's Unix VFS, the first sync of a journal also makes its directory entry durable."""
 
     def __init__(self, disk: Disk, file: File, *, syncs_name: bool) -> None:
         self._disk = disk
@@ -76,13 +76,13 @@ class _File:
         return len(self._file.view)
 
     def xClose(self) -> None:  # noqa: N802
-        """Nothing is held."""
+        """Do nothing: there are no resources to release."""
 
     def xLock(self, level: int) -> None:  # noqa: N802
-        """Nobody else is there."""
+        """Do nothing: no other connection uses the file."""
 
     def xUnlock(self, level: int) -> None:  # noqa: N802
-        """Nobody else is there."""
+        """Do nothing: no other connection uses the file."""
 
     def xCheckReservedLock(self) -> bool:  # noqa: N802
         return False
@@ -149,10 +149,10 @@ def _translate_disk_errors(operation: Callable[..., Result], *arguments: object)
 
 
 class Cursor:
-    """What `execute` returns: as much of sqlite3's cursor as engram's SQL asks for.
+    """The result of `execute`: the subset of sqlite3's cursor that engram uses.
 
-    As that one, it is a row ahead: a statement is at its end, and its errors are raised, when the last row is fetched.
-    One whose row nobody fetches is never run to its end, and nobody hears of the errors of that.
+    Like that cursor, it reads one row ahead: a statement completes, and raises its errors, when the last row is fetched.
+    A statement whose row is never fetched never completes, and the errors of completing it go unreported.
     """
 
     def __init__(self, cursor: apsw.Cursor, rowcount: int) -> None:
@@ -176,7 +176,7 @@ class Cursor:
 
 
 class ApswConnection:
-    """As much of `sqlite3.Connection` as engram uses, in autocommit mode."""
+    """The subset of `sqlite3.Connection` that engram uses, in autocommit mode."""
 
     def __init__(self, uri: str) -> None:
         with _as_sqlite3():
@@ -207,12 +207,12 @@ class ApswConnection:
         return self
 
     def __exit__(self, *error: object) -> None:
-        """Everything is committed already."""
+        """Do nothing: everything is already committed."""
 
 
 @contextmanager
 def _as_sqlite3() -> Iterator[None]:
-    """Raise what sqlite3 would."""
+    """Translate apsw's errors into those that sqlite3 would raise."""
     try:
         yield
     except UnicodeDecodeError as error:
@@ -235,7 +235,7 @@ def _as_sqlite3() -> Iterator[None]:
 
 
 class _Inline(aiosqlite.Connection):
-    """Runs at once, where it is called, what the real one hands to a thread."""
+    """An aiosqlite connection that runs each call inline instead of in a thread."""
 
     def __await__(self) -> Generator[Any, None, Self]:
         self._connection = self._connector()
@@ -251,7 +251,7 @@ class _Inline(aiosqlite.Connection):
 
 
 class DiskDatabase(Database, _Inline):  # type: ignore[misc]  # a thread's end is waited for, this one's is not
-    """engram's own `Database`, errors and their translation included, without its thread."""
+    """engram's own `Database`, including its error translation, but without its thread."""
 
 
 class _Mounted:
@@ -259,16 +259,16 @@ class _Mounted:
 
 
 mounted = _Mounted()
-"""The connection that was opened last."""
+"""Holds the most recently opened connection."""
 
 
 @contextmanager
 def mount(
     disk: Disk, *, checkpoint_pages: int, rewrite_entries_max: int, reclaims_space: bool = False
 ) -> Iterator[None]:
-    """Let engram's log work on `disk`, at PATH, with a smaller WAL and smaller steps of an erasure than usual.
+    """Run engram's log on `disk`, at PATH, with a smaller WAL and smaller erasure steps than usual.
 
-    `reclaims_space`: openings write also small files anew.
+    With `reclaims_space`, opening the log rebuilds even small files.
     """
     _VFS.disk = disk
     apsw.randomness(0)  # and so drawn anew, from the disk's generator
@@ -294,12 +294,12 @@ def mount(
 
 
 def _connect(disk: Disk, uri: str) -> ApswConnection:
-    """Open the log on `disk`; to be read only, a copy of it: this VFS has no memory to share, so it takes no reader."""
+    """Open the log on `disk`. A read-only connection gets a copy: this VFS has no shared memory, so it allows no reader."""
     return _CopyConnection(disk, uri) if "mode=ro" in uri else ApswConnection(uri)
 
 
 class _CopyConnection(ApswConnection):
-    """A connection to what is on a disk now, which changes nothing there."""
+    """A connection to a copy of a disk's current contents; the original stays unchanged."""
 
     def __init__(self, disk: Disk, uri: str) -> None:
         self._copy = Disk(random.Random(0), disk.sector_bytes)
@@ -327,7 +327,7 @@ class _CopyConnection(ApswConnection):
 
 
 class _PlainFile:
-    """engram's own plain file, on the disk."""
+    """The counterpart of engram's plain file on the simulated disk."""
 
     def __init__(self, disk: Disk, file: File) -> None:
         self._disk = disk
@@ -342,7 +342,7 @@ class _PlainFile:
             self._disk.write(self._file, data, offset)
 
     def close(self) -> None:
-        """Nothing is held."""
+        """Do nothing: there are no resources to release."""
 
 
 def _open_file(disk: Disk, path: PurePath, *, create: bool = False) -> _PlainFile | None:
@@ -361,7 +361,7 @@ def _move(disk: Disk, path: PurePath, target: PurePath) -> None:
 
 
 def _sync(disk: Disk, path: PurePath) -> None:
-    """Do what the system does for `fsync` of a file or a folder."""
+    """Simulate `fsync` of a file or a folder."""
     with _as_storage():
         if path.as_posix() in disk.files:
             disk.sync(disk.files[path.as_posix()])
@@ -370,7 +370,7 @@ def _sync(disk: Disk, path: PurePath) -> None:
 
 
 def _rewrite_in_place(disk: Disk, path: PurePath) -> None:
-    """Do to a file on the disk what engram's own function does to one of the system."""
+    """Simulate `engram.disk.files.rewrite_in_place` on `disk`."""
     file = disk.files.get(path.as_posix())
     if file is None or not file.view:
         return
@@ -388,13 +388,13 @@ def _as_storage() -> Iterator[None]:
 
 
 def _ignore_sqlite(unraisable: "sys.UnraisableHookArgs") -> None:
-    """Say no more than sqlite3 does when a statement fails that is thrown away."""
+    """Ignore the errors of discarded statements, as sqlite3 does."""
     if not isinstance(unraisable.exc_value, apsw.Error):
         sys.__unraisablehook__(unraisable)
 
 
 def run_sync(work: Coroutine[Any, Any, Result]) -> Result:
-    """Run what never waits."""
+    """Run a coroutine that never suspends, and return its result."""
     try:
         work.send(None)
     except StopIteration as stop:

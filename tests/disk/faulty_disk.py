@@ -1,4 +1,4 @@
-"""A disk in memory that keeps what was synced, and may lose or tear all else: sector by sector, name by name."""
+"""An in-memory disk that keeps synced data and may lose or tear the rest, per sector and per directory entry."""
 
 import random
 from dataclasses import dataclass, field
@@ -6,46 +6,46 @@ from enum import Enum, auto
 
 
 class Fault(Enum):
-    """What befalls a process at one of its steps on the disk."""
+    """A fault that hits a process at one of its disk operations."""
 
     NONE = auto()
     POWER_CUT = auto()
-    """Everything stops. What was not synced is there, or not, or torn, each sector for itself."""
+    """Everything stops. Each unsynced sector is independently kept, lost or torn."""
     KILL = auto()
-    """The process stops; the system writes on what it was given."""
+    """The process dies; the system still writes out the data that it has received."""
     SYNC_FAILS = auto()
-    """EIO. The system forgets that the pages were dirty: they are read as written, and may never reach the disk."""
+    """EIO. The system marks the dirty pages clean: reads return the written data, but it may never reach the disk."""
     WRITE_FAILS = auto()
     """EIO, and nothing is written."""
     WRITE_IS_SHORT = auto()
-    """A part is written, then EIO."""
+    """Part of the data is written, then EIO."""
     FULL = auto()
-    """ENOSPC: no file grows any more. The last write may be there in part."""
+    """ENOSPC: no file can grow any more. The last write may be partial."""
 
 
 class DiskError(Exception):
-    """The operation failed, or the process is not alive any more; the name is that of SQLite's result code."""
+    """The operation failed, or the process is dead; the message is the name of SQLite's result code."""
 
 
 class Fate(Enum):
-    """What becomes of sectors that were not synced."""
+    """What happens to unsynced sectors."""
 
     LOST = auto()
     KEPT = auto()
     MIXED = auto()
-    """Each is as it was at any moment since the last sync."""
+    """Each sector keeps any one of the versions that it has had since the last sync."""
     TORN = auto()
-    """As MIXED; and half of them end in what was there before, from some byte on."""
+    """Like MIXED, but half of the sectors revert to their old contents from a random byte on."""
 
 
 @dataclass(slots=True)
 class Written:
-    """What was done to a file since its last sync, up to a moment."""
+    """The changes to a file between its last sync and some later moment."""
 
     cut_bytes: int | None = None
-    """The shortest that the file was cut to; what stood beyond that is gone."""
+    """The smallest size that the file was truncated to; the data beyond it is lost."""
     sectors: dict[int, list[bytes]] = field(default_factory=dict)
-    """All that each sector has held."""
+    """Every version of each written sector."""
     sizes: list[int] = field(default_factory=list)
 
     def copied(self) -> "Written":
@@ -57,19 +57,19 @@ class Written:
 
 @dataclass(slots=True)
 class File:
-    """What a file holds, to those who read it and to those who come after a power cut."""
+    """A file's contents, both as readers see them and as they would survive a power cut."""
 
     sector_bytes: int
     view: bytearray = field(default_factory=bytearray)
     durable: bytearray = field(default_factory=bytearray)
     written: Written = field(default_factory=Written)
     before_cuts: list[Written] = field(default_factory=list)
-    """What was written before each cut: a file system does a cut as a whole or not at all, and in order."""
+    """The unsynced changes before each truncation: a file system applies truncations atomically and in order."""
     has_phantoms: bool = False
-    """After a failed sync: what is read may be on no disk, and no later sync brings it there."""
+    """Set after a failed sync: reads may return data that is not on the disk, and that no later sync will write."""
 
     def write(self, offset: int, data: bytes) -> None:
-        """Put `data` at `offset`; zeros fill what lies between it and the old end."""
+        """Write `data` at `offset`; fill any gap after the old end with zeros."""
         start, end = min(offset, len(self.view)), offset + len(data)
         if end > len(self.view):
             self.view.extend(bytes(end - len(self.view)))
@@ -81,7 +81,7 @@ class File:
             self.written.sectors.setdefault(sector, []).append(contents.ljust(self.sector_bytes, b"\0"))
 
     def truncate(self, size: int) -> None:
-        """Cut the file."""
+        """Truncate the file to `size` bytes."""
         self.before_cuts.append(self.written.copied())
         del self.view[size:]
         written = self.written
@@ -103,7 +103,7 @@ class File:
         self._forget_written()
 
     def fail_to_sync(self, rng: random.Random, fate: Fate) -> None:
-        """Make durable some of what was written, and take all of it for durable."""
+        """Make only some of the unsynced data durable, but mark all of it as synced."""
         self.durable = self.survivor(rng, fate)
         self._forget_written()
         self.has_phantoms = True
@@ -116,7 +116,7 @@ class File:
         self.has_phantoms = False
 
     def survivor(self, rng: random.Random, fate: Fate) -> bytearray:
-        """Return what a power cut would leave."""
+        """Return the contents that would survive a power cut."""
         image = bytearray(self.durable)
         if fate is Fate.LOST:
             return image
@@ -145,10 +145,9 @@ class File:
 
 
 class Disk:
-    """One folder of files. Everything random about it is drawn from one generator.
+    """One folder of files. All its randomness comes from one generator.
 
-    `fault` comes when `steps_left` operations that change something were done, or at the first one after them that
-    it can befall.
+    `fault` is injected after `steps_left` modifying operations, at the first operation that it applies to.
     """
 
     def __init__(self, rng: random.Random, sector_bytes: int) -> None:
@@ -156,27 +155,27 @@ class Disk:
         self.sector_bytes = sector_bytes
         self.files: dict[str, File] = {}
         self.steps = 0
-        """Operations that change something: writes, cuts, syncs, deletions, so far."""
+        """The number of modifying operations so far: writes, truncations, syncs, deletions."""
         self._durable_names: dict[str, File] = {}
         self.is_dead = False
-        """The process that uses it is not alive any more: nothing it still does has an effect."""
+        """Whether the process that uses the disk has died; its further operations have no effect."""
         self.has_struck = False
-        """The trouble has come, in this life of the process."""
+        """Whether the fault has occurred since the process started."""
         self.fault = Fault.NONE
         self._steps_left = 0
         self._capacity_bytes: int | None = None
         self.flip_read: int | None = None
-        """Reads until one returns a wrong bit, once."""
+        """The number of reads left before a single read returns a flipped bit."""
 
     def start_process(self, fault: Fault, steps_left: int) -> None:
-        """Let a process begin, and `fault` come when it has done `steps_left` steps."""
+        """Simulate the start of a process, and schedule `fault` for after `steps_left` steps."""
         self.is_dead = self.has_struck = False
         self.fault, self._steps_left = fault, steps_left
         self._capacity_bytes = None
         self.flip_read = None
 
     def cut_power(self) -> None:
-        """Lose what was not synced, or a part of it."""
+        """Simulate a power cut, which may lose any or all of the unsynced changes."""
         fate = self.rng.choice(list(Fate))
         for name in sorted(self.files.keys() | self._durable_names.keys()):
             before, now = self._durable_names.get(name), self.files.get(name)
@@ -189,34 +188,34 @@ class Disk:
         self._durable_names = dict(self.files)
 
     def settle(self) -> None:
-        """Let everything become durable, as it does after a while; but not what a failed sync has lost."""
+        """Make everything durable, as background writeback does eventually, except what a failed sync has lost."""
         for file in self.files.values():
             file.sync()
         self.sync_names()
 
     def sync_names(self) -> None:
-        """Make durable which files there are."""
+        """Make the directory entries durable."""
         self._durable_names = dict(self.files)
 
     def create(self, name: str) -> File:
-        """Make an empty file."""
+        """Create an empty file."""
         self._step()
         return self.files.setdefault(name, File(self.sector_bytes))
 
     def delete(self, name: str, *, durably: bool) -> None:
-        """Delete a file; the name may come back unless `durably`."""
+        """Delete a file; unless `durably` is set, it may reappear after a power cut."""
         self._step()
         del self.files[name]
         if durably:
             self._durable_names.pop(name, None)
 
     def move(self, name: str, target: str) -> None:
-        """Give a file another name; the old one may come back, until the names are synced."""
+        """Rename a file; a power cut may bring back the old name until `sync_names` is called."""
         self._step()
         self.files[target] = self.files.pop(name)
 
     def read(self, file: File, amount_bytes: int, offset: int) -> bytes:
-        """Return what is there, less at the end of the file."""
+        """Return `amount_bytes` bytes from `offset`, or fewer at the end of the file."""
         self._check_alive()
         data = bytes(file.view[offset : offset + amount_bytes])
         if self.flip_read is not None and data:
@@ -228,7 +227,7 @@ class Disk:
         return data
 
     def write(self, file: File, data: bytes, offset: int) -> None:
-        """Write, as far as the trouble allows."""
+        """Write `data`, or as much of it as the injected fault allows."""
         fault = self._step(Fault.WRITE_FAILS, Fault.WRITE_IS_SHORT, Fault.FULL, Fault.POWER_CUT, Fault.KILL)
         if fault is Fault.FULL:
             self._capacity_bytes = self._used_bytes()
@@ -246,13 +245,13 @@ class Disk:
         raise DiskError("IOERR_WRITE")
 
     def truncate(self, file: File, size: int) -> None:
-        """Cut a file."""
+        """Truncate a file to `size` bytes."""
         self._step()
         if size < len(file.view):
             file.truncate(size)
 
     def sync(self, file: File) -> None:
-        """Make durable what was written to a file, unless it fails."""
+        """Make a file's writes durable, unless the injected fault makes the sync fail."""
         fault = self._step(Fault.SYNC_FAILS, Fault.POWER_CUT, Fault.KILL)
         if fault is Fault.SYNC_FAILS:
             file.fail_to_sync(self.rng, self.rng.choice(list(Fate)))
@@ -261,16 +260,16 @@ class Disk:
         file.sync()
 
     def flip(self, name: str, bit: int) -> None:
-        """Change a bit of a file, in every copy of it."""
+        """Flip one bit of a file, in both its visible and its durable contents."""
         file = self.files[name]
         file.view[:] = file.durable[:] = flipped(bytes(file.view), bit)
 
     def snapshot_files(self) -> dict[str, bytes]:
-        """Return what every file holds, to be given to `roll_back`."""
+        """Return the contents of every file, for `roll_back`."""
         return {name: bytes(file.view) for name, file in self.files.items()}
 
     def roll_back(self, snapshot: dict[str, bytes]) -> None:
-        """Put older contents in the place of all that is there."""
+        """Replace all files with those of `snapshot`."""
         self.files.clear()
         for name, data in snapshot.items():
             self.files[name] = File(self.sector_bytes, bytearray(data), bytearray(data))
@@ -284,7 +283,7 @@ class Disk:
             raise DiskError("IOERR")
 
     def _step(self, *possible: Fault) -> Fault:
-        """Count a step, and return the trouble that comes at it, of those `possible`."""
+        """Count a step, and return the fault that is due at it if that is among `possible`."""
         self._check_alive()
         self.steps += 1
         self._steps_left -= 1

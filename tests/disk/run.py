@@ -1,5 +1,5 @@
 # ruff: noqa: T201
-"""Many trials: `python -m tests.disk.run --trials 100000 --seed 1`. Without `--trials`, one, with all that happened."""
+"""Run many trials: `python -m tests.disk.run --trials 100000 --seed 1`. Without `--trials`, run one and print its trace."""
 
 import argparse
 import sys
@@ -9,7 +9,7 @@ from tests.disk.trial import Trial, explained
 
 
 def failing(seed: int) -> str:
-    """Run `seed`; return what went wrong, or nothing."""
+    """Run the trial of `seed`; return its error, or an empty string if it passes."""
     try:
         Trial(seed).run()
     except Exception as error:  # noqa: BLE001  whatever it is, the seed is named
@@ -18,7 +18,7 @@ def failing(seed: int) -> str:
 
 
 def main() -> int:
-    """Run what the command line says; return 1 after a failure."""
+    """Run the trials that the command line selects; return 1 if any fails."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--trials", type=int, default=0, help="how many seeds")

@@ -84,7 +84,7 @@ def notes(connection: Connection) -> list[str]:
 
 
 def second_connection(path: Path) -> closing[Connection]:
-    """Open `path` as another program would, which keeps its transactions open."""
+    """Open `path` as another program would, with a connection that can keep a transaction open."""
     return closing(sqlite3.connect(path, isolation_level=None))
 
 
@@ -365,7 +365,7 @@ async def test_select_by_keys_returns_only_existing_rows(tmp_path: Path, count: 
 
 @pytest.mark.filterwarnings("ignore:.*was deleted before being closed:ResourceWarning")
 def test_event_loop_may_close_before_a_database_call_ends(tmp_path: Path) -> None:
-    """An exception in a thread would be an error here, and a traceback in the log of a node that stops."""
+    """An exception in the thread would fail this test, and would leave a traceback in the log of a stopping node."""
     may_go, before = threading.Event(), set(threading.enumerate())
 
     async def leave() -> Database:

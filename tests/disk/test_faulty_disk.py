@@ -1,4 +1,4 @@
-"""The disk itself: what it keeps, what it may lose, and what it may not do."""
+"""The simulated disk itself: what it keeps, what it may lose, and what it must not do."""
 
 import random
 

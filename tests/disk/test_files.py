@@ -1,4 +1,4 @@
-"""Files past SQLite: what `sync` asks of the system."""
+"""File operations outside SQLite: the system calls that `sync` makes."""
 
 import errno
 import fcntl
@@ -9,7 +9,7 @@ import pytest
 from engram.disk import files as disk
 
 F_FULLFSYNC = 51
-"""As macOS numbers it."""
+"""The value of this constant on macOS."""
 
 
 @pytest.mark.parametrize("has_it", [True, False])

@@ -1,4 +1,4 @@
-"""A disk that fills up: nothing new is taken, all else goes on, and what was set aside is enough to start again."""
+"""A disk that fills up: new data is rejected, everything else keeps working, and the reserve is enough for a restart."""
 
 import asyncio
 import subprocess
@@ -35,7 +35,7 @@ RESERVE_BYTES = 16 * MEBIBYTE
 
 
 class Disk:
-    """Says how much room there is."""
+    """A fake disk that reports a settable amount of free space."""
 
     def __init__(self, free_bytes: int) -> None:
         self.free_bytes = free_bytes
@@ -92,7 +92,7 @@ async def test_leader_transfers_leadership_before_it_refuses_writes(tmp_path: Pa
 
 
 async def test_bytes_written_since_the_last_check_count_as_used(tmp_path: Path) -> None:
-    """A disk is looked at each second, and a client may fill the whole reserve meanwhile."""
+    """Free space is checked once a second, and a client can fill the whole reserve between two checks."""
     disk = Disk(2 * RESERVE_BYTES)
     guard = make_guard(tmp_path, disk)
     await guard.refresh()
@@ -226,7 +226,7 @@ def test_rebuildable_folder_is_deleted_only_when_the_disk_is_full(small_disk: Pa
 def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
     tmp_path: Path, small_disk: Path, free_port: int, doomed: str, *, has_others: bool
 ) -> None:
-    """`has_others`: another program takes the last byte, and again what the node gave up for it."""
+    """With `has_others`, another program fills the disk completely, and then also the space that the node frees in response."""
     folders = {"ENGRAM_DATA_DIR": str(small_disk / "data"), "ENGRAM_DISK_RESERVE_MB": "4", "ENGRAM_FRONTS": "0"}
     with ServerProcess(tmp_path, free_port, folders) as server:
         messages = f"{server.url}/sessions/large/messages"
@@ -252,6 +252,6 @@ def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
 
 
 def read_all(folder: Path) -> str:
-    """Return what the files of the log and of the read models hold."""
+    """Return the contents of the log's and the read models' files."""
     paths = [*folder.glob("raft/engram.db*"), *folder.glob("projections.db*")]
     return "".join(path.read_bytes().decode("latin-1") for path in paths)

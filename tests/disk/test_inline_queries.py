@@ -1,4 +1,4 @@
-"""Small work is done where it is asked for, and in the thread what is beyond the limits."""
+"""Small queries run inline on the event loop; those that exceed the limits run in the database thread."""
 
 import asyncio
 import os
@@ -61,7 +61,7 @@ def long_text(connection: Connection) -> tuple[str, int]:
 
 
 def characters(connection: Connection) -> tuple[int, int]:
-    """Return how long all short texts are, and the thread that read them."""
+    """Return the total length of the short texts, and the thread that read them."""
     query = "SELECT sum(length(text)) FROM texts WHERE number < ?"
     return connection.execute(query, (ROWS,)).fetchone()[0], threading.get_ident()
 
@@ -89,7 +89,7 @@ async def test_repeated_small_query_stays_on_the_event_loop(tmp_path: Path) -> N
 
 
 def count_often(connection: Connection) -> int:
-    """Return how many texts there are below 10, in the last of many transactions."""
+    """Count the texts numbered below 10 in many transactions, and return the last count."""
     row_count = 0
     for _ in range(20):
         with snapshot(connection):
@@ -157,7 +157,7 @@ async def test_a_damaged_file_is_reported_as_by_the_thread(tmp_path: Path) -> No
 
 
 def _forget_pages(folder: Path) -> None:
-    """Write a folder's files to the disk, and have the system forget what it remembers of them."""
+    """Sync a folder's files, and evict them from the page cache."""
     for path in folder.iterdir():
         sync(path)
         descriptor = os.open(path, os.O_RDONLY)
@@ -177,7 +177,7 @@ async def open_writer(folder: Path) -> AsyncIterator[InlineWriter]:
 
 
 def add(text: str) -> Callable[[Connection], int]:
-    """Return what writes a text, and returns the thread that does so."""
+    """Return a function that inserts `text` and returns the id of the thread that ran it."""
 
     def write(connection: Connection) -> int:
         connection.execute("INSERT INTO texts VALUES (?)", (text,))

@@ -1,7 +1,7 @@
-"""The log on a disk that fails: what was acknowledged is there, as a whole, or the node refuses to start and says why.
+"""The log on a failing disk: every acknowledged write survives intact, or the node refuses to start and reports why.
 
-A failing seed is repeated by the line that is printed. `DISK_SEED=5000 pytest tests/disk` tries others; thousands are
-for `python -m tests.disk.run --trials 100000 --seed 1`.
+A failure prints the command that reproduces its seed. `DISK_SEED=5000 pytest tests/disk` tries other seeds; for thousands,
+use `python -m tests.disk.run --trials 100000 --seed 1`.
 """
 
 import os
@@ -28,7 +28,7 @@ from tests.log.logs import committed, entry, run, snapshot_at
 FIRST_SEED = int(os.environ.get("DISK_SEED", "1"))
 SEEDS_PER_TEST = 40
 SEEDS_TRIED = SEEDS_PER_TEST if os.environ.get("THOROUGH") else 10
-"""Of those of each test: they are always the same, and CI tries all of them."""
+"""How many of each test's seeds are run. The seeds are always the same, and CI runs all of them."""
 
 
 @contextmanager
@@ -43,7 +43,7 @@ def opened() -> SqliteLog:
 
 
 def ended(disk: Disk, log: SqliteLog) -> None:
-    """Let the process end as by `kill -9`."""
+    """Simulate a `kill -9` of the process."""
     disk.is_dead = True
     with pytest.raises(StorageError):
         run_sync(log.append([AppendRequest(hard_state=HardState(term=99))]))
@@ -86,7 +86,7 @@ def test_a_seed_repeats_a_run_to_the_byte() -> None:
 
 @pytest.mark.parametrize("step", range(30))
 def test_failed_sync_during_opening_is_reported(step: int) -> None:
-    """A pragma's own commit failed unheard: the log then said that it was locked, whatever it was asked for."""
+    """Regression: a pragma's own commit failed silently, and the log then reported every operation as locked."""
     with mounted_disk(step) as disk:
         disk.start_process(Fault.SYNC_FAILS, step)
         message = ""
@@ -108,7 +108,7 @@ def test_failed_sync_during_opening_is_reported(step: int) -> None:
 
 @pytest.mark.parametrize("seed", range(10))
 def test_what_was_erased_does_not_come_back_in_a_power_cut(seed: int) -> None:
-    """SQLite cuts its write-ahead log, and does not sync that."""
+    """SQLite truncates its write-ahead log without syncing the truncation."""
     with mounted_disk(seed) as disk:
         log = opened()
         run_sync(log.append(committed([entry(1, data=b"secret")])))
@@ -121,7 +121,7 @@ def test_what_was_erased_does_not_come_back_in_a_power_cut(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(40))
 def test_a_vote_is_kept_that_was_given_after_a_failed_sync_and_a_restart(seed: int) -> None:
-    """The system took the failed pages for clean, and the new process took them for durable."""
+    """Regression: the system marked the failed pages clean, and the new process assumed that they were durable."""
     with mounted_disk(seed) as disk:
         log = opened()
         run_sync(log.append(committed(run(1, 3))))
@@ -173,7 +173,7 @@ def test_the_loss_of_the_newest_entries_is_noticed(statement: str, message: str)
 
 
 def test_entries_that_the_state_does_not_know_are_noticed() -> None:
-    """As when a transaction is there in part."""
+    """Simulate a partially written transaction."""
     with mounted_disk(1):
         log = opened()
         run_sync(log.append(committed(run(1, 8))))
@@ -212,7 +212,7 @@ def test_a_snapshot_is_installed_as_a_whole_or_not_at_all_wherever_the_power_goe
 
 
 def test_limit_rolled_back_folder_is_detectable_only_by_its_epoch() -> None:
-    """An older state of all files is a state that was promised once. Its peers see an epoch that they know already."""
+    """Rolling back all files gives a state that was once valid. The node's peers see an epoch that they already know."""
     with mounted_disk(1) as disk:
         log = opened()
         run_sync(log.append(committed(run(1, 3))))
@@ -232,7 +232,7 @@ def test_limit_rolled_back_folder_is_detectable_only_by_its_epoch() -> None:
 
 @pytest.mark.parametrize("step", range(60))
 def test_log_continues_normally_after_waiting_for_free_space(step: int) -> None:
-    """SQLite takes back what did not fit; what is left of it beside the file must not be taken for more than that."""
+    """SQLite rolls back the write that did not fit; its remains beside the database file must count only as leftovers."""
     secret = [entry(index, data=b"secret-%d" % index * 900) for index in range(4, 7)]
 
     class Cleared(FreeSpaceGuard):
@@ -266,7 +266,7 @@ def test_log_continues_normally_after_waiting_for_free_space(step: int) -> None:
 
 
 def killed_with_five_entries(disk: Disk) -> bytes:
-    """Return the write-ahead log of a node that ended as by `kill -9` when five entries were acknowledged."""
+    """Return the write-ahead log of a node that was killed (`kill -9`) after five entries were acknowledged."""
     log = opened()
     for index in range(1, 6):
         run_sync(log.append(committed([entry(index, data=b"payload-%d" % index)])))
@@ -277,7 +277,7 @@ def killed_with_five_entries(disk: Disk) -> bytes:
 
 @pytest.mark.parametrize("index", range(1, 6))
 def test_a_flipped_bit_in_the_write_ahead_log_is_refused_by_the_index_that_is_lost(index: int) -> None:
-    """SQLite takes it for a torn tail: the log ended there, without a word."""
+    """Regression: SQLite treats the damage as a torn tail, so the log silently ended there."""
     with mounted_disk(1) as disk:
         wal = killed_with_five_entries(disk)
         disk.flip(WAL, wal.index(b"payload-%d" % index) * 8)
@@ -305,7 +305,7 @@ def test_a_flipped_bit_in_a_vote_is_refused() -> None:
 
 @pytest.mark.node
 def test_a_write_ahead_log_that_is_read_wrongly_is_noticed_and_left_as_it_is() -> None:
-    """Whichever read of an opening it is."""
+    """Flip a bit in each read of an opening in turn."""
     noticed = 0
     for reads in range(60):
         with mounted_disk(1) as disk:
@@ -325,7 +325,7 @@ def test_a_write_ahead_log_that_is_read_wrongly_is_noticed_and_left_as_it_is() -
 
 @pytest.mark.parametrize("index", range(1, 6))
 def test_limit_flipped_bit_in_the_last_transaction_may_lose_it_after_a_power_cut(index: int) -> None:
-    """The mark may be older then, or not there, as a frame that nobody waited for may be torn. All others are noticed."""
+    """The flush marker may then be stale or missing, and an unacknowledged frame may be torn. All earlier flips are detected."""
     with mounted_disk(1) as disk:
         wal = killed_with_five_entries(disk)
         disk.flip(WAL, wal.index(b"payload-%d" % index) * 8)

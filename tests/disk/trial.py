@@ -1,7 +1,7 @@
-"""One seed: a log that lives a few times on one failing disk, and what it has promised, checked at each opening.
+"""One seeded trial: a log is restarted a few times on one failing disk, and its contents are checked at each opening.
 
-What it holds then must be what the last acknowledged change promised, or what one more transaction of the change that
-was under way makes of it. Nothing else, in any field.
+The contents must be those after the last acknowledged change, or after a further transaction of the change that was in
+progress. No other value is allowed in any field.
 """
 
 import random
@@ -22,44 +22,44 @@ WAL = get_wal_path(PATH).as_posix()
 _FRAME_BYTES = FRAME_HEADER_BYTES + 4096
 
 STEPS_MAX = 90
-"""A life of some ten changes takes about as many steps on the disk."""
+"""Roughly the number of disk operations in a process run of about ten changes."""
 
 
 class Image:
-    """What a file holds, to be read at places."""
+    """A file's contents, readable at any offset."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
 
     def read(self, amount_bytes: int, offset: int) -> bytes:
-        """Return what is there, less at the end."""
+        """Return `amount_bytes` bytes from `offset`, or fewer at the end."""
         return self._data[offset : offset + amount_bytes]
 
 
 class BrokenPromiseError(Exception):
-    """The log is not what it was promised to be."""
+    """The log violated one of its guarantees."""
 
 
 @dataclass(slots=True)
 class Trial:
-    """One run of one seed. `troubles`: what befalls each life, before the last one that is left in peace."""
+    """The trial of one seed. `troubles` has the fault of each process run; a last run without a fault follows them."""
 
     seed: int
     troubles: Sequence[tuple[Fault, int]] = ()
     trace: list[str] = field(default_factory=list)
     disk: Disk = field(init=False)
     allowed: list[Contents] = field(init=False)
-    """What the log may hold."""
+    """The contents that the log may have now."""
     promised: list[Contents] = field(default_factory=list)
-    """All that it ever held, or may have held for a moment."""
+    """All contents that the log has ever had, or may have had briefly."""
     erased: set[bytes] = field(default_factory=set)
-    """What was acknowledged as erased."""
+    """The payloads whose erasure was acknowledged."""
     struck: int = 0
-    """In how many lives the trouble came."""
+    """The number of process runs in which the fault occurred."""
     _file_snapshots: list[dict[str, bytes]] = field(default_factory=list)
     _epoch: int = 0
     _has_lost_power: bool = False
-    """At the end of the last life."""
+    """Whether the last process run ended with a power cut."""
     _rng: random.Random = field(init=False)
     _script: Script = field(init=False)
 
@@ -71,10 +71,10 @@ class Trial:
             self.troubles = [self._draw_fault() for _ in range(rng.choice([1, 2, 2, 3]))]
 
     def run(self) -> None:
-        """Run it.
+        """Run the trial.
 
         Raises:
-            BrokenPromiseError: The log forgot something, or invented it, or did not start when it should.
+            BrokenPromiseError: The log lost or invented data, or did not open when it should have.
         """
         rng = self._rng
         with mount(
@@ -103,15 +103,16 @@ class Trial:
         return self.seed % 2 == 1
 
     def _possible_after_opening(self, candidates: Sequence[Contents]) -> list[Contents]:
-        """Return what an opening may find where one of `candidates` was: a file that it wrote anew needs that no more."""
+        """Return the possible contents after opening a log that held one of `candidates`; a rebuild clears `rebuild_due`."""
         rebuilt = [replace(one, rebuild_due=False) for one in candidates] if self._reclaims_space else []
         return [one.opened() for one in (*candidates, *rebuilt)]
 
     def _damage(self, members: ConfState | None) -> None:
-        """Let a bit be wrong, in a file or in one read of it, or a file be an older one: as promised, or refused.
+        """Flip a bit in a file or in one read, or restore older files; the log must then be intact or refuse to open.
 
-        What cannot be told from a crash: after a power cut, when the mark may be older, a bit in the last transaction of
-        the write-ahead log. Nor from the past: files that are all as they were. The log is then as it was before.
+        Two cases are undetectable, and leave the log in an earlier state. A flipped bit in the last transaction of the
+        write-ahead log looks like a crash after a power cut, when the mark may be stale. A rollback of all files looks like
+        the past state itself.
         """
         self.disk.start_process(Fault.NONE, 0)
         older = self._rng.choice([self._flip_in_file, self._flip_in_wal, self._flip_in_read, self._restore_old_files])()
@@ -134,7 +135,7 @@ class Trial:
             self.allowed = [contents]
 
     def _flip_in_file(self) -> Sequence[Contents]:
-        """Flip a bit; return what the log may be besides."""
+        """Flip a bit in a file; return the additional contents that the log may then have."""
         name = self._rng.choice([name for name, file in sorted(self.disk.files.items()) if file.view])
         bit = self._rng.randrange(len(self.disk.files[name].view) * 8)
         self._log_step(f"bit {bit} of {name} is flipped")
@@ -142,7 +143,7 @@ class Trial:
         return self._before_the_last() if name == WAL and self._has_lost_power else []
 
     def _flip_in_wal(self) -> Sequence[Contents]:
-        """Flip a bit of a frame that SQLite needs, often of the last; return what the log may be besides."""
+        """Flip a bit in a WAL frame that SQLite needs, often the last; return the additional contents that are then allowed."""
         image = self.disk.snapshot_files()
         wal = self.disk.files.get(WAL)
         frames = 0 if wal is None else find_wal_end(Image(image[WAL]), Image(image[PATH.as_posix()]), None).frames
@@ -157,19 +158,19 @@ class Trial:
         return self._before_the_last() if self._has_lost_power else []
 
     def _before_the_last(self) -> Sequence[Contents]:
-        """Return what the log held before its last transaction; the list is short where that changed nothing."""
+        """Return the log's contents before its last transaction; the list is short if that transaction changed nothing."""
         return self.promised[-2:-1]
 
     def _flip_in_read(self) -> Sequence[Contents]:
-        """Let a bit be wrong in one of the next reads."""
+        """Make one of the next reads return a flipped bit."""
         self.disk.flip_read = self._rng.randrange(40)
         self._log_step(f"after {self.disk.flip_read} reads one is wrong by a bit")
         return []
 
     def _restore_old_files(self) -> Sequence[Contents]:
-        """Put all files back as they were once; return all that the log then was.
+        """Roll all files back to an earlier snapshot; return all contents that the log may have had then.
 
-        One file alone, beside others that are newer, may make a mixture of both that no check of either notices.
+        Rolling back a single file beside newer ones can produce a mixed state that no check of either file detects.
         """
         snapshot = self._rng.choice(self._file_snapshots)
         self._log_step(f"{sorted(snapshot)} as they were before")
@@ -204,7 +205,7 @@ class Trial:
                 return
 
     def _do(self, log: SqliteLog, change: Change) -> bool:
-        """Do `change`; return whether the log can be used on."""
+        """Apply `change`; return whether the log is still usable."""
         self._log_step(change.name)
         (now,) = self.allowed
         self.promised.extend(change.after)
@@ -225,7 +226,7 @@ class Trial:
         return True
 
     def _check(self, log: SqliteLog) -> None:
-        """Check what was opened against all that it may be."""
+        """Check the opened log against all allowed contents."""
         try:
             contents = read_contents(log)
         except FatalError as error:
@@ -259,7 +260,7 @@ class Trial:
             self._log_step(f"  closing: {error}")
 
     def _die(self) -> None:
-        """End the process; the power may go with it, or later."""
+        """Finish a process run, possibly with a simultaneous or later power cut."""
         self.struck += self.disk.has_struck
         self._has_lost_power = False
         has_power = self.disk.fault is not Fault.POWER_CUT or not self.disk.has_struck
@@ -275,7 +276,7 @@ class Trial:
             raise BrokenPromiseError(f"{what}: {error}") from error
 
     def _expect_the_same(self, log: SqliteLog, error: FatalError) -> None:
-        """After a failure nothing may be acknowledged any more."""
+        """Check that the failed log acknowledges nothing more and repeats the same error."""
         try:
             run_sync(log.append([]))
         except StorageError as repeated:
@@ -288,7 +289,7 @@ class Trial:
 
 
 def explained(seed: int) -> str:
-    """Run `seed` again, and return what happened, or nothing if all went well."""
+    """Run `seed` again; return its trace and error, or an empty string if it passes."""
     trial = Trial(seed)
     try:
         trial.run()

@@ -1,4 +1,4 @@
-"""Whom the drills let engram forget, and where they look for what it remembers."""
+"""The data subjects that the drills make engram forget, and a search of files for their traces."""
 
 import random
 from pathlib import Path
@@ -8,7 +8,7 @@ MESSAGES = 40
 
 
 class Subject:
-    """What one person said, all of it recognizable by one word that nobody else has."""
+    """One person's messages, all of which contain a unique marker word."""
 
     def __init__(self, session_id: str, chance: random.Random) -> None:
         self.session_id = session_id
@@ -20,7 +20,7 @@ class Subject:
 
 
 def find_marker_locations(folder: Path, marker: str) -> set[str]:
-    """Return the folders and files, relative to `folder`'s top, that hold `marker`."""
+    """Return the top-level folders and files in `folder` that contain `marker`."""
     locations = set()
     for path in folder.rglob("*"):
         try:

@@ -1,4 +1,4 @@
-"""Forgetting is real: what was deleted is in no file of the node, seen from outside."""
+"""Black-box tests of erasure: deleted data remains in no file of the node."""
 
 import json
 import random
@@ -17,10 +17,10 @@ from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 from tests.server_process import ServerProcess
 
 OTHERS = 300
-"""Short sessions of the tenant that is deleted: enough to be killed between two of them."""
+"""Number of short sessions in the deleted tenant: enough to kill the node partway through deleting them."""
 
 LONG_TERM_S_MAX = 60.0
-"""The long-term store follows at its own pace: a second for rows, less than one for an erasure."""
+"""The long-term store is updated asynchronously: rows take a second, an erasure less."""
 
 
 class Node:
@@ -32,10 +32,10 @@ class Node:
         self.tenant = tenant
 
     def request(self, method: str, path: str, body: object = None) -> Any:
-        """Send a request and return the answer's JSON, None without a body.
+        """Send a request and return the response's JSON, or None if it has no body.
 
         Raises:
-            urllib.error.HTTPError: The answer is an error.
+            urllib.error.HTTPError: The response has an error status.
         """
         request = urllib.request.Request(
             f"{self.server.url}{path}",
@@ -48,7 +48,7 @@ class Node:
         return json.loads(content) if content else None
 
     def hear(self, subject: Subject) -> None:
-        """Take all that a subject has to say, in every form in which it can be said."""
+        """Write all of a subject's data to the node, in every supported form."""
         messages = f"/sessions/{subject.session_id}/messages"
         for number in range(MESSAGES // 2):
             self.request("POST", messages, subject.message(number))
@@ -60,24 +60,24 @@ class Node:
         self.request("GET", f"/sessions/{subject.session_id}/context?query=number+7")
 
     def search(self, subject: Subject) -> list[Any]:
-        """Return what a search of the subject's session finds."""
+        """Return the hits of a search in the subject's session."""
         response = self.request("POST", f"/sessions/{subject.session_id}/search", {"query": "said number", "top_k": 5})
         hits: list[Any] = response["results"]
         return hits
 
     def find_marker_locations(self, marker: str) -> set[str]:
-        """Return the folders and files, relative to the data folder's top, that hold `marker`."""
+        """Return the top-level folders and files in the data folder that contain `marker`."""
         return find_marker_locations(self.data, marker)
 
     def wait_for_long_term(self, marker: str, *, is_present: bool) -> None:
-        """Wait until the long-term store's files hold `marker`, or do not."""
+        """Wait until the presence of `marker` in the long-term store's files equals `is_present`."""
         deadline_s = time.perf_counter() + LONG_TERM_S_MAX
         while ("lancedb" in self.find_marker_locations(marker)) is not is_present:
             assert time.perf_counter() < deadline_s, self.request("GET", "/ready")
             self.server.leave_alone()
 
     def summarize(self, subject: Subject) -> str:
-        """Have the beginning of what the subject said summarized; return the summary."""
+        """Request a summary of the subject's earliest messages, and return its text."""
         self.request("POST", f"/sessions/{subject.session_id}/consolidate")
         deadline_s = time.perf_counter() + LONG_TERM_S_MAX
         while not (summaries := self.request("GET", f"/sessions/{subject.session_id}/summaries")["summaries"]):
@@ -285,7 +285,7 @@ def test_a_deleted_tenant_is_in_no_file_though_the_node_is_killed_halfway(
 
 
 def sessions_left(node: Node) -> int | None:
-    """Return how many sessions of the tenant that was deleted are left; None when nothing is."""
+    """Return how many sessions of the deleted tenant remain, or None once the tenant no longer exists."""
     try:
         left: int = node.request("GET", "/tenants/acme")["sessions"]
     except urllib.error.HTTPError as error:

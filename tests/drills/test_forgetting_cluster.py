@@ -1,4 +1,4 @@
-"""Forgetting reaches every node of a cluster, also one that was just being sent what is to be forgotten."""
+"""Erasure reaches every node of a cluster, including one that was in the middle of receiving the data."""
 
 import asyncio
 import contextlib
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.timeout(180), pytest.mark.drill]
 PLAN = ClusterOptions(heartbeat_ms=100, election_ms=500, environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
 FORGOTTEN_S_MAX = 60.0
 HISTORY_BYTES = 24 * 1024 * 1024
-"""Three times what a leader has in memory of its log: who lacks all of it gets a snapshot."""
+"""Three times the log that a leader keeps in memory, so a node that lacks all of it gets a snapshot."""
 FACT_BYTES = 240 * 1024
 
 
@@ -34,7 +34,7 @@ async def send_request(cluster: Cluster, node_id: int, method: str, path: str, b
 
 
 async def write_subject(cluster: Cluster, leader: int, subject: Subject) -> None:
-    """Take what a subject has to say, and let the nodes search it once, so that it is everywhere."""
+    """Write a subject's messages and a fact through the leader."""
     session = f"/sessions/{subject.session_id}"
     messages: list[dict[str, Any]] = [subject.message(number) for number in range(MESSAGES)]
     await send_request(cluster, leader, "POST", f"{session}/messages", {"messages": messages})
@@ -42,7 +42,7 @@ async def write_subject(cluster: Cluster, leader: int, subject: Subject) -> None
 
 
 async def wait_for_marker(cluster: Cluster, node_id: int, marker: str, expected: set[str] | None) -> None:
-    """Wait until a node's files hold `marker` in these places (None: at least in the log and the long-term store)."""
+    """Wait until a node has `marker` in exactly the `expected` locations (None: at least the log and the long-term store)."""
 
     async def is_so() -> bool:
         locations = await asyncio.to_thread(find_marker_locations, cluster.nodes[node_id].data, marker)
@@ -72,7 +72,7 @@ async def test_a_deleted_session_is_in_no_file_of_any_node(tmp_path: Path) -> No
 
 
 def staged_rows(log: Path) -> int:
-    """Return how many rows of a snapshot that was not installed lie in the log of a node that does not run, or is paused."""
+    """Return the number of staged snapshot rows, not yet installed, in the log of a stopped or paused node."""
     with tempfile.TemporaryDirectory() as scratch:
         copy = shutil.copytree(log, Path(scratch) / "raft")
         with contextlib.closing(sqlite3.connect(copy / "engram.db")) as connection:
@@ -81,7 +81,7 @@ def staged_rows(log: Path) -> int:
 
 
 async def kill_while_staging(node: Node) -> None:
-    """Kill a node that lacks the whole history when it has got the first of it. While it is looked at it gets no more."""
+    """Kill a node that lacks the whole history once it has staged the first snapshot rows. It is paused during each check."""
 
     async def has_begun() -> bool:
         node.signal(signal.SIGSTOP)

@@ -1,4 +1,4 @@
-"""Forgetting documents is real: they are in no file of the node, LanceDB's included, where they were copied before."""
+"""Deleted documents remain in no file of the node, including those of LanceDB, to which they had been copied."""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -20,7 +20,7 @@ MARKERS = {name: f"{random.Random(name).getrandbits(128):032x}" for name in ("de
 
 
 def put(namespace: str, key: str, marker: str) -> Event:
-    """Return a document that has stood for long enough to be copied to LanceDB."""
+    """Return the event for a document that is old enough to be copied to LanceDB."""
     return RecordPut(session_id=namespace_session_id([namespace]), at_ms=AT_MS, key=key, value=f'{{"is":"{marker}"}}')
 
 

@@ -1,4 +1,4 @@
-"""Forgetting a statement is real: it is in no file of the node, with none of its versions, nor is what a message said."""
+"""No version of a forgotten statement remains in any file of the node, nor does knowledge from a deleted message."""
 
 import random
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Forgetting reaches Redis, what it has on its disk included, and also when it was away."""
+"""Erasure reaches Redis, including its files on disk, even if Redis was down at the time."""
 
 import random
 import time
@@ -15,7 +15,7 @@ from tests.server_process import ServerProcess, find_free_port
 pytestmark = [pytest.mark.skipif(not HAS_REDIS, reason=f"NOT CHECKED: {NO_REDIS}"), pytest.mark.drill]
 
 FORGOTTEN_S_MAX = 60.0
-"""Redis follows when it is there; its files are written anew soon afterwards."""
+"""Redis is updated once it is reachable; its files are rewritten soon afterwards."""
 
 
 class NodeWithRedis:
@@ -38,7 +38,7 @@ class NodeWithRedis:
             self.node.server.leave_alone()
 
     def hear(self, *subjects: Subject) -> None:
-        """Let subjects speak until Redis has it all, in memory, in its append-only file and in a snapshot."""
+        """Write the subjects' data, and wait until Redis has it in memory, in its append-only file and in a snapshot."""
         for subject in subjects:
             self.node.hear(subject)
         for subject in subjects:

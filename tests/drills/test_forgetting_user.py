@@ -1,4 +1,4 @@
-"""Forgetting a user is real: with a thousand sessions, while agents go on writing, and when the node is killed in between."""
+"""Erasure of a user with a thousand sessions, while agents keep writing, and when the node is killed partway."""
 
 import json
 import random
@@ -28,7 +28,7 @@ def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
 
 
 class Person:
-    """A user with much to say, all of it recognizable, as is the user's id."""
+    """A user with a lot of data. The data and the user's id are both recognizable by unique markers."""
 
     def __init__(self, seed: int) -> None:
         chance = random.Random(seed)
@@ -36,7 +36,7 @@ class Person:
         self.owner = {"session": {"user_id": self.user_id}}
 
     def write_data(self, node: Node) -> None:
-        """Say it in sessions, facts, documents and statements."""
+        """Write the user's data as sessions, facts and documents."""
         for number in range(SESSIONS):
             messages = [
                 {"role": "user", "content": f"{self.marker} said {number} {position}"} for position in range(MESSAGES)
@@ -49,7 +49,7 @@ class Person:
 
 
 class Agent(threading.Thread):
-    """Writes to a session of a user until it is stopped, and notes at which log index."""
+    """Writes to a user's session until stopped, and records the log index of each write."""
 
     def __init__(self, node: Node, person: Person, number: int) -> None:
         super().__init__()
@@ -150,6 +150,6 @@ def test_erasure_completes_after_a_crash_following_the_deletion(node: Node) -> N
 
 
 def forget(node: Node, person: Person) -> None:
-    """Ask for the deletion, though nobody may be there to answer."""
+    """Request the deletion, tolerating that the node may be killed before it responds."""
     with suppress(OSError):
         node.request("DELETE", f"/users/{person.user_id}")

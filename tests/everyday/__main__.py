@@ -23,7 +23,7 @@ from tests.everyday.verdicts import (
 
 
 def parse_arguments() -> argparse.Namespace:
-    """Return what the command was told."""
+    """Parse the command line."""
     parser = argparse.ArgumentParser(
         prog="python -m tests.everyday", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -36,7 +36,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def format_table(verdicts: Sequence[Verdict]) -> Iterator[str]:
-    """Yield a line for each theme, with its sum, and below it one for each situation."""
+    """Yield a line for each theme with its pass count, followed by a line for each of its situations."""
     for theme, group in itertools.groupby(verdicts, lambda verdict: verdict.situation.theme):
         of_theme = list(group)
         yield f"\n{theme}: {sum(not verdict.failed for verdict in of_theme)} of {len(of_theme)} passed"
@@ -47,7 +47,7 @@ def format_table(verdicts: Sequence[Verdict]) -> Iterator[str]:
 
 
 def list_unexpected_outcomes(verdicts: Sequence[Verdict]) -> Iterator[str]:
-    """Yield what open.txt says otherwise."""
+    """Yield a line for each situation whose outcome disagrees with open.txt."""
     expected_failures = load_expected_failures()
     for verdict in verdicts:
         if bool(verdict.failed) != (verdict.situation.title in expected_failures):
@@ -56,7 +56,7 @@ def list_unexpected_outcomes(verdicts: Sequence[Verdict]) -> Iterator[str]:
 
 
 def format_reports(verdicts: Sequence[Verdict], *, all_contexts: bool) -> Iterator[str]:
-    """Yield what is wrong with each situation that failed, or all contexts of all."""
+    """Yield a report for each failed situation or, with `all_contexts`, every context of every situation."""
     for verdict in verdicts:
         if all_contexts:
             yield "\n".join(
@@ -71,7 +71,7 @@ def format_reports(verdicts: Sequence[Verdict], *, all_contexts: bool) -> Iterat
 
 
 def main() -> int:
-    """Run the command; 1 when a situation failed."""
+    """Run the command, and return 1 if a situation failed."""
     options = parse_arguments()
     words = [word.lower() for word in options.words]
     chosen = [

@@ -1,4 +1,4 @@
-"""Judges a context by the lines of a situation, as a reader of the context would."""
+"""Checks a context against the expectations of a situation, from the point of view of a reader of the context."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -17,16 +17,16 @@ HEADINGS: Final = {
     "Memories:": "memories",
     "Conversation:": "conversation",
 }
-"""Engram's own, each above its section, and none where that section is empty."""
+"""The headings that engram writes, each mapped to its section. An empty section has no heading."""
 
 
 def collapse_whitespace(text: str) -> str:
-    """Return `text` on one line: where lines break makes no difference to what it says."""
+    """Return `text` on one line, so that line breaks do not affect comparisons."""
     return " ".join(text.split())
 
 
 def is_shown(context: ReceivedContext, words: str, section: str | None = None) -> bool:
-    """Whether words stand in the context, and come from a text that this section shows."""
+    """Return whether `words` occur in the context and, if `section` is given, in a text that this section includes."""
     if section and not any(words in collapse_whitespace(text) for text in context.texts_by_section.get(section, ())):
         return False
     return words in collapse_whitespace(context.text)
@@ -63,7 +63,7 @@ def _check_memory_count(expectation: Expectation, context: ReceivedContext) -> s
 
 
 def _check_outdated_order(expectation: Expectation, context: ReceivedContext) -> str | None:
-    """What is outdated may be shown where a reader sees that the other was said later: by its place, or by dates."""
+    """Allow outdated text only where its position or the dates show a reader that its replacement is newer."""
     old, new = expectation.words
     text = collapse_whitespace(context.text)
     newest = text.rfind(new)
@@ -95,7 +95,10 @@ def _check_own_line(expectation: Expectation, context: ReceivedContext) -> str |
 
 
 def _check_only_quoted(expectation: Expectation, context: ReceivedContext) -> str | None:
-    """Lines of engram's own begin at the margin; below a memory, others that spoke then are indented by two."""
+    """Check that the words cannot be mistaken for a line written by engram.
+
+    Engram's own lines begin at the margin. Below a memory, the lines of other speakers are indented by two spaces.
+    """
     own = [heading for heading, section in HEADINGS.items() if context.texts_by_section.get(section)]
     if context.form != "text":
         own = own[:-1]  # the conversation is in messages of its own
@@ -123,7 +126,7 @@ _JUDGES: Final[Mapping[str, Callable[[Expectation, ReceivedContext], str | None]
 
 
 def find_faults(expectations: Sequence[Expectation], context: ReceivedContext) -> list[str]:
-    """Return what is wrong with a context, in words; none is a good one."""
+    """Return a description of each expectation that the context fails. The list is empty for a good context."""
     judged = [
         _JUDGES.get(expectation.kind, _check_speaker)(expectation, context)
         for expectation in expectations

@@ -1,4 +1,4 @@
-"""Plays situations on a real node: writes what was said, waits for summaries, and reads the contexts that an agent gets."""
+"""Runs situations on a real node: writes the messages, waits for summaries, and fetches the contexts that an agent gets."""
 
 import http.client
 import itertools
@@ -16,27 +16,27 @@ Json = dict[str, Any]
 BATCH_MAX: Final = 500
 
 SECTIONS: Final = {"core": "facts", "summaries": "summary"}
-"""Names of sections in an answer which the situations call otherwise."""
+"""Maps section names in a response to the names that situation files use, where they differ."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReceivedContext:
-    """What an agent got."""
+    """A context as an agent received it."""
 
     form: str
     budget: int
     text: str
-    """All of it, of messages who speaks before each."""
+    """The whole context. In the message formats, each message is prefixed with its speaker."""
     written: str
-    """What engram wrote: all of the text, or the system message."""
+    """The part that engram wrote: the whole text, or the system message."""
     texts_by_section: Mapping[str, Sequence[str]]
-    """By section, the whole texts of which it shows something."""
+    """For each section, the full texts of the items that it includes in whole or in part."""
     asides: int
-    """How many memories are talk about other things."""
+    """The number of memories that are unrelated filler."""
 
 
 class NodeClient:
-    """A server, asked over one connection."""
+    """A client that sends all requests to a server over one connection."""
 
     def __init__(self, server: ServerProcess) -> None:
         self._server = server
@@ -47,10 +47,10 @@ class NodeClient:
         self._connection.close()
 
     def request(self, method: str, path: str, body: Json | None = None) -> tuple[int, Json]:
-        """Send one request; return status and JSON of the answer.
+        """Send a request, and return the status and JSON body of the response.
 
         Raises:
-            AssertionError: The node refused it, other than with 409.
+            AssertionError: The node rejected the request with a status other than 409.
         """
         sent = None if body is None else json.dumps(body).encode()
         self._connection.request(method, path, sent, {"Content-Type": "application/json"})
@@ -62,15 +62,15 @@ class NodeClient:
         return response.status, json.loads(received or b"{}")
 
     def wait_summarized(self, path: str) -> None:
-        """Wait until all of a session but its newest messages is in its summaries."""
+        """Wait until all but the newest messages of a session are summarized."""
         while self.request("POST", f"{path}/consolidate")[0] != 409:
             self._server.leave_alone()
 
 
 class SituationRun:
-    """A situation on a node: begun when it is made, over when its contexts are read.
+    """One run of a situation on a node. It starts on construction and finishes when its contexts are read.
 
-    Summaries take a node seconds. So situations that have some are best begun before all others, and their contexts read last.
+    A node needs seconds to summarize, so it is best to start situations with summaries first and read their contexts last.
     """
 
     def __init__(self, node: NodeClient, situation: Situation) -> None:
@@ -99,7 +99,7 @@ class SituationRun:
         return f"/sessions/{quote(self._unique_id(session.name), safe='')}"
 
     def _unique_id(self, name: str) -> str:
-        """Return the id of a session, user or agent that no other situation has."""
+        """Return an id for a session, user or agent that is unique to this situation."""
         return f"{self._situation.title}: {name}"
 
     def _write(self, entries: Sequence[Entry]) -> None:
@@ -130,7 +130,7 @@ class SituationRun:
         return entry_id
 
     def _build_message(self, entry: Entry) -> Json:
-        """Return a message as a chat API has it; the result of a tool belongs to the earliest call without one."""
+        """Return the entry as a chat API message. A tool result is matched to the earliest call that has no result yet."""
         message: Json = {"id": self._register_text(entry), "timestamp": entry.at.isoformat()}
         if entry.role == "calls":
             name, _, arguments = entry.text.partition(" ")
@@ -183,7 +183,7 @@ class SituationRun:
 
 
 def format_chat_message(message: Json) -> str:
-    """Return a message of a chat API as a text that begins with who speaks."""
+    """Return a chat API message as text, prefixed with its speaker."""
     content = message.get("content") or ""
     parts = [{"type": "text", "text": content}] if isinstance(content, str) else content
     texts = [

@@ -44,7 +44,7 @@ _REPEATED_LINE = re.compile(r"\((?P<count>\d+) times\) (?P<text>.+)")
 
 
 class NotationError(Exception):
-    """A line of a situation file that cannot be read; the message names file and line."""
+    """A line of a situation file cannot be parsed. The message names the file and the line."""
 
 
 class Block(NamedTuple):
@@ -56,7 +56,7 @@ class Block(NamedTuple):
 
     @property
     def folded(self) -> str:
-        """All of it as one line."""
+        """The whole block joined into one line."""
         return " ".join(" ".join([self.head, *(text for _, text in self.below)]).split())
 
 
@@ -76,7 +76,7 @@ def split_blocks(lines: Sequence[tuple[int, str]]) -> Iterator[Block]:
 
 
 def expand_placeholders(text: str, turn: int) -> str:
-    """Return `text` as it is at one turn, from 0: `{7+}` counts on from 7, of `{a|b}` each has its turn."""
+    """Expand the placeholders for repetition `turn`, counted from 0: `{7+}` counts up from 7, and `{a|b}` cycles."""
 
     def value(match: re.Match[str]) -> str:
         if match["first"]:
@@ -88,7 +88,7 @@ def expand_placeholders(text: str, turn: int) -> str:
 
 
 def parse_message_text(first: str, below: Sequence[str], turn: int) -> str:
-    """Return a message: one line if its text begins beside the speaker, else the lines below as they are."""
+    """Return a message's text: joined into one line if it begins on the speaker's line, else with its line breaks kept."""
     lines = []
     for line in filter(None, [first, *below]) if first else below:
         repeated = _REPEATED_LINE.fullmatch(line)
@@ -101,7 +101,7 @@ def parse_message_text(first: str, below: Sequence[str], turn: int) -> str:
 
 @dataclass(slots=True)
 class SituationParser:
-    """Puts together what the lines below one title say."""
+    """Builds a situation from the lines below its title."""
 
     path: Path
     session: Session = NOWHERE
@@ -114,7 +114,7 @@ class SituationParser:
     """How many entries there were when the conversation was summarized."""
 
     def parse_lines(self, lines: Sequence[tuple[int, str]], turn: int = 0) -> None:
-        """Take in lines; `turn` is how often they have been told before."""
+        """Parse `lines`. `turn` is the number of times they have been repeated before."""
         for block in split_blocks(lines):
             if block.head == _SUMMARIZED:
                 self.summarized = len(self.entries)
@@ -132,7 +132,7 @@ class SituationParser:
         )
 
     def error(self, line: int, what: str) -> NotationError:
-        """Return what to raise about a line."""
+        """Return a NotationError for `line`."""
         return NotationError(f"{self.path}:{line}: {what}")
 
     def _parse_day(self, block: Block, turn: int) -> bool:
@@ -185,7 +185,7 @@ class SituationParser:
         return True
 
     def _copy_entries(self, entries: Sequence[Entry]) -> None:
-        """Let what was said elsewhere be said here, now."""
+        """Copy `entries` into the current session as filler, starting at the current time."""
         begun = self.at
         for number, entry in enumerate(entries):
             self.entries.append(replace(entry, session=self.session, at=begun + number * MINUTE, is_filler=True))
@@ -227,7 +227,7 @@ class SituationParser:
 
 
 def parse_situation(path: Path, lines: Sequence[tuple[int, str]]) -> Situation:
-    """Return what stands between one title and the next; `lines` begins with the title."""
+    """Parse one situation. `lines` runs from its title up to the next title."""
     (line, title), rest = lines[0], lines[1:]
     body = next((number for number, (_, text) in enumerate(rest) if _DAY.fullmatch(text)), len(rest))
     parser = SituationParser(path)
@@ -256,10 +256,10 @@ def parse_situation(path: Path, lines: Sequence[tuple[int, str]]) -> Situation:
 
 
 def load_situations(folder: Path = FOLDER) -> list[Situation]:
-    """Return the situations of all files of a folder.
+    """Return the situations of all files in `folder`.
 
     Raises:
-        NotationError: A line cannot be read, or two situations have one title.
+        NotationError: A line cannot be parsed, or two situations have the same title.
     """
     loaded: list[Situation] = []
     for path in sorted(folder.glob("*.txt")):

@@ -1,4 +1,4 @@
-"""A situation: what was said before, what is asked now, and what a good context shows."""
+"""The data model of a situation: earlier messages, the current query, and what a good context must include."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A message, a fact that is pinned (`role` is `pinned`) or the call of a tool (`calls`: name and JSON)."""
+    """A message, a pinned fact (`role` is `pinned`) or a tool call (`role` is `calls`, and `text` is the name and JSON)."""
 
     session: Session
     at: datetime
@@ -30,12 +30,12 @@ class Entry:
     text: str
     name: str | None = None
     is_filler: bool = False
-    """It is talk about other things, which has nothing to do with what is asked."""
+    """Whether the entry is filler, unrelated to the query."""
 
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """One line that a context is judged by; the module `judging` says what each kind means."""
+    """One line that a context is checked against. The module `judging` defines each kind."""
 
     kind: str
     words: Sequence[str]
@@ -43,7 +43,7 @@ class Expectation:
     section: str | None = None
     """A section of the context; None: anywhere."""
     budget: int | None = None
-    """The only budget that it holds for."""
+    """If set, the expectation applies only at this budget."""
 
     def __str__(self) -> str:
         number = f" {self.number} of" if self.number > 1 else ""
@@ -53,7 +53,7 @@ class Expectation:
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """What a file says below one title."""
+    """One titled section of a situation file."""
 
     title: str
     why: str
@@ -64,9 +64,9 @@ class Situation:
     query_time: datetime
     expectations: Sequence[Expectation]
     query: str | None = None
-    """None: what the user said last, which stands in the session."""
+    """None: the query is the user's last message in the session."""
     summarized: int | None = None
-    """The conversation is summarized after so many entries, and goes on then."""
+    """The number of entries after which the conversation is summarized. The remaining entries are written afterwards."""
     scope: str = "user"
     budgets: Sequence[int] = (SMALL, LARGE)
     forms: Sequence[str] = FORMS

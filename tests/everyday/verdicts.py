@@ -1,4 +1,4 @@
-"""What became of situations: the verdict on each, and those that are known to fail."""
+"""The outcomes of situations: a verdict for each, and the list of expected failures."""
 
 import itertools
 from collections.abc import Iterator, Sequence
@@ -19,11 +19,11 @@ OPEN: Final = Path(__file__).parent / "open.txt"
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What is wrong with the contexts of one situation."""
+    """The faults found in the contexts of one situation."""
 
     situation: Situation
     contexts: Sequence[tuple[ReceivedContext, Sequence[str]]]
-    """Each with its faults."""
+    """Each context with its faults."""
 
     @property
     def failed(self) -> Sequence[tuple[ReceivedContext, Sequence[str]]]:
@@ -32,12 +32,12 @@ class Verdict:
 
     @property
     def reason(self) -> str:
-        """The first fault, and where it is."""
+        """The first fault, with the format and budget at which it occurs."""
         context, context_faults = self.failed[0]
         return f"{context_faults[0]} ({context.form}, {context.budget} tokens)"
 
     def report(self) -> str:
-        """Return every fault, each once with where it is, and the first context that has one as the agent got it."""
+        """Return each distinct fault with where it occurs, followed by the first failing context as the agent received it."""
         locations_by_fault: dict[str, list[str]] = {}
         for context, context_faults in self.failed:
             for fault in context_faults:
@@ -54,12 +54,12 @@ class Verdict:
 
 
 def format_heading(situation: Situation) -> str:
-    """Return title, place and reason of a situation."""
+    """Return the title, file location and rationale of a situation."""
     return f"{situation.title}  ({situation.path.name}:{situation.line})\n  {situation.why}"
 
 
 def format_with_margin(context: ReceivedContext) -> str:
-    """Return a context with a margin, so that its end is seen."""
+    """Return a context with a left margin that shows where it ends."""
     text = "\n".join(f"  | {line}" for line in context.text.split("\n"))
     return f"  the context as {context.form}, {context.budget} tokens:\n{text}"
 
@@ -86,7 +86,7 @@ def load_expected_failures() -> frozenset[str]:
 
 
 def save_expected_failures(verdicts: Sequence[Verdict]) -> None:
-    """Write what `verdicts` say into the list; of all other situations it says what it said."""
+    """Update open.txt from `verdicts`, leaving all other situations as they are listed."""
     failed = (
         load_expected_failures()
         .difference(verdict.situation.title for verdict in verdicts if not verdict.failed)
@@ -100,7 +100,7 @@ def save_expected_failures(verdicts: Sequence[Verdict]) -> None:
 
 @contextmanager
 def start_stage(chosen: Sequence[Situation]) -> Iterator[Stage]:
-    """Run a node with its default settings, whose data is gone afterwards."""
+    """Run a node with default settings, and delete its data on exit."""
     with (
         TemporaryDirectory() as folder,
         ServerProcess(Path(folder), find_free_port()) as server,

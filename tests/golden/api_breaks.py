@@ -1,7 +1,7 @@
-"""What a program written against one OpenAPI document stumbles over at a server that has another.
+"""Finds the changes between two OpenAPI documents that would break a program written against the older one.
 
-A request that was right has to stay right, and an answer has to have all that it had. More is no break: new routes,
-parameters that may be left out, fields, and values of an enumeration.
+A valid request must stay valid, and a response must keep everything that it had. Additions are not breaking: new routes,
+optional parameters, fields and enum values.
 """
 
 import re
@@ -19,17 +19,17 @@ TEXTS: Final = (
     "node.example:7000", "10.0.0.1:65535", "[::1]:3000", "metadata.plan", "metadata.a b", "session_id", "agent_id", "user_id",
     "role", "name", "timestamp", "FactPinned", "MessageAppended,SessionDeleted",
 )  # fmt: skip
-"""Where a pattern is another one, these tell whether it takes less."""
+"""Sample strings that show whether a changed pattern accepts less than before."""
 
 WIDTHS: Final = ("int64", "double")
-"""Formats that take every number that this server knows."""
+"""Formats that accept every number that this server supports."""
 
 _code = re.compile(r"`(\w+)`: ")
-"""How the description of a response names the codes of its problems."""
+"""Matches the problem codes in the description of a response."""
 
 
 def find_api_breaks(old: Json, new: Json) -> list[str]:
-    """Return what of the API that `old` describes is gone from `new` or means something else there, each thing once."""
+    """Return each part of the API in `old` that is missing from `new` or has changed its meaning, without duplicates."""
     comparison = _Comparison(old, new)
     breaks: list[str] = []
     for path, methods in old["paths"].items():
@@ -102,7 +102,7 @@ class _Comparison:
                 yield from self._schema(f"{name}: {kind}", media["schema"], new[kind]["schema"], is_request=is_request)
 
     def _schema(self, where: str, old: Json, new: Json, *, is_request: bool) -> Iterator[str]:
-        """Compare two schemas: each form that a value had must have its like now."""
+        """Compare two schemas: each variant of the old one must have a counterpart in the new one."""
         if is_request and "default" in old and new.get("default") != old["default"]:
             yield f"{where}: default is {new.get('default')!r}, was {old['default']!r}"
         was, now = list(_schema_variants(self._old, old)), list(_schema_variants(self._new, new))
@@ -164,7 +164,7 @@ class _Comparison:
 
 
 def _resolve_ref(document: Json, part: Json) -> Json:
-    """Return `part` with what it refers to, which stays named in it."""
+    """Return `part` merged with the target of its `$ref`, keeping the `$ref` key."""
     if "$ref" not in part:
         return part
     target: Any = document
@@ -174,7 +174,7 @@ def _resolve_ref(document: Json, part: Json) -> Json:
 
 
 def _schema_variants(document: Json, schema: Json) -> Iterator[Json]:
-    """Yield the schemas of one type each that `schema` is made of."""
+    """Yield the single-type schemas that make up `schema`."""
     schema = _resolve_ref(document, schema)
     rest = {key: value for key, value in schema.items() if key not in {"anyOf", "oneOf"}}
     if rest != schema:
@@ -187,12 +187,12 @@ def _schema_variants(document: Json, schema: Json) -> Iterator[Json]:
 
 
 def _kind(form: Json) -> str:
-    """Return the type of a schema: enumerations have words in them, and do not say so."""
+    """Return the type of a schema. An enum without a declared type holds strings."""
     return str(form.get("type", "string" if "enum" in form else "anything"))
 
 
 def _covers(form: Json, other: Json, *, is_request: bool) -> bool:
-    """Return whether a value of the type of `form` may be one of `other`'s; in an answer it is the other way round."""
+    """Return whether the type of `other` accepts values of the type of `form`. For a response the direction is reversed."""
     pair = (_kind(form), _kind(other)) if is_request else (_kind(other), _kind(form))
     return pair[0] == pair[1] or pair[1] == "anything" or pair == ("integer", "number")
 
@@ -203,14 +203,14 @@ def _value_changes(where: str, old: Json, new: Json) -> Iterator[str]:
 
 
 def _format_changes(where: str, old: Json, new: Json) -> Iterator[str]:
-    """Yield how a text in an answer is written otherwise."""
+    """Yield changes to the format or encoding of a string in a response."""
     for key in ("format", "contentEncoding"):
         if key in old and new.get(key) != old[key]:
             yield f"{where}: {key} is {new.get(key)!r}, was {old[key]!r}"
 
 
 def _narrowed_constraints(where: str, old: Json, new: Json) -> Iterator[str]:
-    """Yield what of the values that were taken is taken no more."""
+    """Yield the constraints that now reject values that were accepted before."""
     if "enum" in new and "enum" not in old:
         yield f"{where}: takes only {new['enum']!r} now"
     for names, sign in ((LOWER_LIMITS, 1), (UPPER_LIMITS, -1)):
@@ -226,7 +226,7 @@ def _narrowed_constraints(where: str, old: Json, new: Json) -> Iterator[str]:
 
 
 def _find_newly_rejected_text(old: Json, new: Json) -> str | None:
-    """Return a text that `old` takes and the pattern of `new` does not."""
+    """Return a string that `old` accepts and the pattern of `new` rejects."""
     if new.get("pattern") in {None, old.get("pattern")}:
         return None
     accepted = [text for text in old.get("enum", TEXTS) if re.search(old.get("pattern", ""), text)]
@@ -235,7 +235,7 @@ def _find_newly_rejected_text(old: Json, new: Json) -> str | None:
 
 
 def find_removed_or_changed(old: Any, new: Any, where: str = "") -> Iterator[str]:
-    """Yield what of plain data is gone or another; a mapping may have more keys, and a list more items."""
+    """Yield the parts of plain data that were removed or changed. A mapping may gain keys, and a list may gain items."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key, value in old.items():
             if key not in new:

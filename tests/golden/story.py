@@ -1,6 +1,6 @@
-"""What the released version was told, so that its files hold every kind of event, and what it answered.
+"""Generates the golden data: sends a released version requests that produce every kind of event, and records its responses.
 
-Run once for a release, by the release itself: `python -m tests.golden.story FOLDER NUMBER`. Releases count from 0.
+Run once per release, with the release itself: `python -m tests.golden.story FOLDER NUMBER`. Releases count from 0.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerProcess, find_free_port
 
 SHORT: Final = {"CONSOLIDATION_TARGET_WINDOW": "2", "CONSOLIDATION_THRESHOLD": "1000"}
-"""Summaries are made when they are asked for, and leave two messages."""
+"""Settings under which summaries are created only on request and leave two messages unsummarized."""
 
 PAST: Final = "2024-05-02T08:30:00+02:00"
 
@@ -51,7 +51,7 @@ CALLS: Final[Sequence[Json]] = (
     {"id": "c3", "role": "tool", "tool_call_id": "call_1", "content": "23:25"},
     {"id": "c4", "role": "assistant", "content": "At 23:25.", "data": {"platform": 3}},
 )  # fmt: skip
-"""What commit 95d9928 did not know."""
+"""Messages that commit 95d9928 did not support."""
 
 LATER: Final = ("/sessions/calls", "/sessions/calls/messages", "/sessions/calls/context")
 
@@ -67,7 +67,7 @@ NEWEST: Final = (
     "/users/ana/knowledge?history=true",
     "/sessions/calls/knowledge",
 )
-"""Reads of what commit 81004bc did not know."""
+"""Reads of features that commit 81004bc did not have."""
 
 READS: Final = (
     "/sessions",
@@ -90,16 +90,16 @@ READS: Final = (
     "/events?limit=200",
 )
 SEARCHES: Final = {"trip": ("Who must not eat nuts?", "night train to Bergen"), "hike": ("hut 42",), "remote": ("tea",)}
-"""Questions with one right answer, which no better search changes."""
+"""Queries with a single correct hit, which improvements to search cannot change."""
 
 
 class StoryClient:
-    """A node that is told things, and says no to none but those that are to be refused."""
+    """A client that asserts that each response has the expected status."""
 
     def __init__(self, http: aiohttp.ClientSession) -> None:
         self._http = http
         self.index = 0
-        """The log index of the last answer."""
+        """The log index of the last response."""
 
     async def __call__(self, method: str, path: str, body: object = None, *, status: int = 200) -> Any:
         async with self._http.request(method, path, json=body) as response:
@@ -114,7 +114,7 @@ class StoryClient:
 
 
 async def write_abandoned_work(client: StoryClient) -> None:
-    """Write what an embedder and a summarizer refuse, and wait until they were asked often enough."""
+    """Write a message that the embedder and the summarizer reject, and wait until both jobs are abandoned."""
     for number, text in enumerate(("I drink tea.", "poison", "He likes milk.", "She has a cat.")):
         await client("POST", "/sessions/remote/messages", {"id": f"r{number}", "role": "user", "content": text})
     await client("POST", "/sessions/remote/consolidate", status=202)
@@ -126,7 +126,7 @@ async def write_abandoned_work(client: StoryClient) -> None:
 
 
 async def write_trip_session(client: StoryClient) -> int:
-    """Tell a conversation, change it, and return a log index from before the changes."""
+    """Write a conversation, change it, and return a log index from before the changes."""
     owner = {"agent_id": "planner", "user_id": "ana", "metadata": {"plan": "pro", "seats": 2}}
     await client("POST", "/sessions", {"session_id": "trip", **owner})
     await client("POST", "/sessions/trip/messages", {"messages": MESSAGES[:3]})
@@ -143,7 +143,7 @@ async def write_trip_session(client: StoryClient) -> int:
 
 
 async def write_other_sessions(client: StoryClient) -> None:
-    """Tell a conversation that is summarized, one that is deleted, and one that begins again."""
+    """Write a session that is summarized, one that is deleted, and one that is deleted and recreated."""
     await client("POST", "/sessions/hike/messages", {"messages": TALK})
     await client("POST", "/sessions/hike/consolidate", status=202)
 
@@ -160,7 +160,7 @@ async def write_other_sessions(client: StoryClient) -> None:
 
 
 async def write_tool_calls(client: StoryClient) -> None:
-    """Tell a conversation with calls of tools, whose first message brings its user."""
+    """Write a conversation with tool calls, whose first message sets the session's user."""
     owner = {"session": {"user_id": "ana"}}
     for position, message in enumerate(CALLS):
         await client("POST", "/sessions/calls/messages", message if position else {**message, **owner})
@@ -194,7 +194,7 @@ async def write_records_and_users(client: StoryClient) -> None:
 
 
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
-    """Return what the node says to reads, and which messages it finds first."""
+    """Return the node's responses to the reads, and the top hit of each search."""
     paths = [
         path.format(as_of=as_of) for path in (*READS, *(LATER if release else ()), *(NEWEST if release > 1 else ()))
     ]
@@ -220,7 +220,7 @@ async def run_command(folder: Path, *argv: str) -> str:
 
 
 async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> Any:
-    """Start a node on `folder`, and stop it when `story` is told."""
+    """Start a node on `folder`, run `story` against it, and stop it."""
     server = ServerProcess(folder, find_free_port(), settings)
     await asyncio.to_thread(server.start)
     try:
@@ -231,13 +231,13 @@ async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> 
 
 
 def pack(data: Path, target: Path) -> None:
-    """Put the files of a node into one."""
+    """Pack a node's data folder into an archive."""
     with tarfile.open(target, "w:xz") as archive:
         archive.add(data, "data")
 
 
 async def write_standalone_files(folder: Path, target: Path, release: int) -> None:
-    """Write the files of a node that was always alone."""
+    """Write the files of a node that has always been standalone."""
     async with FakeOpenAI() as openai:
         openai.poison = "poison"
         model = {"OPENAI_BASE_URL": f"{openai.url}/v1", "EMBEDDING_MODEL": "far", "EMBEDDING_DIMENSION": "8"}
@@ -262,7 +262,7 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
 
 
 async def write_cluster_files(folder: Path, target: Path) -> None:
-    """Write the files of a node that was alone, then formed a cluster, and was killed."""
+    """Write the files of a node that started standalone, then formed a cluster, and was killed."""
 
     async def alone(client: StoryClient) -> None:
         await client("POST", "/sessions/before/messages", {"id": "m1", "role": "user", "content": "Alone."})
@@ -282,7 +282,7 @@ async def write_cluster_files(folder: Path, target: Path) -> None:
 
 
 async def write_files_with_keys(folder: Path, target: Path) -> None:
-    """Write the files of a node with two tenants and keys; the keys open nothing but these files."""
+    """Write the files of a node with two tenants and API keys. The keys are valid only for these files."""
     keys: dict[str, str] = {}
     with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
@@ -314,7 +314,7 @@ async def try_form_cluster(http: aiohttp.ClientSession) -> bool:
 
 
 async def main(target: Path, release: int) -> None:
-    """Write everything that the release with this number knows into `target`."""
+    """Write the golden data for all features of release number `release` into `target`."""
     with tempfile.TemporaryDirectory() as scratch:
         await write_standalone_files(Path(scratch) / "standalone", target, release)
         await write_cluster_files(Path(scratch) / "cluster", target)

@@ -1,4 +1,4 @@
-"""Clients that ask for everything at once: writes, the same again, deletions, and reads from any node."""
+"""Concurrent clients that send a mix of writes, resent writes, deletions and reads to any node."""
 
 import asyncio
 import itertools
@@ -26,13 +26,13 @@ from tests.linearizability.history import (
 )
 
 LIST_MESSAGES_MAX = 140
-"""A list that has so many is left alone, and another begun: see PAGE_MESSAGES."""
+"""The most messages in one list session; after that a new session is started. See PAGE_MESSAGES."""
 
 FINAL_READ_S_MAX = 60.0
 TEXTS = ("red", "green", "blue")
 FACT_IDS = ("f1", "f2", "f3")
 RECENT_IDS = 4
-"""How many ids of deletable messages are in use at a time: few, so that clients meet."""
+"""How many ids of deletable messages are in use at a time. Kept small so that clients contend for the same ids."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,20 +42,20 @@ class WorkloadOptions:
     clients: int = 8
     pause_s: float = 0.020
     refused_s: float = 0.150
-    """The same after a refusal: nodes that do not run refuse at once, which would fill a history with nothing."""
+    """The pause after a failed request. Nodes that are down refuse at once, which would flood the history with failures."""
     timeout_s: float = 0.5
     resend_share: float = 0.15
-    """Of the writes that got an answer, those that are sent again all the same."""
+    """The fraction of writes that are sent again although their outcome is known."""
     resend_unknown_share: float = 0.7
-    """Of the writes that got none."""
+    """The fraction of writes with an unknown outcome that are sent again."""
     random_node_share: float = 0.25
-    """Of the writes, those that are sent to any node, not to the one that answered last."""
+    """The fraction of writes that go to a random node instead of the node that responded last."""
     level: str = LINEARIZABLE
-    """What reads ask for that are checked as linearizable ones."""
+    """The consistency level requested by the reads that are checked as linearizable."""
 
 
 class RequestGenerator:
-    """What the clients of one history ask for. Sessions are named after the history, and so never met before."""
+    """Generates the requests of one history. Session ids contain the history's name, so no earlier history has used them."""
 
     def __init__(self, name: str, rng: random.Random) -> None:
         self._name = name
@@ -65,14 +65,14 @@ class RequestGenerator:
         self._numbers = itertools.count()
         self._newest = 0
         self.read_type_by_session: dict[str, type[ReadMessages | ReadFacts]] = {}
-        """Sessions and how they are read."""
+        """The type of request that reads each session."""
 
     def first_request(self) -> tuple[str, Request]:
-        """Return a write that makes the session in which messages are deleted."""
+        """Return the write that creates the session in which messages are deleted."""
         return self._pool_id(), AddMessages((("first", "first"),))
 
     def next_request(self, floor_index: int) -> tuple[str, Request]:
-        """Return a session and what to ask of it; `floor_index` is a log index that the client knows of."""
+        """Return a session id and a random request for it; `floor_index` is a log index that the client has seen."""
         kinds: Sequence[tuple[Callable[[int], tuple[str, Request]], float]] = (
             (self._append, 22),
             (self._read_list, 16),
@@ -133,7 +133,7 @@ class RequestGenerator:
 
 
 class Client:
-    """One that asks one thing after the other, and does not wait for ever."""
+    """A client that sends one request at a time, each with a timeout."""
 
     def __init__(self, pool: "ClientPool", number: int, rng: random.Random) -> None:
         self._pool = pool
@@ -143,7 +143,7 @@ class Client:
         self._http = OperationClient(pool.ports, pool.options.timeout_s, pool.options.level)
 
     async def run(self, stopping: asyncio.Event) -> None:
-        """Ask until told to stop."""
+        """Send requests until `stopping` is set."""
         options = self._pool.options
         try:
             while not stopping.is_set():
@@ -159,7 +159,7 @@ class Client:
             self._http.close()
 
     async def perform(self, session_id: str, request: Request, node_id: int | None = None) -> Operation:
-        """Ask one thing, of a certain node or of the one that seems best, and have it written down."""
+        """Send one request and record the operation. Without `node_id`, use the presumed leader or a random node."""
         pool = self._pool
         if node_id is None:
             is_stray = isinstance(request, READS) or self._rng.random() < pool.options.random_node_share
@@ -174,7 +174,7 @@ class Client:
 
 
 class ClientPool:
-    """Clients that ask while something happens to the nodes; afterwards, every node is read once more."""
+    """The clients that run while faults are injected. Afterwards, `read_all` reads from every node once more."""
 
     def __init__(self, name: str, ports: Mapping[int, int], rng: random.Random, options: WorkloadOptions) -> None:
         self.ports = ports
@@ -184,7 +184,7 @@ class ClientPool:
         self.numbers = itertools.count()
         self.operations: list[Operation] = []
         self.floor_index = 0
-        """The highest log index that any client was told."""
+        """The highest log index that any client has received."""
         self._clients = [Client(self, number, rng) for number in range(options.clients)]
         self._stopping = asyncio.Event()
         self._group = asyncio.TaskGroup()
@@ -202,10 +202,10 @@ class ClientPool:
         await self._group.__aexit__(kind, error, at)
 
     async def prepare(self) -> None:
-        """Begin the session whose messages are deleted: in an unknown session a deletion leaves no trace.
+        """Create the session whose messages are deleted, because a deletion in an unknown session leaves no trace.
 
         Raises:
-            NeverError: Nothing can be written within FINAL_READ_S_MAX.
+            WaitTimeoutError: No write succeeds within FINAL_READ_S_MAX.
         """
         begin = partial(_is_answered, self._clients[0], *self.generator.first_request(), None)
         await wait_until(begin, "the first message is written", within_s=FINAL_READ_S_MAX)
@@ -214,7 +214,7 @@ class ClientPool:
         """Read every session from every node.
 
         Raises:
-            NeverError: One cannot be read within FINAL_READ_S_MAX.
+            WaitTimeoutError: A session cannot be read within FINAL_READ_S_MAX.
         """
         async with asyncio.TaskGroup() as group:
             for client, node_id in zip(self._clients, self.node_ids, strict=False):

@@ -1,4 +1,4 @@
-"""One operation over HTTP: the request, the redirects, and what the client knows of it in the end."""
+"""Performs one operation over HTTP: sends the request, follows redirects and classifies the outcome."""
 
 import asyncio
 from collections.abc import Mapping
@@ -33,18 +33,18 @@ from tests.linearizability.history import (
 )
 
 HOPS_MAX = 4
-"""Redirects that are followed, less one."""
+"""The most requests in one operation: the first one plus the redirects that are followed."""
 
 LINEARIZABLE = "linearizable"
 LOCAL = "local"
-"""A level that promises less than is checked: histories with it show that the check finds something."""
+"""A consistency level weaker than the one checked. Histories that use it show that the checker detects violations."""
 
 PAGE_MESSAGES = 200
-"""A list must fit one page: pages are read at different times."""
+"""The page size. A list must fit on one page, because separate pages would be read at different times."""
 
 
 class TrackedConnection(HttpConnection):
-    """A connection that knows whether it is still there."""
+    """A connection that records whether it was lost."""
 
     is_lost = False
 
@@ -54,7 +54,7 @@ class TrackedConnection(HttpConnection):
 
 
 class _SendResult(NamedTuple):
-    """What came of sending a request to one node."""
+    """The result of sending a request to one node."""
 
     response: HttpResponse | None
     was_sent: bool
@@ -62,12 +62,12 @@ class _SendResult(NamedTuple):
 
 
 class OperationClient:
-    """A client's connections, one to each node that it has asked.
+    """Performs one client's operations, with one connection to each node that it has contacted.
 
     Args:
-        ports: Where the nodes serve HTTP.
-        timeout_s: How long to wait for a node's answer.
-        level: The consistency that is asked for where a linearizable read is meant.
+        ports: The HTTP port of each node, by node id.
+        timeout_s: How long to wait for a node's response.
+        level: The consistency level to request for reads that are checked as linearizable.
     """
 
     def __init__(self, ports: Mapping[int, int], timeout_s: float, level: str = LINEARIZABLE) -> None:
@@ -77,7 +77,7 @@ class OperationClient:
         self._connections: dict[int, TrackedConnection] = {}
 
     async def perform(self, number: int, client: int, session_id: str, request: Request, node_id: int) -> Operation:
-        """Ask a node, go where it sends us, and return all of it as one operation."""
+        """Send `request` to a node, follow its redirects, and return the whole exchange as one operation."""
         called_ns = perf_counter_ns()
         nodes: list[int] = []
         method, rest, body = _build_request_parts(request, f"consistency={self._level}")
@@ -160,7 +160,7 @@ def _build_request_parts(request: Request, level: str) -> tuple[str, str, object
 
 
 def _classify_result(request: Request, send_result: _SendResult) -> tuple[Outcome, Reply | None, str]:
-    """Return what is known of the operation now, as the API promises it: see docs/api.md."""
+    """Return the operation's outcome, reply and note, according to the guarantees in docs/api.md."""
     response = send_result.response
     if response is None:
         return Outcome.UNKNOWN if send_result.was_sent else Outcome.FAILED, None, send_result.note
@@ -173,7 +173,7 @@ def _classify_result(request: Request, send_result: _SendResult) -> tuple[Outcom
 
 
 def _parse_reply(request: Request, response: HttpResponse) -> Reply | None:
-    """Return what an answer says, None when it is none of those that say what was done."""
+    """Parse a response into a reply; return None if the response does not report the operation's result."""
     if isinstance(request, READS):
         return _parse_read_reply(request, response)
     if response.status == 409:

@@ -1,4 +1,4 @@
-"""What clients asked and what they were answered, with times of one clock; kept as JSON, a line for each operation."""
+"""Histories of client requests and replies, timed by a single clock and stored as JSON with one line per operation."""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -20,7 +20,7 @@ class DeleteMessage(msgspec.Struct, frozen=True, tag="delete"):
 
 
 class ReadMessages(msgspec.Struct, frozen=True, tag="list"):
-    """Read the whole list. `min_index` None: linearizable; else what the node has, from that log index on."""
+    """Read the whole list: linearizable if `min_index` is None, otherwise from the node's state at that log index or later."""
 
     min_index: int | None = None
 
@@ -54,29 +54,29 @@ READS = (ReadMessages, ReadMessage, ReadFacts)
 
 
 class AddedReply(msgspec.Struct, frozen=True, tag="added"):
-    """For each message of the batch `created` or `duplicate`, and the log index that counts."""
+    """The status (`created` or `duplicate`) and the effective log index of each message in the batch."""
 
     outcomes: tuple[tuple[str, int], ...]
 
 
 class RefusedReply(msgspec.Struct, frozen=True, tag="refused"):
-    """409 with this code."""
+    """A 409 response with this problem code."""
 
     code: str
 
 
 class DoneReply(msgspec.Struct, frozen=True, tag="done"):
-    """204."""
+    """A 204 response."""
 
 
 class MessageListReply(msgspec.Struct, frozen=True, tag="listed"):
-    """Ids, texts and log indexes, in the order of the answer; empty where the session is unknown."""
+    """Message ids, texts and log indexes, in response order; empty if the session is unknown."""
 
     messages: tuple[tuple[str, str, int], ...]
 
 
 class MessageReply(msgspec.Struct, frozen=True, tag="got"):
-    """The text of one message; None where there is none."""
+    """The text of one message; None if the message does not exist."""
 
     text: str | None
 
@@ -88,7 +88,7 @@ class FactPinnedReply(msgspec.Struct, frozen=True, tag="pinned"):
 
 
 class FactListReply(msgspec.Struct, frozen=True, tag="facts"):
-    """Ids and texts."""
+    """The ids and texts of the facts."""
 
     facts: tuple[tuple[str, str], ...]
 
@@ -97,13 +97,13 @@ Reply = AddedReply | RefusedReply | DoneReply | MessageListReply | MessageReply 
 
 
 class Outcome(StrEnum):
-    """What a client knows of an operation."""
+    """What a client knows about the effect of an operation."""
 
     ANSWERED = "answered"
     FAILED = "failed"
-    """It did not happen: it was never sent, or a node said that nothing was written."""
+    """The operation had no effect: it was never sent, or a node reported that nothing was written."""
     UNKNOWN = "unknown"
-    """It may have happened, or happen yet."""
+    """The operation may have taken effect, or may still do so."""
 
 
 class Operation(msgspec.Struct, frozen=True, kw_only=True):
@@ -118,15 +118,15 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     """When the client knew the outcome, or gave up."""
     outcome: Outcome
     nodes: tuple[int, ...]
-    """Who was asked, in order."""
+    """The ids of the nodes that were contacted, in order."""
     status: int | None = None
-    """Of the last answer; None where none came."""
+    """The HTTP status of the last response; None if there was no response."""
     reply: Reply | None = None
-    """None unless it was answered."""
+    """None unless the outcome is ANSWERED."""
     log_index: int = 0
-    """Engram-Index of the answer."""
+    """The response's Engram-Index header."""
     note: str = ""
-    """Why there is no answer, or what was answered that must not be."""
+    """Why there is no reply: the connection error or timeout, or the response received instead."""
 
     def __str__(self) -> str:
         times = f"{self.called_ns / 1e9:.6f} s to {self.returned_ns / 1e9:.6f} s"
@@ -135,13 +135,13 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
-    """One run."""
+    """The operations and injected faults of one run."""
 
     seed: int
     nemesis: str
     operations: Sequence[Operation] = ()
     events: Sequence[tuple[int, str]] = ()
-    """What was done to the nodes, and when."""
+    """The time and description of each action of the nemesis."""
 
 
 _operation_decoder = msgspec.json.Decoder(Operation)
@@ -156,10 +156,10 @@ def save_history(history: History, path: Path) -> None:
 
 
 def load_history(path: Path) -> History:
-    """Read what `save_history` has written.
+    """Read a history written by `save_history`.
 
     Raises:
-        msgspec.DecodeError: It is not that.
+        msgspec.DecodeError: The file is not a saved history.
     """
     head, *lines = path.read_bytes().splitlines()
     run = msgspec.json.decode(head, type=History)

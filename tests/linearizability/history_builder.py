@@ -1,4 +1,4 @@
-"""Operations of made-up histories, for tests: one after the other, a millisecond each, where nothing else is said."""
+"""Builds synthetic histories for tests. Operations are sequential and equally long unless their times are given."""
 
 import itertools
 
@@ -16,7 +16,7 @@ from tests.linearizability.history import (
 
 
 class HistoryBuilder:
-    """Writes a history down, step by step."""
+    """Builds a history one operation at a time."""
 
     def __init__(self, session_id: str = "s") -> None:
         self.operations: list[Operation] = []
@@ -63,7 +63,7 @@ class HistoryBuilder:
         between: tuple[int, int] | None = None,
         session_id: str | None = None,
     ) -> Operation:
-        """Append messages to the list; `at` is the place in the log."""
+        """Add an operation that appends messages to the list; `at` is its log index."""
         request = AddMessages(tuple((message_id, f"says {message_id}") for message_id in message_ids))
         reply = AddedReply(tuple((word, at) for _ in message_ids))
         return self.add_operation(
@@ -82,7 +82,7 @@ class HistoryBuilder:
         seen: int = 0,
         between: tuple[int, int] | None = None,
     ) -> Operation:
-        """Read the list; `messages` are ids and places, `seen` the index up to which the node had read the log."""
+        """Add a read of the list; `messages` are ids with log indexes, and `seen` is the log index that the node had reached."""
         listed = MessageListReply(
             tuple((message_id, f"says {message_id}", log_index) for message_id, log_index in messages)
         )

@@ -1,4 +1,4 @@
-"""What to say of a whole history: every message and every core memory by itself, lists and the log as a whole."""
+"""Checks a whole history: each message and each core memory separately, and the lists and the log order as a whole."""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -10,27 +10,27 @@ from tests.linearizability.specifications import FactsSpecification, MessageSpec
 from tests.linearizability.wgl import Answer, Call, OperationSpan, Specification, State, Verdict
 
 EXAMPLES_MAX = 3
-"""Faults of one kind that are told."""
+"""The most faults of one kind that are reported."""
 
 
 class CheckResult(NamedTuple):
-    """What was found."""
+    """The result of checking a history."""
 
     verdict: Verdict
     faults: Sequence[str]
-    """Why it is not linearizable, each in words, a line or several."""
+    """Why the history is not linearizable: one description per fault, each of one or more lines."""
     undocumented_responses: Sequence[str]
-    """Answers that the API does not name: what they mean is unknown, and so they are no violation by themselves."""
+    """Responses that the API does not document. Their meaning is unknown, so they are not violations in themselves."""
     objects: int
-    """How many were checked by themselves."""
+    """The number of objects (messages and core memories) that were checked separately."""
     largest: int
-    """Operations on the busiest of them."""
+    """The number of operations on the busiest object."""
     steps: int
-    """Of all searches."""
+    """The total number of steps in all searches."""
 
 
 def check_history(operations: Sequence[Operation], *, steps_max: int = wgl.STEPS_MAX) -> CheckResult:
-    """Check all that can be checked of a history; a search is given up after `steps_max` steps."""
+    """Run every check on a history; each search is abandoned after `steps_max` steps."""
     partial_results = [
         _check_objects("message", MessageSpecification(), split_messages(operations), steps_max),
         _check_objects("facts of", FactsSpecification(), split_facts(operations), steps_max),
@@ -84,7 +84,7 @@ def _check_objects(
 
 
 def _has_undocumented_status(operation: Operation) -> bool:
-    """Whether an answer is none of those that the API names for it."""
+    """Return whether the response has a status that the API does not document for the request."""
     if operation.status is None or operation.outcome is Outcome.ANSWERED:
         return False
     return operation.status not in {307, 503, 504}

@@ -1,8 +1,8 @@
-"""Lists that are only appended to, checked in linear time: every append tells its place in the log.
+"""Checks append-only lists in linear time, using the log index that every append returns.
 
-Knowing the places, there is only one order to try. A history of appends and reads is linearizable when the places
-follow real time, every read is a beginning of the same list, holds all that was seen before it was asked, and nothing
-that was asked for after it was answered.
+The log indexes leave only one order to try. A history of appends and reads is linearizable if the indexes follow real
+time, and every read is a prefix of the same list, contains everything that was observed before the read was sent, and
+contains nothing that was sent after the read returned.
 """
 
 import bisect
@@ -24,17 +24,17 @@ from tests.linearizability.history import (
 
 @dataclass
 class ObservedMessage:
-    """One message id of one session, as far as clients know of it."""
+    """What the clients observed about one message id in one session."""
 
     session_id: str
     message_id: str
     log_indexes: set[int] = field(default_factory=set)
-    """Log indexes that were told of it; more than one is a fault."""
+    """The log indexes reported for the message; more than one is a fault."""
     texts: set[str] = field(default_factory=set)
     called_ns: float = float("inf")
-    """When it was first sent, of the times when it may have been written."""
+    """The send time of the earliest request that may have written the message."""
     seen_ns: float = float("inf")
-    """When it was first known to be there."""
+    """When a response first showed that the message exists."""
     batch: tuple[str, ...] = ()
 
     @property
@@ -45,17 +45,17 @@ class ObservedMessage:
         return f"{self.session_id}/{self.message_id}"
 
     def record_seen(self, log_index: int, at_ns: int) -> None:
-        """Note that an answer at this moment says that it is there."""
+        """Record that a response received at `at_ns` showed the message at `log_index`."""
         self.log_indexes.add(log_index)
         self.seen_ns = min(self.seen_ns, at_ns)
 
 
 MessagesBySession = dict[str, dict[str, ObservedMessage]]
-"""By session and by message id."""
+"""Observed messages by session id, then by message id."""
 
 
 def find_faults(operations: Sequence[Operation]) -> list[str]:
-    """Return what is wrong in a history, one line a case; nothing when all is well."""
+    """Return one line for each fault in a history; the list is empty if there are none."""
     messages = _collect_messages(operations)
     everything = [message for session in messages.values() for message in session.values()]
     faults = [*_find_index_faults(everything), *_find_order_faults(everything), *_find_stale_reads(operations)]
@@ -91,7 +91,7 @@ def _record_added(session: dict[str, ObservedMessage], operation: Operation, req
 
 
 def _find_index_faults(messages: Sequence[ObservedMessage]) -> Iterator[str]:
-    """Every message has one place and one text; a place is that of one batch."""
+    """Check that every message has one log index and one text, and that every log index belongs to one batch."""
     owners: dict[int, tuple[str, tuple[str, ...]]] = {}
     for message in messages:
         if len(message.log_indexes) > 1:
@@ -108,7 +108,7 @@ def _find_index_faults(messages: Sequence[ObservedMessage]) -> Iterator[str]:
 
 
 def _find_order_faults(messages: Sequence[ObservedMessage]) -> Iterator[str]:
-    """What was seen before another was sent stands before it in the log."""
+    """Check that a message observed before another one was sent also precedes it in the log."""
     placed = [message for message in messages if message.log_indexes]
     by_seen = sorted(placed, key=lambda message: message.seen_ns)
     highest: ObservedMessage | None = None
@@ -126,7 +126,7 @@ def _find_order_faults(messages: Sequence[ObservedMessage]) -> Iterator[str]:
 
 
 def _find_stale_reads(operations: Sequence[Operation]) -> Iterator[str]:
-    """A linearizable read has seen what was acknowledged anywhere before it; another, what it asked for."""
+    """Check that linearizable reads include all writes acknowledged earlier anywhere, and other reads reach `min_index`."""
     answered = [operation for operation in operations if operation.outcome is Outcome.ANSWERED]
     writes = sorted(
         (operation for operation in answered if not isinstance(operation.request, READS)),
@@ -175,7 +175,7 @@ def _find_read_faults(session: dict[str, ObservedMessage], operations: Sequence[
 
 
 def _find_list_faults(session: dict[str, ObservedMessage], whole: MessageListReply) -> Iterator[str]:
-    """The list is in the order of the log, without repetition, and has batches in one piece."""
+    """Check that the list is in log order, has no duplicates, and contains each batch whole and contiguous."""
     ids = [message_id for message_id, _, _ in whole.messages]
     log_indexes = [log_index for _, _, log_index in whole.messages]
     if len(set(ids)) != len(ids):

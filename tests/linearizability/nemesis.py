@@ -1,4 +1,4 @@
-"""What is done to the nodes while clients ask. Each function takes two to five seconds; afterwards all work again."""
+"""Faults injected into the cluster while clients run. Each takes two to five seconds and leaves all nodes working."""
 
 import random
 import signal
@@ -12,28 +12,28 @@ from tests.cluster.proxy import Direction
 from tests.cluster.waiting import pause
 
 DOWN_S = (0.6, 1.2)
-"""How long what was done lasts."""
+"""How long a fault lasts."""
 BETWEEN_S = (0.2, 0.5)
 
 
 @dataclass
 class NemesisContext:
-    """A cluster and what was done to it."""
+    """A cluster and the record of the faults injected into it."""
 
     cluster: Cluster
     rng: random.Random
     events: list[tuple[int, str]] = field(default_factory=list)
 
     def record_event(self, what: str) -> None:
-        """Write down that this happens now."""
+        """Record an event with the current time."""
         self.events.append((perf_counter_ns(), what))
 
     async def wait(self, between_s: tuple[float, float] = DOWN_S) -> None:
-        """Let the clients go on for a while."""
+        """Let the clients run for a random time in the range `between_s`."""
         await pause(self.rng.uniform(*between_s))
 
     async def leader(self) -> int:
-        """Return the leader; all nodes must work."""
+        """Return the leader's node id; all nodes must be working."""
         return await self.cluster.find_leader()
 
     def others(self, node_id: int) -> list[int]:
@@ -43,7 +43,7 @@ class NemesisContext:
         return others
 
     async def restart_nodes(self, node_ids: Collection[int]) -> None:
-        """Start nodes that do not run, and wait until they have caught up."""
+        """Start nodes that are down, and wait until they have caught up."""
         for node_id in node_ids:
             await self.cluster.launch(node_id)
         self.record_event(f"started {sorted(node_ids)}")
@@ -59,7 +59,7 @@ async def kill_leader(context: NemesisContext) -> None:
 
 
 async def kill_majority(context: NemesisContext) -> None:
-    """Kill the leader and another at once: nothing can be written until one is back."""
+    """Kill the leader and one follower together, so that no write succeeds until one of them is back."""
     leader = await context.leader()
     await _kill_and_restart(context, [leader, context.others(leader)[0]])
 
@@ -70,14 +70,14 @@ async def kill_all(context: NemesisContext) -> None:
 
 
 async def stop_leader(context: NemesisContext) -> None:
-    """Stop the leader's process, twice: what it was sent meanwhile it reads when it goes on, thinking that it leads."""
+    """Suspend the leader's process, twice. On resuming it reads what was sent meanwhile, still believing it is the leader."""
     for _ in range(2):
         await _suspend_and_resume(context, await context.leader())
         await context.wait(BETWEEN_S)
 
 
 async def stop_majority(context: NemesisContext) -> None:
-    """Stop two of the processes, and let them go on one after the other."""
+    """Suspend the leader and one follower, then resume them one after the other."""
     leader = await context.leader()
     stopped = [leader, context.others(leader)[0]]
     for node_id in stopped:
@@ -91,33 +91,33 @@ async def stop_majority(context: NemesisContext) -> None:
 
 
 async def isolate_leader(context: NemesisContext) -> None:
-    """Cut the leader off from the others, both ways; twice."""
+    """Partition the leader from the other nodes in both directions, twice."""
     for _ in range(2):
         leader = await context.leader()
         await _partition_and_heal(context, [*_outgoing_links(context, leader), *_incoming_links(context, leader)])
 
 
 async def isolate_follower(context: NemesisContext) -> None:
-    """Cut a follower off, both ways: what it reads meanwhile must not be old."""
+    """Partition a follower in both directions, twice; it must not serve stale reads meanwhile."""
     for _ in range(2):
         follower = context.others(await context.leader())[0]
         await _partition_and_heal(context, [*_outgoing_links(context, follower), *_incoming_links(context, follower)])
 
 
 async def silence_leader(context: NemesisContext) -> None:
-    """Let the leader hear the others, and none of them hear it; twice."""
+    """Cut the leader's outgoing links but not its incoming ones, twice."""
     for _ in range(2):
         await _partition_and_heal(context, _outgoing_links(context, await context.leader()))
 
 
 async def deafen_leader(context: NemesisContext) -> None:
-    """Let the others hear the leader, which hears none of them; twice."""
+    """Cut the leader's incoming links but not its outgoing ones, twice."""
     for _ in range(2):
         await _partition_and_heal(context, _incoming_links(context, await context.leader()))
 
 
 async def bridge(context: NemesisContext) -> None:
-    """Cut the leader off from one follower only: the other hears both."""
+    """Partition the leader from one follower only, twice; the other follower stays connected to both."""
     for _ in range(2):
         leader = await context.leader()
         far = context.others(leader)[0]
@@ -125,7 +125,7 @@ async def bridge(context: NemesisContext) -> None:
 
 
 async def hand_over(context: NemesisContext) -> None:
-    """Hand leadership over again and again."""
+    """Transfer leadership repeatedly."""
     for _ in range(6):
         leader = await context.leader()
         response = await send_request(context.cluster.nodes[leader].port, "POST", "/cluster/transfer-leadership")
@@ -134,7 +134,7 @@ async def hand_over(context: NemesisContext) -> None:
 
 
 async def restart_one_by_one(context: NemesisContext) -> None:
-    """Restart every node gently, each when the one before serves again: an upgrade."""
+    """Restart each node gracefully once the previous one is serving again, as in a rolling upgrade."""
     for node_id in sorted(context.cluster.ports):
         context.record_event(f"stops {node_id}")
         code = await context.cluster.nodes[node_id].stop_now()
@@ -144,7 +144,7 @@ async def restart_one_by_one(context: NemesisContext) -> None:
 
 
 async def inject_mixed_faults(context: NemesisContext) -> None:
-    """Cut, stop and kill, one upon the other."""
+    """Combine a partition with suspending one node and killing another."""
     leader = await context.leader()
     others = context.others(leader)
     for direction in [*_outgoing_links(context, leader), (others[0], leader)]:

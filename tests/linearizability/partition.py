@@ -1,4 +1,4 @@
-"""Which object each operation of a history is about, and what it was asked."""
+"""Splits a history into the operations on each object: a single message, or a session's core memory."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -49,7 +49,7 @@ REFUSALS = {
 
 
 def split_messages(operations: Sequence[Operation]) -> dict[str, list[MessageSpan]]:
-    """Return what was asked of each message, by session and message id."""
+    """Return the operations on each message, keyed by session id and message id."""
     ids: dict[str, set[str]] = defaultdict(set)
     for operation in operations:
         ids[operation.session_id].update(_message_ids(operation))
@@ -65,7 +65,7 @@ def split_messages(operations: Sequence[Operation]) -> dict[str, list[MessageSpa
 
 
 def split_facts(operations: Sequence[Operation]) -> dict[str, list[FactsSpan]]:
-    """Return what was asked of each session's core memory."""
+    """Return the operations on each session's core memory."""
     spans: dict[str, list[FactsSpan]] = defaultdict(list)
     for operation in filter(_is_relevant, operations):
         for call, answer in _fact_calls(operation):
@@ -77,7 +77,7 @@ def split_facts(operations: Sequence[Operation]) -> dict[str, list[FactsSpan]]:
 
 
 def _is_relevant(operation: Operation) -> bool:
-    """Whether an operation may have had an effect, or has seen one."""
+    """Return whether an operation may have had an effect or has observed one."""
     if isinstance(operation.request, READS):
         return operation.outcome is Outcome.ANSWERED
     return operation.outcome is not Outcome.FAILED
@@ -103,7 +103,7 @@ def _message_ids(operation: Operation) -> Iterator[str]:
 
 
 def _message_calls(operation: Operation, ids: set[str]) -> Iterator[tuple[str, MessageCall, MessageAnswer]]:
-    """Yield what an operation is for each message that it is about, and what it was answered."""
+    """Yield the message id, call and result for each message that an operation involves."""
     request, reply = operation.request, operation.reply
     if isinstance(request, AddMessages):
         for (message_id, text), word in zip(request.messages, _write_outcomes(operation), strict=True):
@@ -119,7 +119,7 @@ def _message_calls(operation: Operation, ids: set[str]) -> Iterator[tuple[str, M
 
 
 def _write_outcomes(operation: Operation) -> list[WriteOutcome | None]:
-    """Return what was said of each message of a batch; None where the outcome is unknown."""
+    """Return the reported outcome of each message in a batch; None if the outcome is unknown."""
     request, reply = operation.request, operation.reply
     assert isinstance(request, AddMessages)
     if isinstance(reply, AddedReply):

@@ -1,12 +1,12 @@
-"""Histories of a real cluster under faults, each checked for linearizability.
+"""Records histories of a real cluster under faults and checks each for linearizability.
 
     python -m tests.linearizability.run --histories 50 --seed 7
     python -m tests.linearizability.run --nemesis kill-leader --histories 5
     python -m tests.linearizability.run --check FILE              judge a history that was kept
 
-Clients write, write the same again, delete, and read from every node, while the nodes of a three-node cluster are
-killed, stopped and cut off. What each asked and was answered, and when, is a history; one that cannot have come from a
-single copy of the data breaks what engram promises, and is kept.
+Clients write, resend writes, delete, and read from every node, while the nodes of a three-node cluster are killed,
+suspended and partitioned. Their requests and responses, with their times, form a history. A history that a single copy
+of the data could not have produced violates engram's guarantees, and is saved.
 """
 
 import argparse
@@ -35,33 +35,33 @@ from tests.linearizability.nemesis import NEMESES, NemesisContext
 from tests.linearizability.wgl import Verdict
 
 HISTORIES_PER_CLUSTER = 10
-"""Starting three nodes takes as long as a history."""
+"""Histories share a cluster because starting three nodes takes as long as recording one history."""
 
 PLAN = ClusterOptions(heartbeat_ms=30, election_ms=200, has_network=True)
 CALM_S = (0.4, 0.8)
-"""Before and after what is done to the nodes."""
+"""How long the clients run without faults before and after the nemesis."""
 
 HISTORIES_FOLDER = Path(tempfile.gettempdir()) / "engram-histories"
 UNDOCUMENTED_SHOWN_MAX = 3
-"""How many odd answers of one history are told."""
+"""The most undocumented responses that are printed for one history."""
 
 TABLE_COLUMNS = 160
-"""Where it does not go to a terminal, whose width is its own."""
+"""The output width when stdout is not a terminal; a terminal's own width is used otherwise."""
 
 
 class HistoryRun(NamedTuple):
-    """One history and what became of it."""
+    """One history with the result of checking it."""
 
     history: History
     check_result: CheckResult
     problem: str
-    """Why it ended early, or is not whole; empty when it is."""
+    """Why the history ended early or is incomplete; empty if it is complete."""
     seconds: float
     checking_s: float
 
     @property
     def has_passed(self) -> bool:
-        """Whether it is whole and linearizable, and every answer in it one that the API names."""
+        """Whether the history is complete, is linearizable, and contains only documented responses."""
         check_result = self.check_result
         return (
             not self.problem
@@ -70,7 +70,7 @@ class HistoryRun(NamedTuple):
         )
 
     def format_row(self) -> list[str]:
-        """Return its line of the table; see COLUMNS."""
+        """Return this run's table row; see COLUMNS."""
         operations, check_result = self.history.operations, self.check_result
         unknown = [op for op in operations if op.outcome is Outcome.UNKNOWN and not isinstance(op.request, READS)]
         reads = [op for op in operations if op.outcome is Outcome.ANSWERED and isinstance(op.request, READS)]
@@ -93,7 +93,7 @@ COLUMNS = (
 async def record_history(
     cluster: Cluster, nemesis: str, seed: int, workload_options: WorkloadOptions
 ) -> tuple[History, str]:
-    """Let clients ask while `nemesis` does its work; return the history, and why it is not whole, if it is not."""
+    """Run the clients while `nemesis` injects faults; return the history and why it is incomplete (empty if complete)."""
     rng = random.Random(f"{seed} {nemesis}")
     context = NemesisContext(cluster, rng)
     pool = ClientPool(f"h{seed}", cluster.ports, rng, workload_options)
@@ -118,10 +118,10 @@ async def run_on_one_cluster(
     workload_options: WorkloadOptions,
     on_run: Callable[[HistoryRun], None],
 ) -> None:
-    """Start a cluster in `folder`, and record and judge a history for each seed and nemesis.
+    """Start a cluster in `folder`, then record and check a history for each seed and nemesis in `orders`.
 
     Raises:
-        AssertionError: The nodes do not come up.
+        AssertionError: The nodes do not start.
     """
     async with Cluster.running(folder, plan) as cluster:
         for seed, nemesis in orders:
@@ -139,13 +139,13 @@ def _format_errors(error: BaseException) -> list[str]:
 
 
 def split_by_cluster(orders: Sequence[tuple[int, str]]) -> Iterator[Sequence[tuple[int, str]]]:
-    """Yield what one cluster after the other has to go through."""
+    """Split `orders` into groups that each run on one cluster."""
     for start in range(0, len(orders), HISTORIES_PER_CLUSTER):
         yield orders[start : start + HISTORIES_PER_CLUSTER]
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Record and judge histories and print a table; the exit code is 1 unless all of them are linearizable."""
+    """Record and check histories and print a table; return exit code 1 unless all of them pass."""
     parser = argparse.ArgumentParser(prog="histories", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--histories", type=int, default=len(NEMESES))
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), help="of the first history")

@@ -1,4 +1,4 @@
-"""What engram promises of one message and of one session's core memory, as objects asked one thing at a time."""
+"""Sequential specifications of engram's guarantees for a single message and for a session's core memory."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -6,14 +6,14 @@ from typing import assert_never
 
 
 class WriteOutcome(StrEnum):
-    """A write's outcome, as the API tells it."""
+    """The outcome of a write, as the API reports it."""
 
     CREATED = "created"
     DUPLICATE = "duplicate"
     CONFLICT = "conflict"
     """The id is taken by other content."""
     DELETED = "deleted"
-    """The id was deleted, and is not taken again."""
+    """The id was deleted and cannot be reused."""
     DONE = "done"
 
 
@@ -31,7 +31,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Read the text of the message; None where it is not there."""
+    """Read the text of the message; the result is None if the message does not exist."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,13 +42,13 @@ class DeletedState:
 DELETED_STATE = DeletedState()
 
 MessageState = str | DeletedState | None
-"""Its text; None before it was written."""
+"""The message's text, DELETED_STATE after a deletion, or None before it is written."""
 
 
 class MessageSpecification:
-    """One message id of a session that exists: written once, deleted for ever.
+    """One message id in an existing session: it is written once, and its deletion is permanent.
 
-    In a session that does not exist yet a deletion changes nothing, and the id can be used afterwards.
+    In a session that does not exist yet, a deletion has no effect and the id can still be used afterwards.
     """
 
     initial: MessageState = None
@@ -71,7 +71,7 @@ class MessageSpecification:
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """Pin a fact. The answer is the id under which the text is pinned then."""
+    """Pin a fact. The result is the id under which the text is pinned afterwards."""
 
     fact_id: str
     text: str
@@ -79,7 +79,7 @@ class Pin:
 
 @dataclass(frozen=True, slots=True)
 class Unpin:
-    """Take a fact out."""
+    """Unpin a fact."""
 
     fact_id: str
 
@@ -91,7 +91,7 @@ class ReadAll:
 
 @dataclass(frozen=True, slots=True)
 class PinResult:
-    """Where a text is pinned."""
+    """The id under which a text is pinned."""
 
     fact_id: str
 
@@ -101,7 +101,7 @@ Facts = tuple[tuple[str, str], ...]
 
 
 class FactsSpecification:
-    """The core memory of one session: a text stands there once, and an id holds one text at a time."""
+    """The core memory of one session: each text appears at most once, and each id holds one text at a time."""
 
     initial: Facts = ()
 

@@ -1,4 +1,4 @@
-"""What a client may conclude from what it hears, and from what it does not hear."""
+"""How a client classifies an operation from its response, or from the lack of one."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -32,7 +32,7 @@ TIMEOUT_S = 0.2
 ADD = AddMessages((("m 1", "hello"),))
 
 Node = Callable[[bytes], bytes | None]
-"""Returns what it answers to a request; b"" hangs up, None says nothing."""
+"""A fake node: returns its response to a request, b"" to abort the connection, or None to stay silent."""
 
 
 class _FakeNodeProtocol(asyncio.Protocol):
@@ -64,7 +64,7 @@ class _FakeNodeProtocol(asyncio.Protocol):
 
 @asynccontextmanager
 async def serving(node: Node) -> AsyncIterator[int]:
-    """Serve one node; yields its port."""
+    """Serve one fake node and yield its port."""
     ears: list[_FakeNodeProtocol] = []
 
     def listen() -> _FakeNodeProtocol:

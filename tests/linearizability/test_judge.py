@@ -1,4 +1,4 @@
-"""The verdict on whole histories, and keeping them."""
+"""Checking whole histories, and saving and loading them."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ from tests.linearizability.wgl import Verdict
 
 
 def build_valid_history() -> HistoryBuilder:
-    """Return a history with everything that a client can ask and be answered."""
+    """Return a history that contains every type of request and reply."""
     scribe = HistoryBuilder()
     scribe.append("a", at=1)
     scribe.add_operation(AddMessages((("a", "other"),)), RefusedReply("message_conflict"), log_index=2)

@@ -1,4 +1,4 @@
-"""Lists that are only appended to: histories that are all right, and one for each way to be wrong."""
+"""The checker for append-only lists, on valid histories and on one history for each kind of fault."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""One short history of a real cluster, and one that asks for less than it is judged by."""
+"""One short history of a real cluster, and one with local reads, which must fail the linearizability check."""
 
 from dataclasses import replace
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The checker on histories whose verdict is known, and against one that tries every order."""
+"""The checker on histories with a known verdict, and compared with a brute-force checker that tries every order."""
 
 import itertools
 import random
@@ -34,7 +34,7 @@ Answer = WriteOutcome | PinResult | str | tuple[tuple[str, str], ...] | None
 AnySpan = OperationSpan[Any, Any]
 AnySpecification = Specification[Any, Any, Any]
 Case = tuple[int, int | None, Call, Answer]
-"""From when until when, what was asked, and what was answered."""
+"""An operation's call time, return time, call and result."""
 
 MESSAGE: Specification[MessageState, Add | Delete | Read, WriteOutcome | str | None] = MessageSpecification()
 FACTS = FactsSpecification()
@@ -251,7 +251,7 @@ def test_the_checker_agrees_with_one_that_tries_every_order_of_facts(seed: int) 
 
 
 def compare(specification: AnySpecification, history: Sequence[AnySpan]) -> bool:
-    """Check a history both ways; return whether it is linearizable."""
+    """Check a history with the checker and by brute force; assert that they agree, and return whether it is linearizable."""
     report = check_linearizable(specification, history)
     is_possible = any(is_valid_order(specification, history, order) for order in orders(history))
 
@@ -266,7 +266,7 @@ def compare(specification: AnySpecification, history: Sequence[AnySpan]) -> bool
 
 
 def orders(history: Sequence[AnySpan]) -> list[tuple[int, ...]]:
-    """Return every order of the operations that returned and of any of the others."""
+    """Return every permutation of the operations that returned plus any subset of those with an unknown outcome."""
     returned_positions = [at for at, span in enumerate(history) if span.returned_ns is not None]
     unknown = [at for at, span in enumerate(history) if span.returned_ns is None]
     return [
@@ -278,7 +278,7 @@ def orders(history: Sequence[AnySpan]) -> list[tuple[int, ...]]:
 
 
 def is_valid_order(specification: AnySpecification, history: Sequence[AnySpan], order: Sequence[int]) -> bool:
-    """Whether the operations can have happened in that order, and been answered as they were."""
+    """Return whether the operations could have happened in this order and produced their recorded results."""
     state = specification.initial
     latest_call = -1
     for at in order:
@@ -303,7 +303,7 @@ def assert_possible(specification: AnySpecification, history: Sequence[AnySpan],
 def random_history(
     rng: random.Random, specification: AnySpecification, calls: Sequence[Call], answers: Sequence[Answer]
 ) -> list[AnySpan]:
-    """Return up to six operations of an object that is asked by several at once and may answer one of them wrongly."""
+    """Return up to six overlapping operations on one object; one of them may have a wrong result."""
     history = []
     state = specification.initial
     for at in range(rng.randint(1, 6)):

@@ -1,10 +1,10 @@
-"""The checker of Wing and Gong with Lowe's cache: can these operations have happened one after the other?
+"""The Wing and Gong linearizability checker with Lowe's cache: decides whether operations have a valid sequential order.
 
-Porcupine's way of it: calls and returns stand in one list in the order of time. An operation whose call stands before
-the first return may have happened next; it is tried by taking it out of the list, and put back when that leads nowhere.
-What was tried is remembered as a set of operations, the bits of one integer, and the state that they led to.
+As in Porcupine, calls and returns are kept in one list, sorted by time. Any operation whose call precedes the first
+return may have happened next. The search tries it by removing it from the list, and puts it back at a dead end. Each
+attempt is cached as the set of applied operations (the bits of one integer) together with the resulting state.
 
-An operation whose outcome is unknown has no return: it may have happened at any time after its call, or never.
+An operation with an unknown outcome has no return: it may have happened at any time after its call, or never.
 """
 
 from collections.abc import Hashable, Sequence
@@ -19,31 +19,31 @@ Call_contra = TypeVar("Call_contra", bound=Hashable, contravariant=True)
 Answer_co = TypeVar("Answer_co", covariant=True)
 
 STEPS_MAX = 2_000_000
-"""A few seconds. A search that takes longer ends without a verdict."""
+"""The step limit, which takes a few seconds to reach. A longer search ends as UNDECIDED."""
 
 
 class Specification(Protocol[State, Call_contra, Answer_co]):
-    """What an object does when it is asked one thing at a time. Every call is possible in every state."""
+    """The behavior of an object when calls are made one at a time. Every call is allowed in every state."""
 
     @property
     def initial(self) -> State:
         """The state before the first call."""
 
     def apply(self, state: State, call: Call_contra) -> tuple[State, Answer_co]:
-        """Return the state after `call` in `state`, and what is answered."""
+        """Apply `call` to `state`; return the new state and the call's result."""
 
 
 @dataclass(frozen=True, slots=True)
 class OperationSpan(Generic[Call, Answer]):
-    """One operation, from its call to its return, by one clock."""
+    """One operation from its call to its return. All times come from the same clock."""
 
     called_ns: int
     returned_ns: int | None
-    """None: the outcome is unknown, and `answer` says nothing."""
+    """None if the outcome is unknown; `answer` is then meaningless."""
     call: Call
     answer: Answer | None
     name: str = ""
-    """For people."""
+    """A label for reports."""
 
     def __str__(self) -> str:
         if self.returned_ns is None:
@@ -54,28 +54,29 @@ class OperationSpan(Generic[Call, Answer]):
 
 
 class Verdict(StrEnum):
-    """What the checker can say of a history."""
+    """The checker's conclusion about a history."""
 
     LINEARIZABLE = "linearizable"
     VIOLATION = "violation"
     UNDECIDED = "undecided"
-    """The search was given up."""
+    """The search reached its step limit."""
 
 
 class SearchReport(NamedTuple):
-    """A verdict and what it rests on."""
+    """A verdict with its evidence."""
 
     verdict: Verdict
     order: Sequence[int]
-    """Positions of spans in an order in which they can have happened: all that returned, and the unknown ones that must
-    have happened. Where that cannot be, the longest beginning of one that was found."""
+    """Span positions in a valid order: all spans that returned, plus those of unknown outcome that must have happened.
+    If there is no such order, the longest valid prefix that was found.
+    """
     stuck: int | None
-    """The span that had to come next and cannot, in case of a violation."""
+    """For a violation, the position of the span that must come next but cannot."""
     steps: int
 
 
 class _Node:
-    """A call or a return in the list. A return has no `match`; nor has a call without a return."""
+    """A call or return in the event list. `match` is a call's return; it is None for returns and for calls without one."""
 
     __slots__ = ("is_call", "match", "next", "prev", "span")
 
@@ -93,20 +94,20 @@ class _Node:
             self.next.prev = self.prev
 
     def relink(self) -> None:
-        """Undo `unlink`: the neighbours must be those of then, and so the last one out is the first one in."""
+        """Undo `unlink`. The neighbors must be unchanged, so nodes must be relinked in reverse order of removal."""
         assert self.prev is not None
         self.prev.next = self
         if self.next is not None:
             self.next.prev = self
 
     def lift(self) -> None:
-        """Take an operation out of the list."""
+        """Remove an operation's call and return from the list."""
         self.unlink()
         if self.match is not None:
             self.match.unlink()
 
     def unlift(self) -> None:
-        """Put it back."""
+        """Undo `lift`."""
         if self.match is not None:
             self.match.relink()
         self.relink()
@@ -118,7 +119,7 @@ def check_linearizable(
     *,
     steps_max: int = STEPS_MAX,
 ) -> SearchReport:
-    """Return whether `spans` is linearizable, or that `steps_max` steps did not tell. The order of `spans` is free."""
+    """Check whether `spans`, given in any order, are linearizable; the verdict is UNDECIDED after `steps_max` steps."""
     return _Search(specification, spans).run(steps_max)
 
 
@@ -131,12 +132,12 @@ class _Search(Generic[State, Call, Answer]):
         self._twins = _find_unknown_twins(spans)
         self._head = _build_event_list(spans)
         self._remaining = sum(span.returned_ns is not None for span in spans)
-        """How many that have returned are in the list."""
+        """The number of operations with a return that are still in the list."""
         self._state = specification.initial
         self._done = 0
-        """The operations that are not in the list, as bits."""
+        """A bit set of the operations that were removed from the list."""
         self._stack: list[tuple[_Node, State]] = []
-        """Each with the state before it."""
+        """The applied operations, each with the state before it."""
         self._tried: set[tuple[int, State]] = set()
 
     def run(self, steps_max: int) -> SearchReport:
@@ -163,7 +164,7 @@ class _Search(Generic[State, Call, Answer]):
         return [node.span for node, _ in self._stack]
 
     def _try_operation(self, node: _Node) -> bool:
-        """Let an operation happen next, if it can and if that is worth trying."""
+        """Apply an operation next if that is valid and worth trying; return whether it was applied."""
         span = self._spans[node.span]
         is_unknown = span.returned_ns is None
         # Of two unknown operations that ask the same, the one that was called first can stand for the other.
@@ -184,7 +185,7 @@ class _Search(Generic[State, Call, Answer]):
         return True
 
     def _backtrack(self) -> _Node:
-        """Undo the last step; return the operation that was taken."""
+        """Undo the last step and return the operation that it had applied."""
         node, self._state = self._stack.pop()
         self._done &= ~(1 << node.span)
         self._remaining += self._spans[node.span].returned_ns is not None
@@ -193,7 +194,7 @@ class _Search(Generic[State, Call, Answer]):
 
 
 def _build_event_list(spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
-    """Return the head of the list. At the same instant calls come first: what may have overlapped counts as if it had."""
+    """Build the event list and return its head. At equal times calls come first, so a possible overlap counts as one."""
     events: list[tuple[int, bool, int, _Node]] = []
     for position, span in enumerate(spans):
         call = _Node(position, is_call=True)
@@ -210,7 +211,7 @@ def _build_event_list(spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
 
 
 def _find_unknown_twins(spans: Sequence[OperationSpan[Call, Answer]]) -> list[int]:
-    """Return for each span the bit of the unknown one with the same call that was called before it, 0 if none."""
+    """Return, for each span of unknown outcome, the bit of the previous such span with an equal call; 0 in all other cases."""
     twins = [0] * len(spans)
     latest: dict[Call, int] = {}
     for position in sorted(range(len(spans)), key=lambda position: spans[position].called_ns):
@@ -227,7 +228,7 @@ def format_report(
     report: SearchReport,
     last: int = 12,
 ) -> str:
-    """Return a report in words: of the order that was found the last few steps, each with the state that it led to."""
+    """Format a report. For a violation, show the `last` steps of the order found, each with its resulting state."""
     lines = [f"{report.verdict}: {len(spans)} operations, {report.steps} steps of the search"]
     if report.verdict is not Verdict.VIOLATION or report.stuck is None:
         return lines[0]

@@ -1,9 +1,9 @@
-"""A process that appends to a log and says what is durable, until something ends it.
+"""A process that appends to a log and reports what is durable, until it is killed.
 
     python -m tests.log.appender PATH SEED [FILE_BYTES_MAX]
 
-It prints the last durable index after each batch. With a third argument no file may grow beyond it, as on a full disk;
-it then prints the error, tries once more, prints that error too, and ends.
+It prints the last durable index after each batch. FILE_BYTES_MAX limits the size of every file, to simulate a full disk.
+At that limit the process prints the error, retries once, prints the second error too, and exits.
 """
 
 import asyncio
@@ -20,13 +20,13 @@ from tests.log.logs import entry
 
 
 def print_line(line: str) -> None:
-    """Print a line at once."""
+    """Print a line and flush it."""
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
 def payload(index: int) -> bytes:
-    """Return what entry `index` carries: any length, known from the index alone."""
+    """Return the payload of entry `index`. Lengths vary, and the content depends only on the index."""
     return b"%d;" % index * (index * 7919 % 700)
 
 

@@ -1,4 +1,4 @@
-"""Clusters to test with: real logs on disk, real gRPC on the loopback interface, all nodes on one loop."""
+"""Test clusters with real logs on disk and real gRPC on the loopback interface. All nodes share one event loop."""
 
 import asyncio
 import random
@@ -24,7 +24,7 @@ OPTIONS = ReplicaOptions(tick_s=0.01, heartbeat_ticks=2, election_ticks=20)
 
 
 class ShiftedClock(SystemClock):
-    """A clock that is `clock_skew_ms` wrong."""
+    """A clock that is off by `clock_skew_ms`."""
 
     clock_skew_ms = 0
 
@@ -104,7 +104,7 @@ class Node:
             await stack.aclose()
 
     async def crash(self) -> None:
-        """End without a word: nothing that waits is written or sent."""
+        """Stop abruptly, without writing or sending anything that is pending."""
         if self._running is not None:
             stack, self._running = self._running, None
             for task in self._tasks:
@@ -112,18 +112,18 @@ class Node:
             await stack.aclose()
 
     def wipe(self) -> None:
-        """Lose the disk."""
+        """Delete the log's files, to simulate a lost disk."""
         for suffix in ("", "-wal", "-shm"):
             self._path.with_name(self._path.name + suffix).unlink(missing_ok=True)
 
     async def commit(self, *payloads: bytes) -> LogPosition:
-        """Propose `payloads`, wait until all of them are committed here, and return where the last is."""
+        """Propose `payloads`, wait until all are committed on this node, and return the position of the last."""
         positions = [self.replica.propose(payload) for payload in payloads]
         await until(lambda: self.replica.applied_index >= positions[-1].log_index)
         return positions[-1]
 
     async def payloads(self) -> list[bytes]:
-        """Return what the application wrote, as far as it is committed here."""
+        """Return the application's payloads that are committed on this node."""
         payloads: list[bytes] = []
         after = 0
         while batch := await self.replica.read(after) if after < self.replica.applied_index else ():
@@ -181,7 +181,7 @@ class Nodes:
         return node
 
     def know_each_other(self) -> None:
-        """Let each running node have all others in its CLUSTER_PEERS."""
+        """Add all other running nodes to the CLUSTER_PEERS of each running node."""
         for node in self.running:
             node.peers.update({other.id: other.address for other in self.running if other is not node})
 
@@ -191,7 +191,7 @@ class Nodes:
         return self.leader
 
     async def until_equal(self, nodes: Sequence[Node] = ()) -> None:
-        """Wait until all running nodes, or `nodes`, have applied all that the leader has."""
+        """Wait until all running nodes, or `nodes`, have applied the leader's last entry."""
         last = self.leader.replica.status().last_index
         await until(lambda: all(node.replica.applied_index >= last for node in nodes or self.running))
 
@@ -203,7 +203,7 @@ class Nodes:
 async def nodes(
     folder: Path, *, options: ReplicaOptions = OPTIONS, window_bytes_max: int = TAIL_CACHE_BYTES_MAX
 ) -> AsyncIterator[Nodes]:
-    """Give a test its nodes, and crash those that still run at its end."""
+    """Yield an empty set of nodes, and on exit crash those that are still running."""
     cluster = Nodes(folder, options, window_bytes_max)
     try:
         yield cluster
@@ -220,7 +220,7 @@ async def nodes(
 async def formed(
     folder: Path, *node_ids: int, options: ReplicaOptions = OPTIONS, window_bytes_max: int = TAIL_CACHE_BYTES_MAX
 ) -> AsyncIterator[Nodes]:
-    """Give a test a cluster of three, or of `node_ids`."""
+    """Yield an initialized cluster of three nodes, or of `node_ids`."""
     async with nodes(folder, options=options, window_bytes_max=window_bytes_max) as cluster:
         await cluster.start(*(node_ids or (1, 2, 3)))
         await cluster[min(node_ids or (1,))].cluster.initialize()

@@ -1,4 +1,4 @@
-"""What tests of several nodes in one process need."""
+"""Fixtures for tests that run several nodes in one process."""
 
 import gc
 from collections.abc import Iterator
@@ -8,6 +8,6 @@ import pytest
 
 @pytest.fixture
 def channels_end_here() -> Iterator[None]:
-    """Let no gRPC channel outlive its test: its sockets would be found open in another one."""
+    """Collect gRPC channels after the test, so that a later test does not find their sockets open."""
     yield
     gc.collect()

@@ -1,9 +1,9 @@
-"""Processes that change a log, each a copy of its own, and kill themselves before one of SQLite's statements.
+"""Forks processes that each modify their own copy of a log and kill themselves before one of the SQLite statements.
 
     python -m tests.log.crasher PATH ACTION
 
-The first dies before the first statement of ACTION, the next before the second, and so on, until one lives to the end.
-What they leave are the files PATH.0, PATH.1, and so on. ACTION is `open`, or `install INDEX TERM`.
+The first dies before the first statement of ACTION, the next before the second, and so on, until one completes.
+They leave the files PATH.0, PATH.1, and so on. ACTION is `open`, or `install INDEX TERM`.
 """
 
 import asyncio
@@ -23,16 +23,16 @@ from tests.log.logs import snapshot_at
 
 
 class Fuse:
-    """How many statements there are until the process dies; None: it lives."""
+    """The number of statements left before the process kills itself. None disables the countdown."""
 
     statements: int | None = None
 
 
 class DyingConnection(sqlite3.Connection):
-    """Counts down at each statement."""
+    """A connection that decrements `Fuse.statements` at each statement."""
 
     def execute(self, *arguments: Any) -> sqlite3.Cursor:
-        """Run the statement, or die first."""
+        """Run the statement, or kill the process first if the countdown has reached zero."""
         if Fuse.statements == 0:
             os.kill(os.getpid(), signal.SIGKILL)
         if Fuse.statements is not None:
@@ -41,7 +41,7 @@ class DyingConnection(sqlite3.Connection):
 
 
 async def act(path: Path, statements: int, action: str, arguments: Sequence[str]) -> None:
-    """Do `action`, and die before its statement `statements`."""
+    """Run `action`, and kill the process before the statement that follows the first `statements`."""
     if action == "open":
         Fuse.statements = statements
     log = await SqliteLog.open(path)
@@ -54,7 +54,7 @@ async def act(path: Path, statements: int, action: str, arguments: Sequence[str]
 
 
 def survives(path: Path, statements: int, action: str, arguments: Sequence[str]) -> bool:
-    """Let a process of its own act, and return whether it lived to the end."""
+    """Run `action` in a child process, and return whether the child completed it."""
     child = os.fork()
     if child == 0:
         asyncio.run(act(path, statements, action, arguments))
@@ -66,7 +66,7 @@ def survives(path: Path, statements: int, action: str, arguments: Sequence[str])
 
 
 def main(path: str, action: str, *arguments: str) -> None:
-    """Let one process after the other act."""
+    """Run the action in one child after another, each killed one statement later, until one completes."""
     sqlite3.connect = partial(sqlite3.connect, factory=DyingConnection)  # type: ignore[assignment]
     for statements in range(1000):
         copy = Path(f"{path}.{statements}")

@@ -1,6 +1,7 @@
-"""Write the generated code of engram/log/wire/raft.proto: `python -m tests.log.generate`; it needs grpcio-tools 1.80.
+"""Generates the Python code for engram/log/wire/raft.proto: `python -m tests.log.generate`. Requires grpcio-tools 1.80.
 
-The code runs with no older protobuf than the one that wrote it. Later versions of grpcio-tools have protobuf 7, which mem0ai excludes.
+The generated code needs a protobuf at least as new as the one that generated it. Later versions of grpcio-tools use
+protobuf 7, which mem0ai excludes.
 """
 
 import subprocess

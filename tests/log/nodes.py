@@ -1,4 +1,4 @@
-"""Transports to test with, on real sockets of the loopback interface, and a node of the core on top of one."""
+"""Test transports on real loopback sockets, and a minimal Raft node that runs on one."""
 
 import asyncio
 import random
@@ -32,7 +32,7 @@ ROWS_READ_MAX = 1_000
 
 
 class Mailbox(TransportAdapter):
-    """Keeps what arrives, in the place of a replica, and can be told to take nothing for a while."""
+    """A stand-in for a replica that records what arrives. A test can pause its intake."""
 
     def __init__(self) -> None:
         self.messages: list[Message] = []
@@ -42,17 +42,17 @@ class Mailbox(TransportAdapter):
         self.greetings: list[Hello] = []
         self.welcomes: list[tuple[int, Welcome]] = []
         self.stores: dict[int, str] = {}
-        """What the cluster knows of the disks of others."""
+        """The store ids that the cluster expects of other nodes, by node id."""
         self.peers: Callable[[], Collection[int]] = tuple
-        """Who is admitted, though no stranger is."""
+        """Returns the nodes that are admitted even when `admits_strangers` is False."""
         self.admits_strangers = False
         self.admits = asyncio.Event()
-        """Whoever it admits, it does so when this is set."""
+        """Admission of any node waits until this is set."""
         self.admits.set()
         self.rows: list[Entry] = []
         """The log from its first row on."""
         self.staged: list[int] = []
-        """How many rows came at a time."""
+        """The number of rows in each staged batch."""
         self.offers = 0
         self.arrived: list[Message] = []
         self.sent: list[tuple[int, bool]] = []
@@ -108,7 +108,7 @@ class Mailbox(TransportAdapter):
         return identity.build_welcome()
 
     def on_hello_refused(self, hello: Hello, refusal: RefusalReason) -> None:
-        """Remember nothing: the sender hears of it."""
+        """Record nothing: the refusal is reported to the sender."""
 
     async def on_snapshot_offered(self, message: Message) -> int:
         self.offers += 1
@@ -134,7 +134,7 @@ class Mailbox(TransportAdapter):
         self._news.set()
 
     async def until(self, holds: Callable[["Mailbox"], bool]) -> None:
-        """Wait for something that this mailbox is told."""
+        """Wait until `holds` is true of this mailbox, checking again whenever it is notified."""
         async with asyncio.timeout(20):
             while not holds(self):
                 self._news.clear()
@@ -148,10 +148,10 @@ REST_S = 0.001
 
 
 async def until(holds: Callable[[], bool], within_s: float = 20) -> None:
-    """Wait for something that nobody tells of.
+    """Poll until `holds` returns true, for conditions that have no notification.
 
-    The loop rests in between: one that spins keeps the interpreter from gRPC's threads, so that on a busy machine votes
-    come later than the next election.
+    Pause between checks: a spinning loop keeps the interpreter from gRPC's threads, so that on a busy machine votes arrive
+    after the next election has begun.
     """
     async with asyncio.timeout(within_s):
         while not holds():
@@ -218,7 +218,7 @@ def make_hello(
     to_store_id: str = "",
     applied_index: int = 0,
 ) -> Hello:
-    """Return how node `sender` greets node 2."""
+    """Return the Hello that node `sender` sends to node 2."""
     return Hello(
         cluster_id=cluster_id,
         sender=sender,
@@ -234,7 +234,7 @@ def make_hello(
 
 
 def vote(to: int, index: int, *, sender: int = 1) -> Message:
-    """Return a small message that is told from others by `index`, and is never merged with them."""
+    """Return a small message that is identified by `index` and is never merged with others."""
     return Message(type=MessageType.VOTE, to=to, sender=sender, term=1, index=index)
 
 
@@ -244,7 +244,7 @@ def append(to: int, index: int, size: int, *, sender: int = 1) -> Message:
 
 
 class Node(TransportAdapter):
-    """A node of the core with a disk in memory. It is driven by what arrives, by proposals, and by a timer."""
+    """A Raft node with in-memory storage, driven by incoming messages, proposals and a timer."""
 
     TICK_S = 0.02
     NO_SNAPSHOTS = "a disk in memory keeps no history to send"
@@ -302,7 +302,7 @@ class Node(TransportAdapter):
         return hello.sender in self.transport.status()
 
     def on_welcome(self, node_id: int, welcome: Welcome) -> None:
-        """Learn nothing: the nodes know one another."""
+        """Ignore the welcome: the nodes already know each other."""
 
     def expected_store_id(self, node_id: int) -> str:
         return ""
@@ -323,7 +323,7 @@ class Node(TransportAdapter):
         return identity.build_welcome()
 
     def on_hello_refused(self, hello: Hello, refusal: RefusalReason) -> None:
-        """Remember nothing: the sender hears of it."""
+        """Record nothing: the refusal is reported to the sender."""
 
     async def on_snapshot_offered(self, message: Message) -> int:
         raise NotImplementedError(self.NO_SNAPSHOTS)

@@ -1,9 +1,9 @@
-"""A process that proposes to a replica and says what is committed, until something ends it.
+"""A process that proposes to a replica and reports what is committed, until it is killed.
 
     python -m tests.log.proposer PATH [FILE_BYTES_MAX]
 
-It prints the last committed index after each batch. With a second argument no file may grow beyond it, as on a full
-disk; it then prints the error that each way of using the replica meets, and ends.
+It prints the last committed index after each batch. FILE_BYTES_MAX limits the size of every file, to simulate a full disk.
+At that limit the process prints the error that each operation on the replica raises, and exits.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ PROPOSERS = 20
 
 
 async def propose_forever(replica: Replica) -> None:
-    """Keep some proposals under way; each is known from its index."""
+    """Keep several proposals in flight. Each payload is derived from its index."""
     await replica.wait_ready()
     after = replica.status().last_index
     async for batch in replica.entries(0):
@@ -37,7 +37,7 @@ async def propose_forever(replica: Replica) -> None:
 
 
 async def tried(what: str, attempt: Callable[[], Awaitable[object]]) -> None:
-    """Say what error `attempt` meets."""
+    """Run `attempt` and print the error that it raises, if any."""
     try:
         await attempt()
     except (FatalError, NotReadyError) as error:

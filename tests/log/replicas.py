@@ -16,7 +16,7 @@ from tests.log.logs import opened
 
 
 class Transactions(Metrics):
-    """Metrics that also keep each transaction."""
+    """Metrics that also record each transaction."""
 
     def __init__(self) -> None:
         super().__init__(version="test")
@@ -42,7 +42,7 @@ async def running(
     window_bytes_max: int = TAIL_CACHE_BYTES_MAX,
     crash: bool = False,
 ) -> AsyncIterator[Replica]:
-    """Run a replica on the log at `path`, ready to take proposals; `crash` leaves it without a clean stop."""
+    """Run a replica on the log at `path`, ready for proposals. With `crash`, cancel it on exit instead of stopping it cleanly."""
     async with opened(path, window_bytes_max=window_bytes_max) as log:
         replica = Replica(
             log,
@@ -62,7 +62,7 @@ async def running(
 
 
 async def collected(replica: Replica, *, after: int, up_to: int) -> list[Entry]:
-    """Return the committed entries from after + 1 to `up_to`, once they are."""
+    """Wait until the entries from `after` + 1 to `up_to` are committed, and return them."""
     entries: list[Entry] = []
     async with asyncio.timeout(20):
         async for batch in replica.entries(after):
@@ -80,5 +80,5 @@ async def committed_alone(replica: Replica, data: bytes) -> int:
 
 
 def payloads(entries: Sequence[Entry]) -> list[bytes]:
-    """Return what the application wrote: leaders' own entries are empty."""
+    """Return the application's payloads, skipping the empty entries that leaders append."""
     return [entry.data for entry in entries if entry.data]

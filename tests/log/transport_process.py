@@ -1,4 +1,4 @@
-"""A transport in a process of its own, to be killed: `python -m tests.log.transport_process NODE_ID`; prints its port."""
+"""Runs a transport in a process that tests can kill, and prints its port: `python -m tests.log.transport_process NODE_ID`."""
 
 import asyncio
 import sys

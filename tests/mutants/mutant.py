@@ -1,32 +1,32 @@
-"""One mutant: a line of the product made wrong, and the tests that must notice."""
+"""A mutant: a deliberate bug in one line of the product, and the tests that must detect it."""
 
 from pathlib import Path
 from typing import NamedTuple
 
 
 class Mutant(NamedTuple):
-    """A change of one place in one module. The place is found by its text, which must stand there exactly once."""
+    """A change at one location in one module. The location is found by `text`, which must occur exactly once."""
 
     name: str
     harm: str
-    """What goes wrong, for the reader of the table."""
+    """The consequence of the bug, shown in the results table."""
     module: str
-    """Path in the project."""
+    """Path relative to the project root."""
     text: str
     instead: str
     tests: tuple[str, ...]
-    """The quickest test files that should notice, as pytest is given them."""
+    """The fastest test files that should detect the bug, as pytest arguments."""
 
 
 class StaleMutantError(Exception):
-    """The text that a mutant changes does not stand in its module, or more than once: the list must be brought up to date."""
+    """A mutant's text does not occur exactly once in its module, so the mutant must be updated."""
 
 
 def apply_mutation(mutant: Mutant, project: Path) -> str:
-    """Return the mutant's module, with the change.
+    """Return the source of the mutant's module with the change applied.
 
     Raises:
-        StaleMutantError: There is not exactly one place for it.
+        StaleMutantError: The mutant's text does not occur exactly once.
     """
     source = (project / mutant.module).read_text()
     if (times := source.count(mutant.text)) != 1:

@@ -1,4 +1,4 @@
-"""Mutants of the Python client: of what it promises when a node fails."""
+"""Mutants of the Python client's guarantees when a node fails."""
 
 from tests.mutants.mutant import Mutant
 

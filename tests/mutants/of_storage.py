@@ -1,4 +1,4 @@
-"""Mutants of the log on disk, and of what of it is in memory."""
+"""Mutants of the log on disk and of its in-memory cache."""
 
 from tests.mutants.mutant import Mutant
 

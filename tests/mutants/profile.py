@@ -1,4 +1,4 @@
-"""The hypothesis profile for mutants: what fails is not made smaller, which takes much longer than to find it."""
+"""The Hypothesis profile for mutants. It skips shrinking, which takes much longer than finding a failure."""
 
 from hypothesis import HealthCheck, Phase, settings
 

@@ -1,7 +1,7 @@
-"""`make mutants`: break engram in one place at a time, and see that a test notices.
+"""`make mutants`: break engram in one place at a time, and check that a test fails.
 
-Every job has a copy of the project of its own, in a temporary folder; the project itself is never changed. The tests
-that the mutants name are run unchanged first: what fails by itself notices nothing.
+Each job has its own copy of the project in a temporary folder; the project itself is never changed. The tests that the
+mutants name are first run on unmodified code, because a test that fails anyway detects nothing.
 """
 
 import argparse
@@ -39,10 +39,10 @@ MUTANTS: Sequence[Mutant] = (
 )
 
 TEST_S = 20
-"""A single test gets no longer; a mutant often makes one wait for what never comes."""
+"""Timeout of a single test; a mutant often makes a test hang."""
 
 LIMIT_S = 150
-"""Nor does a whole run. Both count as noticed, and are marked."""
+"""Timeout of a whole test run. Either timeout counts as killing the mutant, and is marked in the results."""
 
 _LEFT_OUT = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "data", "results")
 _NOTICED = re.compile(r"^(?:FAILED|ERROR) (?P<test>\S+?)(?:\[.*)?(?: - (?P<reason>.*))?$", re.MULTILINE)
@@ -50,27 +50,27 @@ _PASSED, _FAILED = 0, 1
 
 
 class MutantStatus(Enum):
-    """What became of a mutant."""
+    """The result of testing a mutant."""
 
     KILLED = "killed"
     TIMED_OUT = "killed (time)"
     SURVIVED = "SURVIVED"
     BROKEN = "BROKEN"
-    """Its tests could not be run, so nothing is known."""
+    """The mutant's tests could not be run, so the result is unknown."""
 
 
 class Outcome(NamedTuple):
-    """What a run of tests came to."""
+    """The result of a test run."""
 
     fate: MutantStatus
     test: str
-    """Which one noticed."""
+    """The test that detected the mutant."""
     output: str
     seconds: float
 
 
 class ProjectCopy:
-    """A copy of the project to be broken."""
+    """A copy of the project to which mutants are applied."""
 
     def __init__(self, folder: Path) -> None:
         self.root = folder / PROJECT.name
@@ -109,7 +109,7 @@ class ProjectCopy:
         return _classify_run(process.returncode, output, time.perf_counter() - started_s)
 
     def break_it(self, mutant: Mutant, limit_s: float) -> Outcome:
-        """Run the mutant's tests on the mutant."""
+        """Apply the mutant, run its tests, and restore the module."""
         module = self.root / mutant.module
         source, status = module.read_bytes(), module.stat()
         try:
@@ -146,7 +146,7 @@ def format_table(outcomes: Iterable[tuple[Mutant, Outcome]]) -> str:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run mutants and show what became of them; the exit code is 1 when one survived, 2 when nothing can be said."""
+    """Run mutants and print the results. The exit code is 1 if one survived, and 2 if the run is inconclusive."""
     parser = argparse.ArgumentParser(prog="mutants", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--only", action="append", metavar="NAME", help="those whose names contain this")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
@@ -181,7 +181,7 @@ def _all_pass(
     limit_s: float,
     console: Console,
 ) -> bool:
-    """Run the tests of all mutants on what is not broken, and return whether they pass."""
+    """Run the tests of all mutants on unmodified code, and return whether they pass."""
     tests = sorted({test for mutant in mutants for test in mutant.tests})
     works = [
         partial(_with_a_copy, copies, partial(ProjectCopy.run, tests=[test], limit_s=limit_s, keep_bytecode=True))
@@ -228,7 +228,7 @@ def _run_in_parallel(
     title: str,
     format_progress: Callable[[int, Outcome], str] | None = None,
 ) -> list[Outcome]:
-    """Do all works; what `format_progress` makes of a work's number and outcome is shown when it is done."""
+    """Run all `works` in parallel. As each finishes, print `format_progress` of its index and outcome."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=console, transient=True) as progress:
         task = progress.add_task(title, total=len(works))

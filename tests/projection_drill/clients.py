@@ -1,8 +1,8 @@
-"""Clients that write and read all the time, each in a session of its own, and know what they must read.
+"""Clients that write and read continuously, each in its own session, and track what their reads must return.
 
-A write is sent again, under the same ids, until it is acknowledged. After many of them the client reads at once what it
-has written, by another way each time. The node may be gone for a while; but while it is there, it has to answer, in
-time, and with what was written.
+A write is resent with the same ids until it is acknowledged. After many writes the client immediately reads its data
+back, through varying routes. The node may be down for a while, but whenever it is up it must respond in time and return
+what was written.
 """
 
 import asyncio
@@ -35,18 +35,18 @@ from tests.projection_drill.uptime import DowntimeTracker
 BATCH_MESSAGES = 5
 FACTS_MAX = 8
 RESPONSE_S_MAX = 15.0
-"""Far beyond what any answer may take: a node that is silent for so long is broken, and its client goes on."""
+"""Far longer than any response may take: a node that is silent for this long is broken, and the client moves on."""
 
 RETRY_S = 0.02
 FINISH_S_MAX = 60.0
-"""How long the clients may need for what they have begun."""
+"""How long the clients may take to finish their pending requests."""
 
 MISTAKES_MAX = 50
-"""A client that has been told so much that is wrong has told enough itself."""
+"""A client stops after recording this many wrong responses."""
 
 
 class GuaranteeViolationError(AssertionError):
-    """The node answered what no client may ever see, so that it cannot go on."""
+    """The node responded in a way that no client may ever see, so the client cannot continue."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,22 +55,23 @@ class WorkloadOptions:
 
     clients: int = 8
     long_lived_clients: int = 2
-    """How many never delete their session, so that it grows."""
+    """The number of clients that never delete their session, so that it keeps growing."""
     pause_s: float = 0.01
-    """Between two requests of one client, on average."""
+    """The average pause between two requests of one client."""
     write_share: float = 0.7
     read_share: float = 0.6
-    """How often a client writes, and how often it reads, when its time has come: some reads follow a write at once, and
-    some come when nothing was written for long."""
+    """The probability that a client reads in one iteration, as `write_share` is for writes. Some reads therefore follow a
+    write immediately, and others come long after the last write.
+    """
     short_term_count: int = 10
-    """The node's setting: short, so that the window moves all the time."""
+    """The node's SHORT_TERM_COUNT setting. Kept small so that the window moves constantly."""
 
 
 class RequestSample(NamedTuple):
-    """One request that got an answer."""
+    """One request that got a response."""
 
     kind: str
-    """write, delete or read: deleting waits for the disk to be clean."""
+    """`write`, `delete` or `read`. Deletions are counted separately because they wait until the data is erased from disk."""
     at_s: float
     took_s: float
     status: int
@@ -80,7 +81,7 @@ class _Write(NamedTuple):
     kind: str
     request: bytes
     on_acknowledged: Callable[[], None]
-    """What its acknowledgement means for what is expected."""
+    """Updates the expected session once the write is acknowledged."""
 
 
 class Client:
@@ -91,11 +92,11 @@ class Client:
         self.samples: list[RequestSample] = []
         self.outcomes: Counter[str] = Counter()
         self.mistakes: list[str] = []
-        """Answers that must not be, in words."""
+        """Descriptions of the wrong responses received."""
         self.acknowledged = 0
-        """Messages."""
+        """The number of acknowledged messages."""
         self.is_quiet = False
-        """It only reads: what was written last must be there as well when nothing is written after it."""
+        """Whether the client only reads. The last write must be visible even if no other write follows it."""
         self._port = port
         self._options = options
         self._uptime = uptime
@@ -106,7 +107,7 @@ class Client:
         self._connection: HttpConnection | None = None
 
     async def run(self, stopping: asyncio.Event) -> None:
-        """Write and read until told to stop; what was begun is finished."""
+        """Write and read until `stopping` is set, finishing any pending request."""
         try:
             while not stopping.is_set() and len(self.mistakes) < MISTAKES_MAX:
                 if not self.is_quiet and self._random.random() < self._options.write_share:
@@ -138,7 +139,7 @@ class Client:
         return self._append(BATCH_MESSAGES if kind == "batch" else 1)
 
     def _change_facts(self, *, pins: bool) -> _Write:
-        """Pin a fact or unpin one; where there is none, or there are enough, the other."""
+        """Pin or unpin a fact as `pins` requests, but always pin if there are no facts and unpin if there are FACTS_MAX."""
         count = len(self.expected.facts)
         return self._pin() if count == 0 or (pins and count < FACTS_MAX) else self._unpin()
 
@@ -197,10 +198,10 @@ class Client:
         return _Write("delete", build_request("DELETE", self._path(f"/messages/{message_id}")), note)
 
     async def _write(self, write: _Write) -> None:
-        """Have it acknowledged.
+        """Send a write, retrying until it is acknowledged.
 
         Raises:
-            BrokenPromiseError: It was refused.
+            GuaranteeViolationError: The node refused the write.
         """
         while (response := await self._send(write.kind, write.request)) is None:
             await pause(RETRY_S)
@@ -212,7 +213,7 @@ class Client:
         self.expected.log_index = int(get_header(response, b"engram-index") or 0)
 
     async def _read_back(self) -> None:
-        """Read what was written, in one of the ways in which it can be read, and note what is wrong with it."""
+        """Read the session back through a random route, and record any mistake in the response."""
         way = self._random.choice(("context", "context", "facts", "page", "search"))
         request, check = self._build_read(way)
         response = await self._send("read", request)
@@ -223,7 +224,7 @@ class Client:
             self._record_mistake(f"{way} at entry {get_header(response, b'engram-index')!r}: {problem}")
 
     def _build_read(self, way: str) -> tuple[bytes, Callable[[HttpResponse], str | None]]:
-        """Return what to ask, and how to judge the answer."""
+        """Return a read request and the function that checks its response."""
         expected, count = self.expected, self._options.short_term_count
         if way == "search" and expected.messages:
             target_id = self._random.choice(list(expected.messages)[-count:])
@@ -242,7 +243,7 @@ class Client:
         return build_request("GET", self._path(rest))
 
     async def _send(self, kind: str, request: bytes) -> HttpResponse | None:
-        """Return the node's answer; None when it has none, or one that only says that it cannot yet."""
+        """Return the node's response; None after a connection error, a timeout or a 5xx status."""
         begun_s = perf_counter()
         try:
             async with asyncio.timeout(RESPONSE_S_MAX):
@@ -277,7 +278,7 @@ class Client:
 
 
 class ClientPool:
-    """All of them, and what they have seen."""
+    """All clients of a drill, with their combined observations."""
 
     def __init__(self, port: int, seed: str, options: WorkloadOptions, uptime: DowntimeTracker) -> None:
         self.options = options
@@ -285,10 +286,10 @@ class ClientPool:
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Let them write and read until this is left; what they have begun is done then.
+        """Run the clients during the block; on exit, wait for their pending requests.
 
         Raises:
-            BrokenPromiseError: A write was refused, or does not come to an end.
+            GuaranteeViolationError: A write was refused, or was not acknowledged within FINISH_S_MAX of the exit.
         """
         stopping = asyncio.Event()
         try:
@@ -306,7 +307,7 @@ class ClientPool:
 
     @contextmanager
     def read_only(self) -> Iterator[None]:
-        """Let them only read, once they have written what they have begun."""
+        """Make the clients only read during the block, once their pending writes have finished."""
         for client in self.all:
             client.is_quiet = True
         try:
@@ -317,20 +318,20 @@ class ClientPool:
 
     @property
     def acknowledged(self) -> int:
-        """Messages that were acknowledged, deleted ones included."""
+        """The number of acknowledged messages, including those deleted since."""
         return sum(client.acknowledged for client in self.all)
 
     @property
     def mistakes(self) -> list[str]:
-        """What they were told that must not be."""
+        """Descriptions of the wrong responses that the clients received."""
         return [mistake for client in self.all for mistake in client.mistakes]
 
     def outcomes(self) -> Counter[str]:
-        """Return what they were answered, and how often."""
+        """Return how often each response status and connection error occurred."""
         return sum((client.outcomes for client in self.all), Counter())
 
     def samples_between(self, from_s: float, to_s: float) -> list[RequestSample]:
-        """Return the requests that were under way between these moments."""
+        """Return the requests that were in flight at any time between `from_s` and `to_s`."""
         return [
             sample
             for client in self.all
@@ -342,7 +343,7 @@ class ClientPool:
 def _check_response(
     expected: ExpectedSession, check: Callable[[Mapping[str, Any]], str | None], response: HttpResponse
 ) -> str | None:
-    """Judge an answer: an unknown session is 404, or has no results."""
+    """Return what is wrong with a response, or None. An unknown session must yield 404 or no results."""
     if response.status == 404:
         return "404, and the session is there" if expected.exists else None
     if response.status != 200:

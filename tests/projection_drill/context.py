@@ -1,4 +1,4 @@
-"""What the drill has at hand: one engram process, one redis-server, their folders, and the clients between them."""
+"""The drill's environment: one engram process, one redis-server, their folders, and the clients."""
 
 import asyncio
 import random
@@ -19,40 +19,40 @@ from tests.redis_server import RedisServer
 from tests.server_process import ServerProcess, find_free_port
 
 STARTING_KILL_SHARE = 0.25
-"""Of the starts after a kill: those that are killed, too."""
+"""The fraction of restarts after a kill in which the node is killed again while starting."""
 STARTING_KILL_AFTER_S = (0.05, 1.5)
 DOWNTIME_S = (0.0, 0.5)
-"""How long a killed node stays away."""
+"""How long a killed node stays down."""
 COMMAND_S_MAX = 120.0
 SETTLED_S_MAX = 120.0
-"""A feed that failed often waits up to a minute before it tries again."""
+"""Long because a feed that has failed repeatedly waits up to a minute before it retries."""
 SETTLED_POLLS = 3
 POLL_S = 0.05
 SETTLED_POLL_S = 0.7
-"""Feeds look for new rows once a second: these looks, one after the other, cover more than that."""
+"""Feeds poll for new rows once a second; SETTLED_POLLS consecutive polls at this interval span longer than that."""
 DELETE_ATTEMPTS = 50
 SNAPSHOT_THRESHOLD = 300
-"""So short that most of the log is history, as on a node that has run for long."""
+"""Low enough that most of the log precedes the latest snapshot, as on a long-running node."""
 
 T = TypeVar("T")
 
 
 class CommandResult(NamedTuple):
-    """What a command came to."""
+    """The exit code and output of a command."""
 
     code: int
     text: str
 
 
 class NodeProcess(ServerProcess):
-    """An engram process, and commands over its folder while it does not run."""
+    """An engram process; while it is stopped, CLI commands can be run on its folder."""
 
     def __init__(self, folder: Path, port: int, environ: Mapping[str, str]) -> None:
         super().__init__(folder, port, environ)
         self.data = folder / "data"
 
     def run_command(self, *arguments: str) -> CommandResult:
-        """Run `engram ...` with the node's settings and wait for its end."""
+        """Run `engram ...` with the node's settings and wait for it to exit."""
         done = subprocess.run(
             [sys.executable, "-m", "engram", *arguments],
             cwd=self._folder,
@@ -68,7 +68,7 @@ class NodeProcess(ServerProcess):
 
 
 class DrillContext:
-    """One run of the drill."""
+    """The servers, clients and findings of one drill run."""
 
     def __init__(self, folder: Path, seed: str, options: WorkloadOptions) -> None:
         self.folder = folder
@@ -87,13 +87,13 @@ class DrillContext:
         self.clients = ClientPool(self.node.port, seed, options, self.uptime)
         self.problems: list[str] = []
         self.notes: dict[str, list[float]] = {}
-        """Measurements, by what they say."""
+        """Measurements by label."""
         self.older_projections: Path | None = None
-        """A copy of the read models' files as they were at an earlier moment at which the node was dead."""
+        """A copy of the read models' files, taken earlier while the node was down."""
         self.older_redis: bytes | None = None
-        """A snapshot file of an earlier moment."""
+        """The contents of an earlier Redis snapshot file."""
         self.older_keys: dict[bytes, bytes] | None = None
-        """What Redis held at an earlier moment, as DUMP gives it."""
+        """Redis's earlier contents: each key with its DUMP value."""
         self._node_lock = asyncio.Lock()
         self._redis_lock = asyncio.Lock()
 
@@ -111,7 +111,7 @@ class DrillContext:
 
     @asynccontextmanager
     async def node_killed(self) -> AsyncIterator[None]:
-        """The node is killed now and started again when this is left, now and then killed once more meanwhile."""
+        """Kill the node on entry and restart it on exit, sometimes killing it once more during startup."""
         async with self._node_lock:
             with self.uptime.down():
                 await run_in_thread(self.node.kill)
@@ -123,7 +123,7 @@ class DrillContext:
 
     @asynccontextmanager
     async def node_stopped(self) -> AsyncIterator[None]:
-        """The node is asked to end, as it has to within a few seconds, and is started again when this is left."""
+        """Stop the node gracefully on entry, which must take at most a few seconds, and restart it on exit."""
         async with self._node_lock:
             with self.uptime.down():
                 await self.stop_node()
@@ -131,42 +131,42 @@ class DrillContext:
                 self.record_measurement("node ready again after s", await run_in_thread(self.node.start))
 
     async def stop_node(self) -> None:
-        """Ask the node to end; another exit code than 0 is a problem."""
+        """Stop the node with SIGTERM; record a problem if its exit code is not 0."""
         code = await run_in_thread(self.node.stop)
         if code != 0:
             self.problems.append(f"exit code {code} after SIGTERM: {self.node.log[-500:]}")
 
     @asynccontextmanager
     async def redis_locked(self) -> AsyncIterator[RedisServer]:
-        """Nobody else does anything to the Redis server meanwhile; it runs when this is left."""
+        """Give the block exclusive control of the Redis server; start the server on exit if it is not running."""
         async with self._redis_lock:
             yield self.redis
             if not self.redis.is_running:
                 await run_in_thread(self.redis.start)
 
     def replace_redis(self, *, appendonly: bool) -> RedisServer:
-        """Return the server that takes the place of the one that was killed, over the same files."""
+        """Replace the killed Redis server with a new one on the same files, and return it."""
         assert not self.redis.is_running, "it runs"
         self.redis = RedisServer(self.redis.folder, self.redis_port, appendonly=appendonly)
         return self.redis
 
     def kill_redis(self) -> None:
-        """Kill the server that is there now."""
+        """Kill the current Redis server."""
         self.redis.kill()
 
     async def let_clients_write(self, low_s: float, high_s: float) -> None:
-        """Let the clients work for some time between these."""
+        """Let the clients run for a random time between `low_s` and `high_s`."""
         await pause(self.rng.uniform(low_s, high_s))
 
     def record_measurement(self, what: str, value: float) -> None:
-        """Keep a measurement."""
+        """Record a measurement under the label `what`."""
         self.notes.setdefault(what, []).append(round(value, 3))
 
     async def wait_settled(self) -> None:
-        """Wait until every store has all that there is.
+        """Wait until every store has caught up with the log.
 
         Raises:
-            NeverError: One does not get there.
+            WaitTimeoutError: A store does not catch up within SETTLED_S_MAX.
         """
         polls = 0
 
@@ -178,20 +178,20 @@ class DrillContext:
         await wait_until(is_settled, "all stores are current", within_s=SETTLED_S_MAX, every_s=SETTLED_POLL_S)
 
     async def wait_redis_serves(self) -> float:
-        """Wait until readers are answered by Redis; return the seconds that it took.
+        """Wait until Redis serves reads; return how many seconds that took.
 
         Raises:
-            NeverError: It does not get there.
+            WaitTimeoutError: Redis does not serve reads within SETTLED_S_MAX.
         """
         begun_s = perf_counter()
         await wait_until(self._redis_serves, "Redis serves readers again", within_s=SETTLED_S_MAX, every_s=POLL_S)
         return perf_counter() - begun_s
 
     async def wait_for_client_progress(self, acknowledged: int, from_s: float) -> None:
-        """Wait until more messages than these are acknowledged, and a read was answered since then.
+        """Wait until more than `acknowledged` messages are acknowledged and a read has had a response since `from_s`.
 
         Raises:
-            NeverError: It does not get there.
+            WaitTimeoutError: That does not happen within SETTLED_S_MAX.
         """
 
         async def went_on() -> bool:
@@ -224,12 +224,12 @@ def parse_projection_lags(metrics: str) -> dict[str, float]:
 
 
 async def run_in_thread(function: Callable[[], T]) -> T:
-    """Do what blocks in a thread, while the clients go on."""
+    """Run a blocking function in a thread, so that the clients keep running."""
     return await asyncio.to_thread(function)
 
 
 def copy_files(source: Path, pattern: str, target: Path) -> None:
-    """Copy the files that match, into a folder that is new."""
+    """Copy the files that match `pattern` into `target`, which is recreated first."""
     shutil.rmtree(target, ignore_errors=True)
     target.mkdir(parents=True)
     for path in source.glob(pattern):
@@ -243,7 +243,7 @@ def delete_files(folder: Path, pattern: str) -> None:
 
 
 def delete_tree(folder: Path) -> None:
-    """Delete a folder, also while somebody writes into it."""
+    """Delete a folder, even while another process is writing to it."""
     for _ in range(DELETE_ATTEMPTS):
         shutil.rmtree(folder, ignore_errors=True)
         if not folder.exists():

@@ -1,12 +1,12 @@
-"""Lose, break and put back the projections of a node under load, and look whether anybody could notice.
+"""Deletes, corrupts and rolls back the projections of a node under load, and checks that no client can notice.
 
     python -m tests.projection_drill.drill --rounds 30 --seed 7
     python -m tests.projection_drill.drill --only pause-redis --only kill-node --rounds 10
 
-Eight clients write and read back while engram and Redis are killed, Redis is flushed, paused, exchanged and put back to
-an older state, LanceDB's folder and the read models' file are deleted, put back and damaged. No request may fail while
-engram runs, and every read must have what was acknowledged before it. At the end, and every ten rounds, `engram verify`
-has to find nothing, every acknowledged write is there once, and every read is that of a fresh fold of the log.
+Eight clients write and read back while engram and Redis are killed; Redis is flushed, paused, replaced and rolled back;
+and LanceDB's folder and the read models' file are deleted, rolled back and corrupted. No request may fail while engram
+runs, and every read must include what was acknowledged before it. Every ten rounds and at the end, `engram verify` must
+find nothing, every acknowledged write must exist exactly once, and every read must match a fresh fold of the log.
 """
 
 import argparse
@@ -38,24 +38,25 @@ from tests.redis_server import HAS_REDIS, NO_REDIS, RedisDiedError
 from tests.server_process import ServerDiedError
 
 CALM_S = (0.2, 0.8)
-"""Writes before a fault, so that it comes at any moment of whatever the node does again and again."""
+"""How long clients write before a fault, so that it can hit any phase of the node's periodic work."""
 AFTER_S = (0.5, 1.5)
-"""Writes after it, so that all clients have met with what it did."""
+"""How long clients keep running after a fault, so that all of them encounter its effects."""
 DOUBLE_FAULT_SHARE = 0.35
-"""Of the rounds: those in which a second fault comes, at any moment of the first."""
+"""The fraction of rounds in which a second fault is injected at a random time during the first."""
 FAULT_OFFSET_S = (0.0, 1.5)
 QUIET_SHARE = 0.35
-"""Of the rounds: those in which clients write nothing from shortly before the fault, or from its moment, until it is over.
-A store that lacks the last writes is not mended by the next ones then."""
+"""The fraction of rounds in which clients stop writing at or shortly before the fault, until it is over.
+In those rounds, a store that lacks the latest writes is not repaired by subsequent ones.
+"""
 QUIET_BEFORE_S = (0.0, 0.6)
 JUDGE_EVERY = 10
 TABLE_COLUMNS = 150
-"""Where it does not go to a terminal, whose width is its own."""
+"""The output width when stdout is not a terminal; a terminal's own width is used otherwise."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillOptions:
-    """How the drill is to be run."""
+    """The options of a drill run."""
 
     seed: str
     rounds: int
@@ -63,11 +64,11 @@ class DrillOptions:
     judge_every: int = JUDGE_EVERY
     workload_options: WorkloadOptions = field(default_factory=WorkloadOptions)
     keep: Path | None = None
-    """Where the folder goes when something is wrong."""
+    """Where the drill's folder is copied if a problem is found."""
 
 
 class _FaultSpan(NamedTuple):
-    """The time in which a fault could be felt."""
+    """The period in which a round's faults could affect clients."""
 
     faults: tuple[str, ...]
     from_s: float
@@ -75,7 +76,7 @@ class _FaultSpan(NamedTuple):
 
 
 async def run_drill(drill_options: DrillOptions, folder: Path, tick: Callable[[], None]) -> DrillResult:
-    """Run the drill in `folder`; `tick` is called after each round. Raises nothing that it finds."""
+    """Run the drill in `folder`, calling `tick` after each round. Return problems in the result instead of raising them."""
     result = DrillResult(seed=drill_options.seed)
     try:
         async with DrillContext.running(folder, drill_options.seed, drill_options.workload_options) as context:
@@ -106,7 +107,7 @@ async def _run_rounds(
 
 
 def _draw_faults(drill_options: DrillOptions, rng: random.Random) -> Iterator[tuple[str, ...]]:
-    """Yield the faults of each round: each comes as often as the others, now and then with one that may go with it."""
+    """Yield each round's faults: every fault is drawn equally often, and is sometimes paired with a compatible one."""
     while True:
         for name in rng.sample(drill_options.only, len(drill_options.only)):
             partners = [
@@ -152,7 +153,7 @@ async def _run_round(
 def _group_latencies_by_fault(
     context: DrillContext, spans: Sequence[_FaultSpan]
 ) -> dict[str, dict[str, report.Latency]]:
-    """Return the latencies of requests by the faults, alone or together, that they met with."""
+    """Return request latencies by the fault that was active, whether alone or together with another."""
     samples_by_fault: dict[str, list[RequestSample]] = {"none": []}
     for samples in context.clients.samples_between(0.0, perf_counter()):
         ends_s = samples.at_s + samples.took_s
@@ -170,14 +171,14 @@ def _summarize_kind(samples: Sequence[RequestSample], kind: str) -> report.Laten
 
 
 def _format_errors(error: BaseException) -> list[str]:
-    """Return what went wrong, a line for each error of a group."""
+    """Format an error as one line, or an exception group as one line per error."""
     if isinstance(error, BaseExceptionGroup):
         return [line for one in error.exceptions for line in _format_errors(one)]
     return [f"{type(error).__name__}: {error}"]
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run the drill, show what came of it, and keep it; the exit code is 1 when a promise was broken."""
+    """Run the drill, then print and save its results; return exit code 1 if a guarantee was violated."""
     parser = argparse.ArgumentParser(prog="drill-projections", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--rounds", type=int, default=30)
     parser.add_argument("--seed", default=str(random.SystemRandom().randrange(10**6)))
@@ -225,7 +226,7 @@ def _run(drill_options: DrillOptions) -> DrillResult:
 
 
 async def _cancel_on_sigterm(running: Coroutine[None, None, DrillResult]) -> DrillResult:
-    """Do it, or end it on SIGTERM: the servers must not outlive their drill."""
+    """Await `running`, cancelling it on SIGTERM so that the servers do not outlive the drill."""
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)

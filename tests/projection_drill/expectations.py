@@ -1,7 +1,7 @@
-"""What a session's only writer knows of it, and what that says about any answer of the node. No I/O.
+"""The session state that its only writer expects, and checks of the node's responses against it. No I/O.
 
-Every judgement returns what is wrong in words, and nothing when the answer is what it has to be. None of them leaves
-room for a store that is behind: who has had a write acknowledged must see it in the next read.
+Every check returns a description of what is wrong, or None if the response is correct. No check tolerates a lagging
+store: a client must see its acknowledged write in its next read.
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 EVIDENCE_CHARS_MAX = 200
-"""Characters of what is shown as evidence."""
+"""The most characters of a value that are shown as evidence."""
 
 PAGE_MESSAGES = 50
-"""The default length of a list."""
+"""The default page size of a message list."""
 
 
 class ExpectedMessage(NamedTuple):
@@ -24,7 +24,7 @@ class ExpectedMessage(NamedTuple):
 
 @dataclass
 class ExpectedSession:
-    """A session as it must be read."""
+    """The state that reads of a session must return."""
 
     session_id: str
     exists: bool = False
@@ -33,7 +33,7 @@ class ExpectedSession:
     facts: dict[str, str] = field(default_factory=dict)
     """By id, in order of pinning."""
     log_index: int = 0
-    """Of the last acknowledged write: no read may be older."""
+    """The log index of the last acknowledged write; no read may be older."""
 
     def forget(self) -> None:
         """Note that the session is deleted."""
@@ -43,7 +43,7 @@ class ExpectedSession:
 
 
 def check_context(expected: ExpectedSession, short_term_count: int, context: Mapping[str, Any]) -> str | None:
-    """Judge a context with room for everything: all facts, and the conversation up to the newest message."""
+    """Check a context whose token budget fits everything: it must have all facts and end with the newest message."""
     sections = {section["name"]: section["items"] for section in context["sections"]}
     facts = [item["id"] for item in sections["core"]]
     if facts != list(expected.facts):
@@ -57,7 +57,7 @@ def check_context(expected: ExpectedSession, short_term_count: int, context: Map
 
 
 def _check_conversation(expected: ExpectedSession, short_term_count: int, ids: Sequence[str]) -> str | None:
-    """Judge the conversation: the last messages, but for answers at its head whose question lies before it."""
+    """Check that the conversation is the latest messages; leading answers whose question is outside the window may be missing."""
     expected_ids = list(expected.messages)[-short_term_count:]
     starts_with_question = not expected_ids or expected.messages[expected_ids[0]].role == "user"
     is_whole = len(ids) == len(expected_ids) or not starts_with_question
@@ -71,7 +71,7 @@ def _check_conversation(expected: ExpectedSession, short_term_count: int, ids: S
 
 
 def check_facts(expected: ExpectedSession, listed: Mapping[str, Any]) -> str | None:
-    """Judge the list of facts."""
+    """Check the list of facts."""
     actual = {fact["id"]: fact["fact"] for fact in listed["facts"]}
     if list(actual.items()) == list(expected.facts.items()) and len(actual) == len(listed["facts"]):
         return None
@@ -79,7 +79,7 @@ def check_facts(expected: ExpectedSession, listed: Mapping[str, Any]) -> str | N
 
 
 def check_page(expected: ExpectedSession, listed: Mapping[str, Any]) -> str | None:
-    """Judge the newest page of messages, newest first."""
+    """Check the newest page of messages, listed newest first."""
     actual = [(message["id"], ExpectedMessage(message["role"], message["content"])) for message in listed["messages"]]
     expected_messages = list(reversed(expected.messages.items()))[:PAGE_MESSAGES]
     if actual == expected_messages:
@@ -88,7 +88,7 @@ def check_page(expected: ExpectedSession, listed: Mapping[str, Any]) -> str | No
 
 
 def check_messages(expected: ExpectedSession, listed: Sequence[Mapping[str, Any]]) -> str | None:
-    """Judge all messages, oldest first: each once, in order, as it was sent."""
+    """Check the full message list, oldest first: each message must appear once, in order and unchanged."""
     actual = [(message["id"], ExpectedMessage(message["role"], message["content"])) for message in listed]
     expected_messages = list(expected.messages.items())
     if actual == expected_messages:
@@ -101,7 +101,7 @@ def check_messages(expected: ExpectedSession, listed: Sequence[Mapping[str, Any]
 
 
 def check_hits(expected: ExpectedSession, target_id: str, response: Mapping[str, Any]) -> str | None:
-    """Judge what a search for a word found that message `target_id` alone has."""
+    """Check the results of a search for a word that only message `target_id` contains."""
     ids = [hit["id"] for hit in response["results"]]
     stray = [key for key in ids if key not in expected.messages]
     if ids.count(target_id) == 1 and not stray:
@@ -112,6 +112,6 @@ def check_hits(expected: ExpectedSession, target_id: str, response: Mapping[str,
 
 
 def format_tail(what: object) -> str:
-    """Return the end of something long, where the newest is."""
+    """Format a value; if it is long, keep only its end, where the newest items are."""
     text = str(what)
     return text if len(text) <= EVIDENCE_CHARS_MAX else f"...{text[-EVIDENCE_CHARS_MAX:]}"

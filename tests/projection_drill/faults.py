@@ -1,4 +1,4 @@
-"""What is done to the projections: one function is one fault, at a moment that its caller picks."""
+"""Faults injected into the projections. Each function injects one fault; the caller chooses when."""
 
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
@@ -20,40 +20,40 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 return found
 """
-"""A script, so that it is all of one moment."""
+"""Dumps all keys. It is a script so that the dump is atomic."""
 SAVE_COPY_SHARE = 0.5
-"""Of the deaths of the node: those whose files are kept, to be put back later."""
+"""The fraction of node kills and stops at which the read models' files are copied, to be restored later."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """One way to hurt a projection."""
+    """One way to disrupt a projection."""
 
     inject: Callable[[DrillContext], Coroutine[Any, Any, None]]
     targets_redis: bool = False
-    """It leaves the node alone, and so can come at the same time as one that does not."""
+    """Whether the fault affects only Redis, so that it can run concurrently with a fault that affects the node."""
 
 
 async def kill_node(context: DrillContext) -> None:
-    """`kill -9`, and a start on what is there."""
+    """Kill the node with SIGKILL and restart it on its existing files."""
     async with context.node_killed():
         await _save_projections_copy(context)
 
 
 async def stop_node(context: DrillContext) -> None:
-    """SIGTERM, and a start."""
+    """Stop the node with SIGTERM and restart it."""
     async with context.node_stopped():
         await _save_projections_copy(context)
 
 
 async def delete_projections(context: DrillContext) -> None:
-    """The read models' file is gone after a kill."""
+    """Kill the node and delete the read models' file."""
     async with context.node_killed():
         await run_in_thread(lambda: delete_files(context.node.data, PROJECTIONS))
 
 
 async def restore_old_projections(context: DrillContext) -> None:
-    """The read models' file is an older one after a kill, so that the other stores are ahead of it."""
+    """Kill the node and restore an older copy of the read models' file, so that the other stores are ahead of it."""
     async with context.node_killed():
         older = context.older_projections
         if older is None:
@@ -64,9 +64,9 @@ async def restore_old_projections(context: DrillContext) -> None:
 
 
 async def damage_projections(context: DrillContext) -> None:
-    """One bit of the read models' file flips while the node is dead: a verification finds it, or it says nothing.
+    """Kill the node and flip one bit of the read models' file. Either `engram verify` detects it, or the bit is irrelevant.
 
-    SQLite has no checksums, so a flipped letter would be served as it is. That is what the verification is for.
+    SQLite has no checksums, so a changed character would be served as it is. Verification exists to catch that.
     """
     async with context.node_killed():
         path = context.node.data / "projections.db"
@@ -82,18 +82,18 @@ async def damage_projections(context: DrillContext) -> None:
 
 
 async def delete_lance_while_stopped(context: DrillContext) -> None:
-    """LanceDB's folder is gone after a kill."""
+    """Kill the node and delete LanceDB's folder."""
     async with context.node_killed():
         await run_in_thread(lambda: delete_tree(context.node.data / "lancedb"))
 
 
 async def delete_lance_while_running(context: DrillContext) -> None:
-    """LanceDB's folder goes while the node writes into it."""
+    """Delete LanceDB's folder while the node is writing to it."""
     await run_in_thread(lambda: delete_tree(context.node.data / "lancedb"))
 
 
 async def kill_redis(context: DrillContext) -> None:
-    """`kill -9`, and after a while a start: on its append-only file, or on an old snapshot or nothing."""
+    """Kill Redis with SIGKILL and restart it after a while: from its append-only file, from an old snapshot, or empty."""
     async with context.redis_locked() as redis:
         await run_in_thread(redis.kill)
         await pause(context.rng.uniform(*REDIS_DOWNTIME_S))
@@ -101,20 +101,20 @@ async def kill_redis(context: DrillContext) -> None:
 
 
 async def stop_redis(context: DrillContext) -> None:
-    """SIGTERM, and after a while a start."""
+    """Stop Redis with SIGTERM and restart it after a while."""
     async with context.redis_locked() as redis:
         await run_in_thread(redis.stop)
         await pause(context.rng.uniform(*REDIS_DOWNTIME_S))
 
 
 async def flush_redis(context: DrillContext) -> None:
-    """FLUSHALL."""
+    """Empty Redis with FLUSHALL."""
     async with context.redis_locked() as redis:
         await run_in_thread(redis.flush)
 
 
 async def restore_old_redis_snapshot(context: DrillContext) -> None:
-    """It is killed, and starts on a snapshot of an earlier moment."""
+    """Kill Redis and restart it from an earlier snapshot."""
     async with context.redis_locked() as redis:
         older, newer = context.older_redis, await run_in_thread(redis.save_copy)
         context.older_redis = newer
@@ -125,7 +125,7 @@ async def restore_old_redis_snapshot(context: DrillContext) -> None:
 
 
 async def roll_back_running_redis(context: DrillContext) -> None:
-    """It holds what it held at an earlier moment, and no connection breaks: a replica that was behind took over."""
+    """Restore Redis's earlier contents without breaking any connection, as if a lagging replica had taken over."""
     async with context.redis_locked() as redis:
         older = context.older_keys
         context.older_keys = await run_in_thread(lambda: _dump_keys(redis))
@@ -134,14 +134,14 @@ async def roll_back_running_redis(context: DrillContext) -> None:
 
 
 async def replace_redis(context: DrillContext) -> None:
-    """Another server, empty, answers at its address."""
+    """Replace Redis with an empty server at the same address."""
     async with context.redis_locked() as redis:
         await run_in_thread(redis.kill)
         await run_in_thread(redis.erase)
 
 
 async def pause_redis(context: DrillContext) -> None:
-    """SIGSTOP for seconds: connections stay open and nothing answers."""
+    """Suspend Redis with SIGSTOP for some seconds: connections stay open but get no responses."""
     async with context.redis_locked() as redis:
         redis.pause()
         try:
@@ -182,7 +182,7 @@ def _dump_keys(redis: RedisServer) -> dict[bytes, bytes]:
 
 
 def _restore_keys(redis: RedisServer, keys: Mapping[bytes, bytes]) -> None:
-    """Put these keys in the place of all others, in one step."""
+    """Atomically replace all keys with `keys`."""
     with redis.client() as client, client.pipeline(transaction=True) as step:
         step.flushall()
         for key, value in keys.items():

@@ -1,4 +1,4 @@
-"""Everything that can be read of a node, and how two nodes' answers differ."""
+"""Reads everything that a node serves, and compares the responses of two nodes."""
 
 import random
 from collections.abc import Mapping, Sequence
@@ -14,26 +14,26 @@ from tests.cluster.http_requests import UnexpectedResponseError, format_response
 from tests.projection_drill.expectations import ExpectedSession, format_tail
 
 NOW = "2027-01-01T12:00:00Z"
-"""What "last week" is relative to: the two nodes are asked one after the other."""
+"""The reference time for phrases such as "last week". It is fixed because the two nodes are read one after the other."""
 
 QUERIES = 4
 WORDS = 5
 PAST_MOMENTS = 3
-"""Into so many parts the time up to the last write is cut."""
+"""The number of parts into which the log up to the last write is divided for `as_of` reads."""
 SCOPES = ("session", "agent", "user")
 BUDGETS = (0, 200, 1_000_000)
 FORMATS = ("text", "openai", "anthropic")
 STATUSES = frozenset({200, 404})
 
 ResponsesByRequest = dict[str, Any]
-"""What was answered, by what was asked."""
+"""Responses, keyed by a description of the request."""
 
 
 async def read_everything(port: int, sessions: Sequence[ExpectedSession], seed: str) -> ResponsesByRequest:
-    """Read every session in every way. Both nodes are asked the same, for the same seed.
+    """Read every session in every way. The same seed produces the same requests on both nodes.
 
     Raises:
-        AnswerError: The node cannot answer.
+        UnexpectedResponseError: The node responds with a status other than 200 or 404.
     """
     rng = random.Random(seed)
     queries = [ConversationGenerator(rng.randrange(2**32)).query() for _ in range(QUERIES)]
@@ -47,12 +47,12 @@ async def read_everything(port: int, sessions: Sequence[ExpectedSession], seed: 
 
 
 def messages_path(session_id: str) -> str:
-    """Return what a session's messages stand under among what was read."""
+    """Return the key of a session's messages in ResponsesByRequest."""
     return f"GET {session_path(session_id, '/messages?order=asc&limit=200')}"
 
 
 def facts_path(session_id: str) -> str:
-    """Return what a session's facts stand under among what was read."""
+    """Return the key of a session's facts in ResponsesByRequest."""
     return f"GET {session_path(session_id, '/core-memory')}"
 
 
@@ -73,26 +73,26 @@ async def _read_session(
 
 
 def _context_paths(path: str, queries: Sequence[str]) -> list[str]:
-    """Return contexts to ask for: every scope, and budgets for nothing, for some and for all."""
+    """Return the context paths to request: every scope, and token budgets that fit nothing, something and everything."""
     with_query = [f"query={quote(query)}&scope={scope}&explain=true" for query, scope in product(queries, SCOPES)]
     packed = [f"max_tokens={tokens}&format={form}" for tokens, form in product(BUDGETS, FORMATS)]
     return [f"{path}/context?now={NOW}&{parameters}" for parameters in (*with_query, *packed)]
 
 
 def _as_of_paths(path: str, log_index: int) -> list[str]:
-    """Return what to ask of earlier moments."""
+    """Return the paths that read the session as of earlier log indexes."""
     moments = [log_index * share // PAST_MOMENTS for share in range(1, PAST_MOMENTS)]
     return [f"{path}/{what}as_of={moment}" for moment in moments for what in (f"context?now={NOW}&", "core-memory?")]
 
 
 def _unique_words(expected: ExpectedSession) -> list[str]:
-    """Return the words that only one message has, of a few messages."""
+    """Return the unique word of each of a few messages."""
     texts = [message.text for message in expected.messages.values()]
     return [text.rpartition(" ")[2] for text in texts[:: max(1, len(texts) // WORDS)]]
 
 
 async def _fetch_all_pages(connection: HttpConnection, path: str, key: str) -> list[Any] | None:
-    """Return a whole list; None when there is none."""
+    """Return the items of all pages of a list; None on a 404."""
     items: list[Any] = []
     cursor = ""
     while True:
@@ -114,7 +114,7 @@ async def _fetch(connection: HttpConnection, method: str, path: str, body: objec
 
 
 def _normalize_response(response: HttpResponse) -> Any:
-    """Return an answer without the entry that it was read at: a start adds an entry of its own to a log."""
+    """Return a response body without timings and the log index it was read at, since each node start adds a log entry."""
     if response.status == 404:
         return 404
     body = msgspec.json.decode(response.body)
@@ -124,14 +124,14 @@ def _normalize_response(response: HttpResponse) -> Any:
 
 
 def _strip_timings(value: Any) -> Any:
-    """Return a part of an answer without what its stages took."""
+    """Return a part of a response body without the `took_ms` timings of its stages."""
     if isinstance(value, dict):
         return {key: _strip_timings(part) for key, part in value.items() if key != "took_ms"}
     return [_strip_timings(part) for part in value] if isinstance(value, list) else value
 
 
 def find_differences(expected: ResponsesByRequest, actual: ResponsesByRequest) -> list[str]:
-    """Return what differs, one line for each question, with the place of the first difference."""
+    """Return one line for each request whose responses differ, with the field path of the first difference."""
     return [
         f"{request}: {_first_difference(expected.get(request), actual.get(request), '')}"
         for request in sorted({*expected, *actual})

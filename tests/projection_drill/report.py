@@ -1,4 +1,4 @@
-"""What the drill came to: two tables, and a file of results."""
+"""The drill's results: two tables and a result file."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -10,7 +10,7 @@ from benchmarks.measurement.timing import Timing
 
 
 class Latency(msgspec.Struct, kw_only=True):
-    """How long requests took that got an answer, in milliseconds."""
+    """The latencies of requests that got a response, in milliseconds."""
 
     requests: int = 0
     p50_ms: float = 0.0
@@ -24,40 +24,40 @@ class RoundResult(msgspec.Struct, kw_only=True):
     number: int
     faults: list[str]
     acknowledged: int
-    """Messages."""
+    """The number of messages acknowledged in the round."""
     is_quiet: bool
-    """Clients only read during the fault."""
+    """Whether the clients only read during the fault."""
     redis_serves_s: float
-    """From the end of the fault until readers are answered by Redis again."""
+    """The time from the end of the fault until Redis serves reads again."""
     reads: Latency
     writes: Latency
     deletes: Latency
     mistakes: int
-    """Answers that must not be, and errors that nothing excuses."""
+    """The number of wrong responses, and of errors that occurred while the node was up."""
 
 
 class DrillResult(msgspec.Struct, kw_only=True):
-    """One run."""
+    """The result of one drill run."""
 
     seed: str
     rounds: list[RoundResult] = msgspec.field(default_factory=list)
     by_fault: dict[str, dict[str, Latency]] = msgspec.field(default_factory=dict)
-    """Latencies while a fault lasted and shortly after, and `none`: in between, by kind of request."""
+    """Latencies by fault and kind of request, during the fault and shortly after it. `none` covers the time between faults."""
     notes: dict[str, list[float]] = msgspec.field(default_factory=dict)
     outcomes: dict[str, int] = msgspec.field(default_factory=dict)
-    """What requests met with, and how often."""
+    """How often each response status and connection error occurred."""
     compared: int = 0
-    """Reads that were compared with those of a fresh fold."""
+    """The number of reads that were compared with those of a fresh fold."""
     problems: list[str] = msgspec.field(default_factory=list)
 
     @property
     def has_passed(self) -> bool:
-        """Nothing was wrong, and something was looked at."""
+        """Whether no problem was found and at least one read was compared."""
         return not self.problems and self.compared > 0
 
 
 def summarize_latency(times_s: Sequence[float]) -> Latency:
-    """Return the latencies in short."""
+    """Return the count, median, 99th percentile and maximum of the latencies."""
     if not times_s:
         return Latency()
     timing = Timing(times_s, 1)
@@ -91,7 +91,7 @@ def build_tables(result: DrillResult) -> list[Table]:
 
 
 def format_notes(result: DrillResult) -> list[str]:
-    """Return what else was measured, and what went wrong, line by line."""
+    """Return the other measurements and the problems, one per line."""
     measured = [
         f"{what}: {len(values)} times, mean {sum(values) / len(values):.2f}, max {max(values):.2f}"
         for what, values in sorted(result.notes.items())
@@ -101,7 +101,7 @@ def format_notes(result: DrillResult) -> list[str]:
 
 
 def write_result(path: Path, machine: Mapping[str, str], result: DrillResult) -> None:
-    """Keep the result."""
+    """Write the result and the machine description to `path` as JSON."""
     path.parent.mkdir(parents=True, exist_ok=True)
     content = {"machine": machine, "result": result}
     path.write_bytes(msgspec.json.format(msgspec.json.encode(content), indent=2) + b"\n")

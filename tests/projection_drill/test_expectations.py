@@ -1,4 +1,4 @@
-"""The drill's own judgement: it must find what is wrong, and nothing else."""
+"""The drill's own checks: they must detect wrong responses and accept correct ones."""
 
 from typing import Any
 

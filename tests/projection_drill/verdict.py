@@ -1,4 +1,4 @@
-"""What must hold when all is over: nothing lost, nothing twice, and every store says what the log says."""
+"""The checks after the faults: nothing is lost or duplicated, and every store agrees with the log."""
 
 import os
 import shutil
@@ -22,14 +22,14 @@ from tests.server_process import find_free_port
 
 lancedb, _ = import_lancedb()
 EXAMPLES_MAX = 5
-"""How many cases of one kind are told."""
+"""The most problems of one kind that are reported."""
 ROWS_READ = 4096
 
 
 async def verify_projections(context: DrillContext, seed: str) -> int:
-    """Look for everything that is wrong and add it to the scene's problems; return how many reads were compared.
+    """Run all checks and add their findings to `context.problems`; return how many reads were compared.
 
-    The clients must have finished. The node is stopped meanwhile, and runs again afterwards.
+    The clients must have finished. The node is stopped for some of the checks, and is running again afterwards.
     """
     sessions = [client.expected for client in context.clients.all]
     await context.wait_settled()
@@ -63,7 +63,7 @@ async def _read_without_redis(
 
 
 def _count_keyspace_hits(redis: RedisServer) -> int:
-    """Return how many keys were asked for and found since the server started."""
+    """Return the number of successful key lookups since the Redis server started."""
     with redis.client() as client:
         return int(client.info("stats")["keyspace_hits"])
 
@@ -71,7 +71,7 @@ def _count_keyspace_hits(redis: RedisServer) -> int:
 async def _read_from_fresh_fold(
     context: DrillContext, sessions: Sequence[ExpectedSession], seed: str
 ) -> ResponsesByRequest:
-    """Return what a node reads that has the log alone."""
+    """Return the responses of a new node that starts from a copy of the log alone."""
     folder = context.folder / "fresh"
     await run_in_thread(lambda: shutil.rmtree(folder, ignore_errors=True))
     await run_in_thread(lambda: copy_files(context.node.data / "raft", "*", folder / "data" / "raft"))
@@ -84,7 +84,7 @@ async def _read_from_fresh_fold(
 
 
 def _check_acknowledged_writes(sessions: Sequence[ExpectedSession], responses: ResponsesByRequest) -> list[str]:
-    """Return what of the acknowledged writes is not there, or not once."""
+    """Describe the acknowledged writes that are missing or duplicated."""
     wrong: list[str] = []
     for expected in sessions:
         messages, facts = responses[messages_path(expected.session_id)], responses[facts_path(expected.session_id)]
@@ -98,7 +98,7 @@ def _check_acknowledged_writes(sessions: Sequence[ExpectedSession], responses: R
 
 
 async def _long_term_differences(context: DrillContext) -> list[str]:
-    """Return how LanceDB's rows differ from those of the read models, neither of which is in use."""
+    """Return the differences between LanceDB's rows and those of the read models; neither store may be in use."""
     scratch = context.folder / "scratch"
     await run_in_thread(lambda: copy_files(context.node.data, "projections.db*", scratch))
     store = await PrimaryStore.open(scratch / "projections.db")

@@ -1,4 +1,4 @@
-"""What a store holds, without the places in the log that it came from: equal where two logs say the same."""
+"""Reads the contents of a store without log positions, so that stores built from equivalent logs compare equal."""
 
 import sqlite3
 from pathlib import Path
@@ -7,13 +7,13 @@ from typing import Any
 from engram.projections.primary.row_scan import READ_MODELS
 
 POSITION_COLUMNS = frozenset({"slot", "session_key", "s.session_key", "updated_index", "vectors_index", "only_row"})
-"""Columns that hold log indexes; and one that holds nothing."""
+"""Columns that hold log indexes, and one that carries no information."""
 
 
 def read_contents(path: Path) -> dict[str, list[tuple[Any, ...]]]:
-    """Return the rows of each read model in the file at `path`, in log order, each under its session's id.
+    """Return the rows of each read model in the file at `path`, in log order, with session ids in place of session keys.
 
-    The timeline is nothing but places.
+    Skip the timeline, which holds only log positions.
     """
     connection = sqlite3.connect(f"file:{path}?mode=ro", uri=True)
     try:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 
 def alter(path: Path, *statements: str) -> None:
-    """Change the file as a bug or a bad disk would, beside whoever has it open."""
+    """Run `statements` on the file to simulate a bug or a bad disk. Other connections may have it open."""
     connection = sqlite3.connect(path, isolation_level=None)
     try:
         for statement in statements:
@@ -15,7 +15,7 @@ def alter(path: Path, *statements: str) -> None:
 
 
 def drop_row_from_index(path: Path, index: str, without: str) -> None:
-    """Let an index lack the rows that `without` names, while it says that it has all."""
+    """Remove the rows that match the condition `without` from an index, while the schema still declares it complete."""
     connection = sqlite3.connect(path, isolation_level=None)
     try:
         (text,) = connection.execute("SELECT sql FROM sqlite_schema WHERE name = ?", (index,)).fetchone()
@@ -30,7 +30,7 @@ def drop_row_from_index(path: Path, index: str, without: str) -> None:
 
 
 def root_page(path: Path, name: str) -> int:
-    """Return the page that a table or an index begins with."""
+    """Return the root page of a table or an index."""
     connection = sqlite3.connect(path)
     try:
         (page,) = connection.execute("SELECT rootpage FROM sqlite_schema WHERE name = ?", (name,)).fetchone()

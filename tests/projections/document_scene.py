@@ -1,4 +1,4 @@
-"""Documents that change while time passes, and what another tool reads of them in LanceDB."""
+"""A harness that changes documents over time and reads them from LanceDB as an external tool would."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,7 +22,7 @@ ANN = namespace_session_id(["users", "ann"])
 
 
 class HandClock:
-    """A clock that stands until it is set."""
+    """A clock that advances only when a test sets it."""
 
     def __init__(self) -> None:
         self.seconds = 1e9
@@ -46,7 +46,7 @@ class DocumentHarness:
         self.feed = DocumentFeed(self.lance, store, self.clock, build_search_fields)
 
     async def put(self, key: str, value: dict[str, Any], session_id: str = ANN, **more: Any) -> int:
-        """Give a document a value now; return its version."""
+        """Write a document at the current time, and return its version."""
         text = msgspec.json.encode(value).decode()
         return await self.happen(
             RecordPut(session_id=session_id, at_ms=self.clock.now_ms(), key=key, value=text, **more)
@@ -64,12 +64,12 @@ class DocumentHarness:
         await self.feed.open(log_last_index=log_last_index)
 
     async def after(self, seconds: float) -> int:
-        """Let time pass, and the feed look once; return how many documents it wrote."""
+        """Advance the clock, run the feed once, and return the number of documents that it wrote."""
         self.clock.seconds += seconds
         return await self.feed.write_due_batch()
 
     def rows(self) -> list[dict[str, Any]] | None:
-        """Return what another tool reads, by version; None if there is no table."""
+        """Return the rows that an external tool reads, sorted by version, or None if the table does not exist."""
         return read_document_rows(self.folder)
 
 

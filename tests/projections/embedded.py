@@ -1,4 +1,4 @@
-"""Rows with vectors, a primary store of them, and what a folder holds, for the tests of the long-term store."""
+"""Helpers for tests of the long-term store: embedded rows, a fake primary store, and a search of the files on disk."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -31,7 +31,7 @@ def row(
     model: str = MODEL,
     dimension: int = DIMENSION,
 ) -> EmbeddedRow:
-    """Return the row of a message that got its vector at `log_index`, and is named and numbered after it by default."""
+    """Return the row of a message embedded at `log_index`. Its id and ordinal are derived from that index by default."""
     return EmbeddedRow(
         tenant=tenant,
         session_id=session_id,
@@ -64,7 +64,7 @@ def as_query(log_index: int) -> np.ndarray[tuple[int], np.dtype[np.float32]]:
 
 
 class Rows(PrimaryStore):
-    """A primary store: rows in log order, cut between entries only."""
+    """A fake primary store that returns rows in log order, and never splits an entry's rows across batches."""
 
     def __init__(self, rows: Sequence[EmbeddedRow] = ()) -> None:
         self.rows = list(rows)
@@ -96,5 +96,5 @@ def files_with(folder: Path, marker: str) -> list[Path]:
 
 
 async def search_message_ids(store: LanceStore, scope: SearchScope, k: int = 1000) -> list[str]:
-    """Return the ids of all messages in `scope`, sorted; a message with two chunks stands there twice."""
+    """Return the sorted ids of all messages in `scope`. A message with two chunks appears twice."""
     return sorted(hit.message_id for hit in await store.search(as_query(1), scope, k))

@@ -1,4 +1,4 @@
-"""Logs in memory, and histories written as one event or a list of events an entry."""
+"""In-memory logs and event builders. A history has one item per log entry: an event or a list of events."""
 
 import asyncio
 import tempfile
@@ -100,23 +100,23 @@ def to_entries(history: History) -> list[Entry]:
 
 
 def stamped(events: Sequence[Event], at_ms: int, *, clock_back: bool = False) -> list[Event]:
-    """Return the events of an entry as commands make them: all at one time."""
+    """Return the events of an entry with one shared timestamp, as commands create them."""
     return [msgspec.structs.replace(event, at_ms=at_ms, clock_back=clock_back) for event in events]
 
 
 def scratch_folder() -> tempfile.TemporaryDirectory[str]:
-    """Return a folder that goes when it is left; in memory where the machine has that, since properties make many."""
+    """Return a temporary folder, in memory if the machine has /dev/shm, since property tests create many."""
     memory = Path("/dev/shm")
     return tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None)
 
 
 async def open_store(folder: Path, boot_id: str = BOOT) -> PrimaryStore:
-    """Open the store of `folder`, as on a machine that has been up all the time."""
+    """Open the store in `folder`. The default `boot_id` simulates a machine that has never rebooted."""
     return await PrimaryStore.open(folder / "projections.db", boot_id=boot_id)
 
 
 async def apply(store: PrimaryStore, entries: Sequence[LogEntry], *, batch: int = 1024) -> list[list[Verdict]]:
-    """Fold `entries`, that many at a time; return the verdicts."""
+    """Fold `entries`, `batch` at a time, and return the verdicts."""
     verdicts: list[list[Verdict]] = []
     for start in range(0, len(entries), batch):
         verdicts += await store.apply(entries[start : start + batch])
@@ -205,9 +205,9 @@ def summary_abandoned(message_id: str, *, session_id: str = "s") -> WorkAbandone
 
 
 def retarget_summaries(history: Sequence[Sequence[Event]]) -> list[list[Event]]:
-    """Return a history in which each summary is of messages that stood there, most of the time.
+    """Return the history with its summaries changed so that most of them cover messages that exist at that point.
 
-    The `source_index` that a summary comes with chooses which: any run of what was said and not deleted.
+    A summary's original `source_index` selects the messages: any run of those appended and not deleted.
     """
     existing_by_session: dict[str, dict[str, int]] = {}
     aimed: list[list[Event]] = []

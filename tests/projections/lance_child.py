@@ -1,7 +1,7 @@
 """A process that feeds the long-term store in a folder, for tests that kill it: `lance_child.py FOLDER ROWS DIE_AT`.
 
-It kills itself when it asks for rows for the `DIE_AT`th time, which is right after the write before; 0: never. It
-prints a line each time it asks.
+It kills itself on its `DIE_AT`th request for rows, which directly follows the previous write. With 0 it never does.
+It prints a line for each request.
 """
 
 import asyncio

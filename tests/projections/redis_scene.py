@@ -39,7 +39,7 @@ _epochs = itertools.count(1)
 
 
 class Failures(Metrics):
-    """An observer that remembers."""
+    """Metrics that record each failed Redis operation."""
 
     def __init__(self) -> None:
         super().__init__(version="test")
@@ -87,14 +87,14 @@ class RedisHarness:
 
     @asynccontextmanager
     async def fed(self) -> AsyncIterator[Self]:
-        """Run the feed; it is current when this is entered, and ended when it is left."""
+        """Run the feed. Wait on entry until it has caught up, and stop it on exit."""
         async with self.running():
             await self.settle()
             yield self
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[Self]:
-        """Run the feed, whatever comes of it."""
+        """Run the feed without waiting for it to catch up."""
         async with asyncio.TaskGroup() as group:
             task = group.create_task(self.feed.run())
             try:
@@ -103,11 +103,11 @@ class RedisHarness:
                 task.cancel()
 
     async def settle(self) -> None:
-        """Wait until everything is in Redis and readers are answered by it."""
+        """Wait until Redis has caught up and serves reads."""
         await self.until(lambda: self.feed.status().ready and not self.feed.status().waiting_sessions, "it is current")
 
     async def until(self, holds: Callable[[], bool], claim: str) -> None:
-        """Wait for something to become so."""
+        """Wait until `holds` returns true. `claim` describes the condition."""
 
         async def is_met() -> bool:
             return holds()
@@ -115,25 +115,25 @@ class RedisHarness:
         await wait_until(is_met, claim, within_s=WITHIN_S, every_s=0.002)
 
     async def read(self, session_id: str = "s", *, limit: int = WINDOW, tenant: str = TENANT_DEFAULT) -> Conversation:
-        """Return what readers are told, after making sure that it is what the primary store says."""
+        """Return the conversation that readers get, after asserting that it equals the primary store's."""
         conversation = await self.memory.conversation(session_id, tenant, limit)
         assert conversation == await self.primary.conversation(session_id, tenant, limit)
         assert conversation is not None
         return conversation
 
     def is_trusted(self, session_id: str = "s") -> bool:
-        """Whether Redis would be asked about a session now."""
+        """Return whether a read of the session would go to Redis now."""
         return self.feed.trusted_state(SessionName(TENANT_DEFAULT, session_id)) is not None
 
     async def differences(self) -> list[str]:
-        """Return what is not in Redis as the primary store has it, on a running node."""
+        """Return the differences between Redis and the primary store, as on a running node."""
         session_differences = find_differences(
             self.redis, self.primary, log_store=self.log_store, waiting=self.feed.pending_sessions
         )
         return [str(each.to_store_difference()) async for each in session_differences]
 
     async def differences_at_rest(self) -> list[str]:
-        """Return the same on a stopped node, where nothing is about to be written."""
+        """Return the differences as on a stopped node, where no writes are pending."""
         return [
             str(each.to_store_difference())
             async for each in find_differences(self.redis, self.primary, log_store=self.log_store)

@@ -1,7 +1,8 @@
-"""A process that puts another file in the place of its read models, and kills itself before one of the steps on disk.
+"""A process that replaces the file of its read models, and kills itself before one of the disk operations.
 
-Arguments: the folder, and before which step to die; beyond the last one it dies when all is done. With step 0 the kernel
-kills it in the middle of any file that it should write in place of the old one, or else it dies when all is done.
+Arguments: the folder, and the step before which to die. With a step beyond the last, it dies after the replacement.
+With step 0, the kernel kills it halfway through any file that it writes in place of the old one. If it writes none,
+it dies after the replacement.
 """
 
 import asyncio
@@ -20,7 +21,7 @@ IN_THE_MIDDLE = 0
 
 MESSAGES = 300
 STEPS = 7
-"""The old file's write-ahead log is empty durably; it and its index are removed; three syncs and the exchange."""
+"""Making the old file's write-ahead log durably empty, removing that log and its index, three syncs, and the swap."""
 
 
 disk_remove = disk.remove

@@ -1,4 +1,4 @@
-"""Requests about memory, of every route that has any, for properties that compare what different callers are answered."""
+"""Request strategies for every route that touches memory, for properties that compare the responses of different callers."""
 
 import json
 from collections.abc import Callable, Mapping, Sequence
@@ -39,18 +39,18 @@ STAMPS = frozenset(
         "took_ms",
     }
 )
-"""What depends on how many entries the log has, or on when it was asked."""
+"""Response fields that depend on the length of the log or on the time of the request."""
 
 
 class ApiRequest(NamedTuple):
-    """A request, but for who asks."""
+    """A request without the caller's identity."""
 
     route: str
     ids: tuple[str, ...] = ()
     query: Mapping[str, str | int] = {}
     body: Any = None
     writes_ago: int | None = None
-    """Looked back to: the state after so many of the latest writes of the same caller; None: the present."""
+    """Read as of the caller's n-th most recent write. None reads the current state."""
 
 
 def search_body(query: str, **more: object) -> Any:
@@ -59,7 +59,7 @@ def search_body(query: str, **more: object) -> Any:
 
 
 def owned_by(user_id: str) -> Any:
-    """Return the owner of a session: one agent has them all."""
+    """Return the owner fields of a session. All sessions belong to the same agent."""
     return {"user_id": user_id, "agent_id": "bot"}
 
 
@@ -192,7 +192,7 @@ ROUTE_OF = {route.operation_id: route for route in ROUTES}
 
 
 class Caller:
-    """Who asks a node, known by the headers that it sends; `http` returns the way there, which may change."""
+    """A client identified by the headers that it sends. `http` returns the current connection to the node, which may change."""
 
     def __init__(self, http: Callable[[], aiohttp.ClientSession], headers: Mapping[str, str]) -> None:
         self._http = http
@@ -200,7 +200,7 @@ class Caller:
         self._writes: list[int] = []
 
     async def send(self, request: ApiRequest) -> Any:
-        """Return the answer without stamps."""
+        """Send the request, and return the status and the body without the fields in STAMPS."""
         route = ROUTE_OF[request.route]
         ids = iter(request.ids)
         path = "/".join(next(ids) if part.startswith("{") else part for part in route.path.split("/"))
@@ -259,7 +259,7 @@ FOLDED_S: Final = 60.0
 
 
 class NodeHost:
-    """Where a memory is: a node, and the one that comes after it, with the same log."""
+    """Runs a node, and replaces it on demand with a successor that has the same log."""
 
     http: aiohttp.ClientSession
 
@@ -277,20 +277,20 @@ class NodeHost:
         await self._open.aclose()
 
     def caller(self, **headers: str) -> Caller:
-        """Return a client that finds the node wherever it is."""
+        """Return a client that always reaches the current node."""
         return Caller(lambda: self.http, headers)
 
     async def move(self, move: Move) -> None:
-        """End the node, and go on with its read models, or on a node that has folded the log for itself."""
+        """Stop the node, and continue either with its read models or on a new node that folds the log from the start."""
         await self._open.aclose()
         self._folder_number += move == "another leader"
         await self._begin()
 
     async def settle(self) -> None:
-        """Wait until the stores beside the read models have what those have."""
+        """Wait until the secondary stores have caught up with the read models."""
 
     async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
-        """Return what the node is made of."""
+        """Return the services that the node's application is built on."""
         return node.services()
 
     async def _begin(self) -> None:

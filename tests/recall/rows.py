@@ -95,10 +95,10 @@ def summary(number: int, text: str, *, days: int = 0) -> SummaryRow:
 
 
 def list_sections(facts: Sequence[FactRow] = (), rows: Sequence[SummaryRow] = ()) -> Sequence[ListSection]:
-    """Return what a context lists of pinned facts and summaries."""
+    """Return the context sections for pinned facts and summaries."""
     return build_facts_section(facts), build_summaries_section(rows)
 
 
 def section_pieces(of: ContextCandidates | PackedContext, name: SectionName) -> list[ContextPiece]:
-    """Return the pieces of a section that lists something."""
+    """Return the pieces of the list section `name`."""
     return [row for each in of.sections if each.name == name for row in each.rows]

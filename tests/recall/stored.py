@@ -1,4 +1,4 @@
-"""The real primary store, fed by a log that keeps nothing: what is recorded is applied at once."""
+"""The real primary store, fed by a recorder that applies events immediately and keeps no log."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,6 +1,6 @@
-"""Derives from a regular expression the texts on which it may backtrack, and measures its processor time on them.
+"""Derives inputs on which a regular expression may backtrack, and measures its processor time on them.
 
-A slow text leads up to a repetition, repeats what that matches, and ends so that the match fails.
+A slow input has a prefix that reaches a repetition, many copies of what that matches, and an ending that makes the match fail.
 """
 
 import importlib
@@ -36,14 +36,14 @@ Nodes = Sequence[tuple[Any, Any]]
 
 
 class Attack(NamedTuple):
-    """A text of any length."""
+    """A template for an input of any length."""
 
     prefix: str
     repeated: str
     ending: str
 
     def text(self, characters: int) -> str:
-        """Return it at about this length."""
+        """Return the input with a length of about `characters`."""
         return self.prefix + self.repeated * (characters // len(self.repeated)) + self.ending
 
 
@@ -92,7 +92,7 @@ def _attacks(pattern: re.Pattern[Any]) -> list[Attack]:
 
 
 def _repetitions(nodes: Nodes, prefix: str) -> Iterator[tuple[str, str]]:
-    """Yield for each long repetition a text that leads up to it, with each text that it repeats."""
+    """Yield a (prefix, repeated text) pair for each long repetition and each sample that it matches."""
     openings: list[str] = []
     for position, (kind, value) in enumerate(nodes):
         if kind.name in _REPEATS and value[1] > _SHORT_REPEAT:
@@ -119,7 +119,7 @@ def _children(kind: str, value: Any) -> Sequence[Nodes]:
 
 
 def _samples(nodes: Nodes) -> list[str]:
-    """Return texts that the nodes match, but for lookarounds: the shortest, and those that differ from it in one node."""
+    """Return texts that the nodes match, ignoring lookarounds: the shortest, and those that differ from it in one node."""
     choices = [_choices(kind, value) for kind, value in nodes]
     first = [options[0] for options in choices]
     variants = [
@@ -147,7 +147,7 @@ def _choices(kind: Any, value: Any) -> Sequence[str]:
 
 @cache
 def _characters(kind: Any, value: Any) -> Sequence[str]:
-    """Return characters of a class: of each common sort, and the first that it names."""
+    """Return sample characters of a class: one of each common kind, and the first few that the class lists."""
     members = value if kind.name == "IN" else ()
     named = [
         chr(code if sort.name == "LITERAL" else code[0]) for sort, code in members if sort.name in ("LITERAL", "RANGE")

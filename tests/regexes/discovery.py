@@ -21,7 +21,7 @@ _IMPORTS_RE = re.compile(r"^ *(?:import|from) re\b", re.MULTILINE)
 
 
 class Regex(NamedTuple):
-    """A pattern, named by its module and variable, or by the function that has it."""
+    """A pattern, named after its module and variable, or after the function that contains it."""
 
     name: str
     pattern: re.Pattern[Any]
@@ -30,7 +30,7 @@ class Regex(NamedTuple):
 
 
 class Discovery(NamedTuple):
-    """What a module has."""
+    """The regular expressions found in one module."""
 
     regexes: Sequence[Regex]
     builders: Sequence[str]

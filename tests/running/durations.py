@@ -1,8 +1,8 @@
-"""How long each test took: kept for the next run, and shown by folder.
+"""Records how long each test took, saves the durations for the next run, and shows them by folder.
 
     python -m tests.running.durations       the table again, with the slowest tests
 
-As a plugin of pytest (`-p tests.running.durations`) it is for runs of the whole suite: what it writes is of all tests.
+As a pytest plugin (`-p tests.running.durations`) it is meant for runs of the whole suite: its file covers all tests.
 """
 
 import json
@@ -25,14 +25,14 @@ def module(test: str) -> str:
 
 
 def read(folder: Path) -> dict[str, float]:
-    """Return what is known of each test that is still there, by its id; nothing where no run was measured."""
+    """Return the saved durations by test id, omitting tests whose module no longer exists; empty if no run was measured."""
     path = folder / FILE
     kept = json.loads(path.read_text()) if path.exists() else {}
     return {test: took for test, took in kept.items() if (folder / module(test)).exists()}
 
 
 def measured(reports: Iterable[object]) -> dict[str, float | None]:
-    """Return what the tests of a run took; None: it was skipped."""
+    """Return the duration of each test in a run; None for a skipped test."""
     run: dict[str, float | None] = {}
     for report in reports:
         if not isinstance(report, pytest.TestReport) or isinstance(report, pytest.SubtestReport):
@@ -46,14 +46,14 @@ def measured(reports: Iterable[object]) -> dict[str, float | None]:
 
 
 def merged(earlier: Mapping[str, float], run: Mapping[str, float | None]) -> dict[str, float]:
-    """Return what is known after a run: what was known stays of tests that it skipped, and of modules that it left out."""
+    """Merge a run into the earlier durations, keeping those of tests that it skipped and of modules that it did not run."""
     modules = {module(test) for test in run}
     kept = {test: took for test, took in earlier.items() if test in run or module(test) not in modules}
     return kept | {test: took for test, took in run.items() if took is not None}
 
 
 def by_folder(durations: Mapping[str, float]) -> list[str]:
-    """Return a table: the folders that take longest, and the others in one line."""
+    """Return a table of the slowest folders, with all others summed in one row."""
     seconds = defaultdict[str, list[float]](list)
     for test, took in durations.items():
         seconds["/".join(Path(module(test)).parts[:-1][:2])].append(took)
@@ -75,7 +75,7 @@ def slowest(durations: Mapping[str, float]) -> list[str]:
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterator[None]:
-    """Keep what the tests took, and show it below all that the run has to say."""
+    """Save the test durations and print them below the rest of the run's summary."""
     yield
     run = measured(report for reports in terminalreporter.stats.values() for report in reports)
     folder = terminalreporter.config.rootpath

@@ -1,4 +1,4 @@
-"""How long tests took: each once, and kept when they do not run."""
+"""Test durations: each test is counted once, and keeps its earlier duration when it does not run."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Clients: each has one request under way, which it repeats, with the same id, until it knows what became of it."""
+"""Simulated clients. Each has one request in flight, and retries it with the same id until it knows the outcome."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -15,20 +15,20 @@ REDIRECTS_MAX = 8
 
 
 class RequestAttempt:
-    """One request to one node: a command, or a read."""
+    """One attempt to send a request, a command or a read, to one node."""
 
     __slots__ = ("client", "floor", "index", "number")
 
     def __init__(self, client: "Client", number: int, floor: int) -> None:
         self.client = client
         self.number = number
-        """Of the request; attempts at the same one share it."""
+        """The request's number, shared by all attempts at that request."""
         self.floor = floor
-        """What was committed when it was made: a read that is answered now must not be older."""
+        """The commit index when the attempt began. A read must not return an older state."""
         self.index = 0
 
     def on_applied(self, node: "Node", entry: Entry, *, proposed_in: int) -> None:
-        """Take the answer of the node that the command was given to: the entry at its place is applied."""
+        """Handle the response to a command: the node has applied the entry at the index where the command was proposed."""
         client = self.client
         if entry.term != proposed_in:  # another leader's entry: nothing was written, and nothing will be
             client.on_refusal(self)
@@ -41,7 +41,7 @@ class RequestAttempt:
         client.on_success(self)
 
     def on_read_index(self, index: int) -> None:
-        """Take the index that a read must wait for."""
+        """Record the index that a read must wait for, and check that it is not stale."""
         self.index = index
         if index < self.floor:
             raise InvariantViolation(
@@ -49,7 +49,7 @@ class RequestAttempt:
             )
 
     def on_read_served(self, node: "Node") -> None:
-        """Take the answer to a read."""
+        """Handle the response to a read, and check that it is not stale."""
         if node.applied_index < self.floor:
             raise InvariantViolation(
                 f"node {node.id} answers a read by {node.applied_index}; {self.floor} was committed before"
@@ -58,30 +58,30 @@ class RequestAttempt:
 
 
 class PendingRequests:
-    """The attempts that a process has to answer; they go with it."""
+    """The attempts that await a response from one process. They are lost when it exits."""
 
     def __init__(self) -> None:
         self._writes_by_index: dict[int, list[tuple[int, RequestAttempt]]] = {}
-        """By the index of the entry that is to be applied, with the term in which it was proposed."""
+        """The waiting writes by log index, each with the term in which it was proposed."""
         self._reads_by_context: dict[bytes, RequestAttempt] = {}
         self._confirmed_reads: list[RequestAttempt] = []
 
     def add_write(self, index: int, term: int, attempt: RequestAttempt) -> None:
-        """Let a command wait for its entry to be applied."""
+        """Register a command that waits for its entry to be applied."""
         self._writes_by_index.setdefault(index, []).append((term, attempt))
 
     def on_applied(self, node: "Node", entry: Entry) -> None:
-        """Answer those who wait for `entry`."""
+        """Respond to the commands that wait for the index of `entry`."""
         if entry.index in self._writes_by_index:
             for term, attempt in self._writes_by_index.pop(entry.index):
                 attempt.on_applied(node, entry, proposed_in=term)
 
     def add_read(self, context: bytes, attempt: RequestAttempt) -> None:
-        """Let a read wait for the index that it must see."""
+        """Register a read that waits for its read index."""
         self._reads_by_context[context] = attempt
 
     def on_read_states(self, states: Sequence[ReadState]) -> None:
-        """Let reads wait for the index that they must see to be applied."""
+        """Give reads their read index; they then wait until it is applied."""
         for state in states:
             attempt = self._reads_by_context.pop(state.context, None)
             if attempt is not None:
@@ -89,7 +89,7 @@ class PendingRequests:
                 self._confirmed_reads.append(attempt)
 
     def serve_reads(self, node: "Node") -> None:
-        """Answer the reads that have waited long enough."""
+        """Respond to the reads whose read index has been applied."""
         if not self._confirmed_reads:
             return
         for attempt in self._confirmed_reads:
@@ -99,13 +99,13 @@ class PendingRequests:
 
 
 class Client:
-    """Asks for one thing after the other."""
+    """Sends one request at a time."""
 
     def __init__(self, world: "World") -> None:
         self.world = world
         self._number = 0
         self._data: bytes | None = None
-        """The command that is under way; None for a read."""
+        """The command in flight; None for a read."""
         self._attempt: RequestAttempt | None = None
         self._target = 0
         self._redirects = 0
@@ -113,7 +113,7 @@ class Client:
         self.is_stopped = False
 
     def start_request(self, _: object = None) -> None:
-        """Ask for something new."""
+        """Start a new request, randomly a read or a command."""
         if self.is_stopped:
             return
         world = self.world
@@ -127,20 +127,20 @@ class Client:
         self._send_request()
 
     def stop(self) -> None:
-        """Ask for nothing any more."""
+        """Abandon the current request and send no more."""
         self.is_stopped = True
         self._attempt = None
         self._number = 0
 
     def write_once(self) -> None:
-        """Ask for one more write."""
+        """Send one more write."""
         self.is_stopped = False
         self._number = self.world.next_number()
         self._data = self.world.model.build_command(self._number, self.world.dice)
         self._send_request()
 
     def on_success(self, attempt: RequestAttempt) -> None:
-        """Note that the request succeeded, by whichever attempt."""
+        """Record that the current request succeeded, through any of its attempts."""
         if attempt.number != self._number or self._attempt is None:
             return
         self._attempt = None
@@ -152,7 +152,7 @@ class Client:
         world.schedule(1 + world.dice.below(THINK_US), self.start_request)
 
     def on_refusal(self, attempt: RequestAttempt) -> None:
-        """Note that an attempt came to nothing."""
+        """Schedule a retry if the refused attempt is the current one."""
         if attempt is self._attempt:
             self._schedule_retry(self.world.dice.below(THINK_US))
 
@@ -179,7 +179,7 @@ class Client:
             self._redirect(node)
 
     def _redirect(self, node: "Node") -> None:
-        """Go where the node says; or, as it knows nothing, to any."""
+        """Retry at the leader that `node` reports, or at a random node if it knows none."""
         world = self.world
         leader_id = node.raw.raft.leader_id if node.is_up else NO_NODE
         self._redirects += 1
@@ -188,7 +188,7 @@ class Client:
         self._schedule_retry(world.dice.below(THINK_US) if is_lost else 1000)
 
     def _on_timeout(self, attempt: RequestAttempt) -> None:
-        """Nobody knows what became of it: ask another node, by the same id."""
+        """Retry at a random node with the same id, because the outcome of the attempt is unknown."""
         if attempt is self._attempt and not self.is_stopped:
             self._target = self.world.dice.pick(self.world.ids)
             self._schedule_retry(0)

@@ -1,4 +1,4 @@
-"""The nemesis: makes trouble of the kinds that the weather allows, one after the other."""
+"""The nemesis, which injects the kinds of fault that the scenario allows, one after the other."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 ELECTION_US = ELECTION_TICKS * TICK_US
 VOTERS_MIN = 2
-"""Whoever removes more than that means to lose the cluster."""
+"""Membership changes keep this many voters: an operator who goes below it accepts losing the cluster."""
 
 
 class Nemesis:
-    """Each method without arguments that `weather.TROUBLES` names is one kind of trouble."""
+    """Injects faults. Each method named in `scenario.FAULT_NAMES` is one kind of fault, and needs no arguments."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -27,7 +27,7 @@ class Nemesis:
         self._bursts = 0
 
     def start(self) -> None:
-        """Make trouble from now on."""
+        """Start injecting faults."""
         self._world.schedule(self._dice.below(2 * self._world.scenario.fault_interval_us), self._inject_fault)
 
     def _inject_fault(self, _: object) -> None:
@@ -36,7 +36,7 @@ class Nemesis:
             self.start()
 
     def stop(self) -> None:
-        """Let the weather clear: links work, disks are good, clocks are about right, and all processes run."""
+        """Stop and clear all faults: links and disks work, clocks are roughly accurate, and all processes run."""
         self._is_stopped = True
         world = self._world
         world.network.cut.clear()
@@ -88,7 +88,7 @@ class Nemesis:
         self._cut({(one, other) for one in self._world.ids for other in self._world.ids if alone in {one, other}})
 
     def one_way(self) -> None:
-        """Let some node hear nobody, or be heard by nobody, or let any links be deaf in one direction."""
+        """Cut links in one direction: all outgoing links of a node, all its incoming links, or random ones."""
         ids = self._world.ids
         alone = self._pick_node().id
         kinds = (
@@ -99,7 +99,7 @@ class Nemesis:
         self._cut(self._dice.pick(kinds))
 
     def bridge(self) -> None:
-        """Cut the cluster in two, but for one node that both halves reach."""
+        """Cut the cluster in two, except for one node that both halves can reach."""
         ids = self._dice.sample(self._world.ids, len(self._world.ids))
         middle, half = ids[0], set(ids[1 : 1 + len(ids) // 2])
         self._cut(
@@ -120,7 +120,7 @@ class Nemesis:
                 self._break_connections(self._world.nodes[node_id], only_cut=True)
 
     def strand(self) -> None:
-        """Cut a leader off with too few others, let it append what will be replaced, and come back."""
+        """Isolate the leader with too few other nodes, make it append entries that will be replaced, and heal later."""
         world, leader = self._world, self._world.leader()
         if leader is None:
             return
@@ -145,7 +145,7 @@ class Nemesis:
         self._break_connections(self._world.leader() or self._pick_node())
 
     def _break_connections(self, node: "Node", *, only_cut: bool = False) -> None:
-        """Let the others notice, about now, that they are not connected to `node`."""
+        """Notify the other nodes, after a short random delay, that their connection to `node` is lost."""
         for other_id in self._world.ids:
             if other_id != node.id and (not only_cut or (node.id, other_id) in self._world.network.cut):
                 self._world.schedule(self._dice.below(50_000), self._report_connection_lost, (other_id, node.id))
@@ -170,7 +170,7 @@ class Nemesis:
         self._pick_node().disk.full_until_us = self._world.now_us + self._dice.below(4 * ELECTION_US)
 
     def replace_disk(self) -> None:
-        """Give a node that is no member any more a new disk; else make it one that is none."""
+        """Give a non-member a new disk. If all nodes are members, propose to remove one instead."""
         world = self._world
         non_members = [node_id for node_id in world.ids if node_id not in _member_ids(world.checker.members)]
         if not non_members:
@@ -179,7 +179,7 @@ class Nemesis:
         self._replace_disk(self._dice.pick(non_members))
 
     def come_back(self, node_id: int = 0) -> None:
-        """Take a node out, give it a new disk, and add it again, all of it within a term if that goes well."""
+        """Remove a node, give it a new disk and add it again, within one term if all goes well."""
         node_id = node_id or self._pick_node().id
         members = self._world.checker.members
         if node_id in _member_ids(members):
@@ -204,9 +204,9 @@ class Nemesis:
         return True
 
     def _is_permanently_removed(self, node_id: int) -> bool:
-        """Return whether all members know that it is none, even after a crash, and nothing is under way that makes it one.
+        """Return whether all members durably know that the node is removed, and no pending change could add it again.
 
-        Else what only its disk knows, that its removal is committed, would be lost with it.
+        Otherwise its disk might be the only one to record that the removal is committed, and replacing it would lose that.
         """
         world = self._world
         logs: list[Sequence[Entry]] = [world.checker.committed, *(node.disk.rows for node in world.nodes.values())]
@@ -228,7 +228,7 @@ class Nemesis:
         self._run_if_up(node, lambda node: node.run_action(lambda raw: raw.transfer_leadership(to)))
 
     def change_members(self) -> None:
-        """Add a learner, promote it, take a member out, or make a voter a learner."""
+        """Add a learner, promote a learner, remove a member, or demote a voter to a learner."""
         node_id = self._pick_node().id
         members = self._world.checker.members
         if node_id in members.learners:
@@ -254,7 +254,7 @@ class Nemesis:
             self._world.schedule(self._dice.below(50_000), lambda _: None if self._is_stopped else fault())
 
     def leave_joint(self, _: object = None) -> None:
-        """Leave a joint configuration that is not left by itself."""
+        """Leave a joint configuration that is not left automatically."""
         leader = self._world.leader()
         if leader is not None and leader.raw.raft.tracker.members.is_joint:
             self._run_if_up(leader, lambda node: node.run_action(lambda raw: raw.propose_conf_change(ConfChange())))
@@ -280,7 +280,7 @@ class Nemesis:
         )
 
     def rivals(self) -> None:
-        """Let some nodes stand for election at the same time, though they heard of a leader."""
+        """Make some nodes campaign at the same time, even if they know a leader."""
         for node_id in self._dice.sample(self._world.ids, 1 + self._dice.below(3)):
             node = self._world.nodes[node_id]
             if self._dice.chance(0.7):
@@ -301,7 +301,7 @@ class Nemesis:
         self._run_if_up(self._pick_node(), lambda node: node.take_snapshot())
 
     def burst(self) -> None:
-        """Append a lot at once, for nobody."""
+        """Propose many commands at once, with no client waiting for them."""
         leader = self._world.leader()
         if leader is None:
             return

@@ -1,4 +1,4 @@
-"""After the weather has cleared: the cluster must come back by itself, and then be quiet."""
+"""Liveness checks: once the faults stop, the cluster must recover by itself and then become idle."""
 
 from typing import TYPE_CHECKING
 
@@ -12,14 +12,14 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 ELECTIONS_MAX = 40
-"""Election timeouts within which the cluster must be well; most need three or four."""
+"""Election timeouts within which the cluster must be healthy; most runs need three or four."""
 
 
 def heal_and_check_recovery(world: "World") -> None:
-    """Let the weather clear, and check that the cluster recovers.
+    """Stop all faults, and check that the cluster recovers.
 
     Raises:
-        Foul: It does not, or an invariant is broken on the way.
+        InvariantViolation: The cluster does not recover, or violates an invariant while recovering.
     """
     world.nemesis.stop()
     for client in world.clients:
@@ -52,7 +52,7 @@ def _wait_until_healthy(world: "World") -> None:
 
 
 def _find_health_problem(world: "World") -> str | None:
-    """Return what is not as it should be in a cluster that is well."""
+    """Return why the cluster is not healthy, or None if it is."""
     leader = world.leader()
     if leader is None:
         return "nobody leads"
@@ -81,7 +81,7 @@ def _is_caught_up(node: "Node", leader: "Node") -> bool:
 
 
 def _check_idle_traffic(world: "World") -> None:
-    """Check that nothing but heartbeats is sent when there is nothing to do."""
+    """Check that an idle cluster sends only heartbeats."""
     leader = world.leader()
     assert leader is not None
     members = sorted(leader.raw.raft.tracker.progress)
@@ -99,10 +99,12 @@ def _check_idle_traffic(world: "World") -> None:
 
 
 def _drain_messages(world: "World") -> None:
-    """Wait for what is under way: a socket may hold messages to the end of a pause that was cut short, and all are answered.
+    """Wait until the messages now in flight have arrived.
+
+    A socket may hold messages until the original end of a pause that was cut short, and each of them causes a response.
 
     Raises:
-        Foul: It does not arrive.
+        InvariantViolation: The messages do not arrive.
     """
     waited_for = world.network.messages_in_flight()
     for _ in range(ELECTIONS_MAX):

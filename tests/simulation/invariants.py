@@ -1,9 +1,9 @@
-"""The invariants: what must hold after every step, seen by someone who sees all memories and all disks.
+"""The invariants that must hold after every step, checked with access to every node's memory and disk.
 
-Each check costs the same however long the log is. That two entries with the same index and term are the same, with the
-same log before them (Log Matching), follows by induction from what is checked when an entry gets into a log: that it is
-the one that was first seen there, after an entry of the same term as then. So a term stands for a whole log up to it,
-and comparing two of them compares the logs.
+The cost of each check is independent of the log's length. Log Matching (two entries with the same index and term are
+identical, and so are the logs before them) follows by induction from the check on each append: the entry equals the one
+first seen with that index and term, and its predecessor has the same term as it had then. So the term at an index
+identifies the whole log up to that index, and comparing two terms compares the logs.
 """
 
 from bisect import bisect_right
@@ -31,36 +31,36 @@ class InvariantViolation(Exception):  # noqa: N818 - what a referee calls
 
 
 class InvariantChecker:
-    """Remembers what was promised, and calls a foul when it is not kept."""
+    """Tracks what the nodes have promised, and raises `InvariantViolation` when a promise is broken."""
 
     def __init__(self, world: "World", model: "ReferenceModel") -> None:
         self.committed: list[Entry] = []
-        """What is committed, whoever knows it: entry n is at place n - 1."""
+        """All entries that any node has committed: entry n is at position n - 1."""
         self._world = world
         self._model = model
         self._first_seen: dict[int, tuple[Entry, int]] = {}
-        """By index and term: an entry as it was first seen, and the term of the one before it."""
+        """By index and term: the entry as it was first seen, and the term of its predecessor."""
         self._leaders: dict[int, int] = {}
         self._votes: dict[tuple[int, int], tuple[int, str]] = {}
-        """By term and node: for whom, and the disk that it is on."""
+        """By term and voter: the candidate voted for, and the id of the store that holds the vote."""
         self._committed_in: dict[int, int] = {}
-        """The highest index that was committed by the leader of a term."""
+        """The highest index that each term's leader committed."""
         self._config_indexes: list[int] = []
         self._configs: list[ConfState] = []
-        """What the membership is from the entry at the same place of `_config_indexes` on."""
+        """The memberships, each in effect from the log index at the same position in `_config_indexes`."""
 
     @property
     def members(self) -> ConfState:
-        """The newest membership that any node goes by."""
+        """The newest membership that any node has applied."""
         return self._configs[-1]
 
     @property
     def members_index(self) -> int:
-        """The entry that made it."""
+        """The index of the entry that established `members`."""
         return self._config_indexes[-1]
 
     def on_ready(self, node: "Node", ready: Ready) -> None:
-        """Check what a node is about to do."""
+        """Check a node's `Ready` before the node acts on it."""
         if ready.soft_state is not None and ready.soft_state.role is Role.LEADER:
             self._check_elected(node)
         if ready.entries:
@@ -71,7 +71,7 @@ class InvariantChecker:
     # Logs.
 
     def on_bootstrap(self, members: ConfState, entry: Entry | None) -> None:
-        """Note how the cluster begins: with `entry`, the first, or with an empty log."""
+        """Record the cluster's initial membership and its first entry; `entry` is None if the log starts empty."""
         self._config_indexes.append(0 if entry is None else entry.index)
         self._configs.append(members)
         if entry is not None:
@@ -79,7 +79,7 @@ class InvariantChecker:
             self._commit(entry, in_term=entry.term)
 
     def _check_appended(self, node: "Node", entries: Sequence[Entry]) -> None:
-        """Check entries that got into the log of a node: numbered, in the order of terms, and Log Matching."""
+        """Check entries appended to a node's log: consecutive indexes, non-decreasing terms, and Log Matching."""
         index = entries[0].index
         term = node.raw.raft.log.term(index - 1)
         for entry in entries:
@@ -111,7 +111,7 @@ class InvariantChecker:
             )
 
     def on_staged(self, rows: Sequence[Entry]) -> None:
-        """Check rows that came with a snapshot: all of them are committed."""
+        """Check that all rows that came with a snapshot are committed."""
         for row in rows:
             self._compare_entries(0, self._get_committed(row.index, "a snapshot"), row)
 
@@ -123,7 +123,7 @@ class InvariantChecker:
     # The life of a process.
 
     def on_boot(self, node: "Node") -> None:
-        """Check what a process starts from: nothing that it applied, and so nothing that it promised, is lost."""
+        """Check that a starting node has lost no entry that it applied, and therefore none that it promised."""
         disk, raft = node.disk, node.raw.raft
         term = 0
         for row in disk.rows:
@@ -137,7 +137,7 @@ class InvariantChecker:
         node.members_seen = None
 
     def on_state_recorded(self, node_id: int, before: LogState, after: LogState) -> None:
-        """Check what a transaction makes of a node's state: term and vote are kept, and the base is what it says."""
+        """Check a transaction's change to a node's stored state: term and vote are not lost, and the base is correct."""
         if after.term < before.term or (after.term == before.term and before.vote not in {NO_NODE, after.vote}):
             raise InvariantViolation(
                 f"node {node_id}: term {before.term}, vote {before.vote} on disk replaced by {after.term}, {after.vote}"
@@ -160,7 +160,7 @@ class InvariantChecker:
     # Promises.
 
     def on_send(self, node: "Node", message: Message) -> None:
-        """Check a message that leaves now: whatever it promises is on disk."""
+        """Check that everything an outgoing message promises is already on disk."""
         kind = message.type
         if kind is MessageType.APPEND_RESPONSE:
             if not message.reject:
@@ -207,9 +207,9 @@ class InvariantChecker:
         self._votes[message.term, node.id] = message.to, state.store_id
 
     def _has_joined(self, node: "Node", candidate_id: int) -> bool:
-        """Return whether the candidate knows this disk of the node: it was removed and added again, and is another node.
+        """Return whether the candidate knows the node's current disk: it was removed and added again, so it counts as a new node.
 
-        A disk that was lost without that must not vote.
+        A node that lost its disk and was not added again must not vote.
         """
         member = self._world.nodes[candidate_id].membership.address_book.get(node.id)
         return member is not None and member.store_id == node.disk.state.store_id
@@ -217,7 +217,7 @@ class InvariantChecker:
     # What is committed.
 
     def _check_commit_index(self, node: "Node") -> None:
-        """Check a commit index that moved: by a leader, on a quorum of disks; by others, to what a leader committed."""
+        """Check a changed commit index: a leader's needs a quorum of disks, and any other node's must not exceed the leaders'."""
         raft = node.raw.raft
         log = raft.log
         before, committed = node.committed_seen, log.committed
@@ -257,7 +257,7 @@ class InvariantChecker:
         self._model.on_committed(entry)
 
     def on_apply(self, node: "Node", entry: Entry) -> None:
-        """Check an entry that a node applies: the next one, durable, and the same as everywhere."""
+        """Check that the entry a node applies is the next one, is durable, and is the same on every node."""
         index = entry.index
         if index != node.applied_index + 1:
             raise InvariantViolation(f"node {node.id} applies {index} after {node.applied_index}")
@@ -269,15 +269,15 @@ class InvariantChecker:
         node.applied_ever = max(node.applied_ever, index)
 
     def on_skipped_by_snapshot(self, node: "Node", entry: Entry) -> None:
-        """Check an entry that is not applied any more: a snapshot took its place."""
+        """Check an entry that is skipped because a snapshot covers it."""
         self._compare_entries(node.id, self._get_committed(entry.index, f"node {node.id} skips"), entry)
 
     def on_snapshot_installed(self, node: "Node") -> None:
-        """Note that a node has what a snapshot brought."""
+        """Record that a node has applied everything up to its new snapshot."""
         node.applied_ever = max(node.applied_ever, node.applied_index)
 
     def on_members_changed(self, node: "Node", index: int, members: ConfState) -> None:
-        """Check the membership that an entry makes: the same on every node."""
+        """Check that an entry results in the same membership on every node."""
         if index > self._config_indexes[-1]:
             self._config_indexes.append(index)
             self._configs.append(members)
@@ -290,7 +290,7 @@ class InvariantChecker:
     # One node, after each of its steps.
 
     def check_node(self, node: "Node") -> None:  # noqa: C901 - a call a claim would take too long
-        """Check what can be seen of a node between two steps."""
+        """Check a node's state between two steps."""
         raft = node.raw.raft
         log = raft.log
         unstable = log.unstable
@@ -359,7 +359,7 @@ class InvariantChecker:
             raise InvariantViolation(f"leader {raft.id} counts itself for {own}, and has {len(node.disk.rows)} on disk")
 
     def _check_elected(self, node: "Node") -> None:
-        """Check a node that leads from now on: alone in its term, and with all that was committed before (Completeness)."""
+        """Check that a new leader is the only one in its term and has all entries committed earlier (Leader Completeness)."""
         raft = node.raw.raft
         term = raft.term
         if node.led_term == term:  # only what it knows of itself has changed

@@ -1,6 +1,7 @@
-"""Keys in a simulated cluster: commands are written with them, and some are revoked while others are under way.
+"""API keys in a simulated cluster: commands are written with them, and some keys are revoked while commands are in flight.
 
-What counts is known here without the ledger: an entry does if its key was made before it, and not revoked before it.
+The expected outcome is computed without the state machine: an entry takes effect if its key was created, and not revoked,
+earlier in the log.
 """
 
 from collections.abc import Sequence
@@ -13,14 +14,14 @@ from tests.simulation.invariants import InvariantViolation
 from tests.simulation.seeded_random import SeededRandom
 
 KEYLESS_SEED_MAX: Final = 10
-"""Worlds up to here have no keys: they repeat what they once found."""
+"""Seeds up to this one use no keys, so that they still reproduce the bugs they once found."""
 
 RECENT_KEYS: Final = 3
-"""Commands are written with one of so many keys."""
+"""Commands are written with one of this many newest keys."""
 
 
 class ApiKeyModel:
-    """Who writes, and until when. By dice of its own, so that a world without keys is the same as it was before there were any."""
+    """Tracks which keys are valid. It has its own random generator, so that it does not change runs that use no keys."""
 
     def __init__(self, seed: int) -> None:
         self._dice = SeededRandom(seed + 1)
@@ -29,10 +30,10 @@ class ApiKeyModel:
         self._valid_ids: set[str] = set()
         self._revoked_at: dict[str, int] = {}
         self.refused_indexes: set[int] = set()
-        """Entries of which nothing may stay."""
+        """Indexes of the refused entries, which must be erased completely."""
 
     def sign_or_replace(self, events: Sequence[Event], number: int) -> Sequence[Event]:
-        """Return a command as somebody with a key writes it, or what somebody does to the keys in its place."""
+        """Return the command, usually attributed to a key, or replace it with the creation or revocation of a key."""
         if not self._are_used:
             return events
         dice = self._dice
@@ -53,7 +54,7 @@ class ApiKeyModel:
         return attribute_to_key(events, key_id) if dice.chance(0.7) else events
 
     def on_committed(self, index: int, events: Sequence[Event], verdicts: Sequence[Verdict]) -> None:
-        """Check an entry: it counts if its key is good at its place, and else nothing of it does."""
+        """Check that an entry takes effect if its key is valid at its index, and is refused entirely otherwise."""
         by = events[0].by
         is_refused = {verdict.outcome is Outcome.FORBIDDEN for verdict in verdicts}
         if is_refused != {by is not None and by not in self._valid_ids}:

@@ -1,8 +1,8 @@
-"""What is applied: a model of it that all nodes share, and what each node makes of it.
+"""The applied state: a reference model that all nodes share, and the state machine of each node.
 
-The log's entries are commands with an id. The model is what comes of all that is committed, each id counting once; a
-node that applies an entry answers for it as the model does. A command may delete a key: then every node erases the
-payloads of that key from its own log, in its own time.
+Log entries are commands with an id. The model is the result of all committed entries, with each id counted once. A node
+that applies an entry responds according to the model. A command may delete a key; every node then erases that key's
+payloads from its own log, at its own pace.
 """
 
 from collections.abc import Sequence
@@ -18,46 +18,46 @@ KEYS = 4
 
 
 class ReferenceModel(Protocol):
-    """What comes of the log."""
+    """The expected result of the committed log."""
 
     def build_command(self, number: int, dice: "SeededRandom") -> bytes:
-        """Return the payload of a new command, which nobody else has given that number."""
+        """Return the payload of a new command with the unique id `number`."""
 
     def on_committed(self, entry: Entry) -> None:
-        """Take in the next entry."""
+        """Apply the next committed entry."""
 
     def counted_at(self, number: int) -> int:
-        """Return the index of the entry by which command `number` counts; 0 when it does not."""
+        """Return the index of the entry at which command `number` took effect, or 0 if it has not."""
 
     def is_valid_erasure(self, entry: Entry, data: bytes) -> bool:
-        """Return whether a node may have erased `entry` so that `data` is left."""
+        """Return whether `data` is a valid result of erasing `entry`."""
 
     def close(self) -> None:
-        """Let go of what the run needed."""
+        """Release the resources of the run."""
 
 
 class NodeStateMachine(Protocol):
-    """What one node makes of the log. It outlives the process."""
+    """The state that one node derives from the log. It outlives the process."""
 
     def on_applied(self, node: "Node") -> None:
-        """Take in what the node has applied since."""
+        """Process the entries that the node has applied since the last call."""
 
     def on_restart(self, node: "Node") -> None:
-        """Go on after a crash."""
+        """Resume after a crash."""
 
     def on_wipe(self) -> None:
-        """Begin anew, on a new disk."""
+        """Reset the state for a new disk."""
 
 
 class Deletion(NamedTuple):
-    """An entry that deletes a key, and the entries that hold what is to be erased."""
+    """The index of an entry that deletes a key, and the indexes of the entries whose payloads must be erased."""
 
     log_index: int
     erased: Sequence[int]
 
 
 class CountingModel:
-    """The model of commands that are only counted."""
+    """A model that only records where each command took effect and which entries are deleted."""
 
     def __init__(self) -> None:
         self.deletions: list[Deletion] = []
@@ -93,12 +93,12 @@ class CountingModel:
 
 
 class ErasingStateMachine:
-    """Erases from a node's log what the model says is deleted."""
+    """Erases from a node's log the payloads that the model reports as deleted."""
 
     def __init__(self, model: CountingModel) -> None:
         self._model = model
         self._begun = self._done = 0
-        """How many deletions are being carried out, and how many are carried out for good."""
+        """How many deletions have been started, and how many are durably complete."""
 
     def on_applied(self, node: "Node") -> None:
         deletions = self._model.deletions

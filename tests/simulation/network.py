@@ -1,4 +1,4 @@
-"""What becomes of messages between nodes: they are lost, late, doubled, overtaken, cut off; and snapshots on their way."""
+"""The simulated network, which drops, delays, duplicates, reorders and blocks messages, and transfers snapshots."""
 
 from collections import Counter, deque
 from typing import TYPE_CHECKING, NamedTuple
@@ -16,31 +16,31 @@ PART_ROWS = 8
 """Rows of a snapshot that are sent at once."""
 
 _SESSION_CHECKED_TYPES = frozenset({MessageType.APPEND_RESPONSE, MessageType.HEARTBEAT_RESPONSE})
-"""Answers may be taken in just before their sender is known to have another disk: the core must tell them apart."""
+"""Responses that may be accepted just before their sender is known to have a new disk. The Raft core must tell them apart."""
 
 
 class NewerDisk(NamedTuple):
-    """The disk of a member, as it said itself, and the log index as of which that is so."""
+    """The store id that a member reported for itself, and the log index as of which it is valid."""
 
     store_id: str
     log_index: int
 
 
 class Envelope(NamedTuple):
-    """A message on its way, and between which disks."""
+    """A message in flight, with the store ids of both ends."""
 
     message: Message
     sender_id: int
-    """Who sent it; `message.sender` may be another, for whom this one passes a transfer on to the leader."""
+    """The node that sent it. `message.sender` differs if this node forwards another's leadership transfer to the leader."""
     sender_store: str
     sender_index: int
-    """Up to where the sender has applied the log, if by that it has this disk; else 0."""
+    """The sender's applied index if its address book at that index lists its current disk; otherwise 0."""
     to_store: str
-    """What the sender believes that the disk of the receiver is; empty: it does not know."""
+    """The store id that the sender expects the receiver to have; empty if unknown."""
 
 
 class SnapshotTransfer:
-    """A snapshot on its way: the message, and the rows before it that the receiver lacks."""
+    """A snapshot in transit: the message, preceded by the rows that the receiver lacks."""
 
     def __init__(self, envelope: Envelope, sender_incarnation: int) -> None:
         self.envelope = envelope
@@ -53,29 +53,29 @@ class SnapshotTransfer:
 
     @property
     def index(self) -> int:
-        """Where the snapshot was taken."""
+        """The log index of the snapshot."""
         assert self.message.snapshot is not None
         return self.message.snapshot.meta.index
 
 
 class Network:
-    """The links between the nodes, each in one direction."""
+    """The one-way links between the nodes."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.cut: set[tuple[int, int]] = set()
-        """(from, to) of links that lose everything."""
+        """The (from, to) pairs of the links that drop every message."""
         self.is_calm = False
-        """Nothing is lost, doubled or late any more."""
+        """Whether messages are no longer dropped, duplicated or delayed."""
         self.sent: Counter[int] = Counter()
-        """Messages, by sender."""
+        """The number of messages sent, by sender."""
         self._arrivals: dict[tuple[int, int], int] = {}
         self._sending: dict[int, SnapshotTransfer] = {}
         self._queued: dict[int, deque[SnapshotTransfer]] = {}
         self._receiving: dict[int, SnapshotTransfer] = {}
 
     def send(self, sender: "Node", message: Message) -> None:
-        """Let `message` leave."""
+        """Send `message`, subject to the scenario's faults."""
         world = self._world
         self.sent[sender.id] += 1
         envelope = Envelope(
@@ -102,7 +102,7 @@ class Network:
             world.schedule(self._delay_us(message), self.deliver, envelope)
 
     def messages_in_flight(self) -> list[Message]:
-        """Return the messages that have not arrived; snapshots left out."""
+        """Return the messages that have not arrived yet, except snapshots."""
         return [argument.message for argument in self._world.pending_arguments() if isinstance(argument, Envelope)]
 
     def _delay_us(self, message: Message) -> int:
@@ -114,13 +114,13 @@ class Network:
         return self._in_order_us(message, delay_us) if scenario.is_ordered else delay_us
 
     def _in_order_us(self, message: Message, delay_us: int) -> int:
-        """Return after how long a message arrives that must not overtake those before it on its link."""
+        """Return the delay, extended so that the message does not overtake earlier ones on its link."""
         link, now_us = (message.sender, message.to), self._world.now_us
         at_us = self._arrivals[link] = max(now_us + delay_us, self._arrivals.get(link, 0) + 1)
         return at_us - now_us
 
     def deliver(self, envelope: Envelope) -> None:
-        """Let a message arrive, if there is somebody to take it."""
+        """Deliver a message if its receiver is running and reachable."""
         message = envelope.message
         node = self._world.nodes[message.to]
         if not node.is_up or (envelope.sender_id, message.to) in self.cut or not self._passes_handshake(node, envelope):
@@ -132,7 +132,7 @@ class Network:
         node.receive(message)
 
     def _passes_handshake(self, node: "Node", envelope: Envelope) -> bool:
-        """Return whether both ends have the disks that the other expects, as the handshake sees to."""
+        """Return whether each end has the disk that the other expects, which the product's handshake ensures."""
         if envelope.to_store not in {"", node.disk.state.store_id}:
             return False
         if envelope.message.type in _SESSION_CHECKED_TYPES:
@@ -202,7 +202,7 @@ class Network:
         self._send_part(transfer, receiver.disk.staged_index)
 
     def _send_part(self, transfer: SnapshotTransfer, after: int) -> None:
-        """Send the next rows; behind the last ones the message itself."""
+        """Send the next rows or, after the last ones, the snapshot message itself."""
         if self._is_aborted(transfer):
             self._finish_transfer(transfer, is_ok=False)
             return
@@ -237,7 +237,7 @@ class Network:
         self._finish_transfer(transfer, is_ok=not is_response_lost)
 
     def _redeliver_snapshot(self, transfer: SnapshotTransfer) -> None:
-        """Let a snapshot arrive again, late: whoever has gone on since must not go back."""
+        """Deliver a late duplicate of a snapshot. A node that has advanced since must not roll back."""
         node = self._world.nodes[transfer.message.to]
         if node.is_up and node.incarnation == transfer.receiver_incarnation and node.raw.committed >= transfer.index:
             node.receive(transfer.message)

@@ -1,4 +1,4 @@
-"""A node: the real core, driven as the product's `RaftDriver` drives it, but by the simulation's clock instead of tasks."""
+"""A simulated node: the real Raft core, driven as `RaftDriver` drives it, but by the simulation's clock instead of tasks."""
 
 from collections import deque
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -33,24 +33,24 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 HUNG_US = 1_000_000
-"""As in the product: a disk that takes longer is not one to lead with."""
+"""As in the product, a node whose disk write takes longer than this must not lead."""
 
 RESTART_US = 200_000
 
 Step = Callable[[], None]
 Write = Callable[[Step], None]
-"""Begins a transaction; what it is given is called when that is durable."""
+"""Starts a transaction, and calls its argument once the transaction is durable."""
 
 
 class Node:
-    """One node id. Its process comes and goes; the disk stays."""
+    """The node with one id. Its disk persists across crashes and restarts of its process."""
 
     def __init__(self, node_id: int, disk: SimulatedDisk, world: "World") -> None:
         self.id = node_id
         self.disk = disk
         self.machine: NodeStateMachine | None = None
         self.incarnation = 0
-        """Counts the starts; what is left over from an earlier one is told by it."""
+        """Incremented on each start and crash, to recognize events left over from an earlier process."""
         self.is_up = False
         self.paused_until_us = 0
         self.clock_rate = 1.0
@@ -74,9 +74,9 @@ class Node:
         self._released: list[Message] = []
         self._applies: deque[Message] = deque()
         self.newer_disks: dict[int, NewerDisk] = {}
-        """Of members, as they said themselves: by entries that are not applied here."""
+        """The disks that members reported for themselves, based on entries that this node has not applied yet."""
         self._covered_index = 0
-        """The index of the last snapshot that came in: nothing up to there is applied any more."""
+        """The index of the last snapshot received. Entries up to it are no longer applied."""
 
     @property
     def is_leader(self) -> bool:
@@ -84,7 +84,7 @@ class Node:
 
     @property
     def is_hung(self) -> bool:
-        """Whether the disk has not answered for so long that others should lead."""
+        """Whether a disk write has been pending for so long that another node should lead."""
         started_us = self._write_started_us
         if started_us is None or self._world.now_us - started_us <= HUNG_US:
             return False
@@ -93,7 +93,7 @@ class Node:
     # The process.
 
     def boot(self) -> None:
-        """Start a process on what the disk holds."""
+        """Start a process from the contents of the disk."""
         self.incarnation += 1
         self.is_up = True
         self.paused_until_us = 0
@@ -123,7 +123,7 @@ class Node:
         self._world.schedule(self._world.dice.below(TICK_US), self.tick, incarnation)
 
     def crash(self) -> None:
-        """End the process at once."""
+        """Kill the process immediately."""
         if not self.is_up:
             return
         self.is_up = False
@@ -131,7 +131,7 @@ class Node:
         self.disk.crash()
 
     def _fail(self, incarnation: int) -> None:
-        """End the process because its disk failed; whoever watches over it starts it again, until that goes well."""
+        """Crash the process after a disk failure, and retry starting it until that succeeds, as a supervisor would."""
         if incarnation != self.incarnation:
             return
         self.crash()
@@ -162,7 +162,7 @@ class Node:
         world.schedule(int(TICK_US * self.clock_rate), self.tick, incarnation)
 
     def receive(self, message: Message) -> None:
-        """Take a message of another node."""
+        """Handle a message from another node."""
         if self.is_hung:
             return
         with suppress(MessageRefusedError, ProposalDroppedError):
@@ -170,7 +170,7 @@ class Node:
         self.settle()
 
     def run_action(self, action: Callable[[RawNode], None]) -> bool:
-        """Let the core make `action`; return False if it was a proposal that was dropped."""
+        """Run `action` on the Raft core; return False if it was a proposal that was dropped."""
         is_taken = True
         try:
             action(self.raw)
@@ -180,7 +180,7 @@ class Node:
         return is_taken
 
     def propose(self, data: bytes, attempt: "RequestAttempt") -> bool:
-        """Append `data` if this node leads, and tell `attempt` when it is applied; return False if nothing is appended."""
+        """Append `data` if this node leads, and notify `attempt` when it is applied; return False if nothing is appended."""
         if self.is_hung:
             return False
         raw = self.raw
@@ -193,13 +193,13 @@ class Node:
         return True
 
     def read(self, context: bytes, attempt: "RequestAttempt") -> None:
-        """Ask how far to apply, and tell `attempt` once that is done."""
+        """Request a read index, and notify `attempt` once that index is applied."""
         self._pending.add_read(context, attempt)
         self.raw.read_index(context)
         self.settle()
 
     def on_connection_lost(self, node_id: int) -> None:
-        """Note that the connection to `node_id` broke. If it led, ask who would follow another."""
+        """Handle a broken connection to `node_id`. If that node was the leader, schedule a campaign."""
         raft = self.raw.raft
         self.raw.report_unreachable(node_id)
         if raft.leader_id == node_id and raft.role is Role.FOLLOWER:
@@ -219,19 +219,19 @@ class Node:
             self.settle()
 
     def take_snapshot(self) -> None:
-        """Move the base as soon as the disk has time."""
+        """Move the base as soon as the disk is idle."""
         self._base_due = True
         self.settle()
 
     def rewrite(self, payloads: Mapping[int, bytes], done: Step) -> None:
-        """Erase payloads from the log on disk, and call `done` then."""
+        """Erase payloads from the log on disk, then call `done`."""
         incarnation = self.incarnation
         self.disk.rewrite(payloads, lambda: done() if incarnation == self.incarnation else None)
 
     # One settled state to the next.
 
     def settle(self) -> None:
-        """Let the core do all that it can without the disk, and start the next write if none is under way."""
+        """Run the Raft core as far as it gets without the disk, and start the next write if none is in progress."""
         raw = self.raw
         while True:
             if self._released:
@@ -287,7 +287,7 @@ class Node:
         self._continue_write(self.incarnation)
 
     def _continue_write(self, incarnation: int) -> None:
-        """Begin the next transaction of the write that is under way, now that the one before is durable."""
+        """Start the next transaction of the current write, now that the previous one is durable."""
         if incarnation != self.incarnation:
             return
         world = self._world
@@ -333,7 +333,7 @@ class Node:
                 yield lambda done: disk.move_base(index, members, address_book, done)
 
     def _release(self, batch: Sequence[Message]) -> None:
-        """Let what `batch` promises leave: it is durable."""
+        """Send the responses that were waiting for `batch` to be durable."""
         world = self._world
         for message in batch:
             for response in message.responses:

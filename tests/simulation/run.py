@@ -21,30 +21,30 @@ SEEDS_PER_CHUNK = 50
 
 
 TRACE_STEPS = 60
-"""Of the end of a failed run that are shown."""
+"""How many final steps of a failed run are shown."""
 
 
 @dataclass(frozen=True, slots=True)
 class SeedResult:
-    """What came of a run."""
+    """The result of running one seed."""
 
     seed: int
     events: int
     failure: str = ""
-    """Empty when all went well."""
+    """Empty if the run passed."""
     projections: bool = False
     commands: tuple[str, ...] = ()
-    """What operators did, and what became of it, in a run that is about that."""
+    """The operator's commands and their outcomes, in a run with `--commands`."""
 
     @property
     def command(self) -> str:
-        """What repeats it."""
+        """The command line that reproduces the run."""
         options = " PROJECTIONS=1" * self.projections + " ARGS=--commands" * bool(self.commands)
         return f"make simulate SEED={self.seed}{options}"
 
 
 def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False) -> SeedResult:
-    """Run one seed to its end, or to the first thing that is wrong."""
+    """Run one seed to its end or its first failure."""
     world = World(seed, trace=trace, projections=projections)
     try:
         world.start()
@@ -58,7 +58,7 @@ def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False
 
 
 def run_commands(seed: int) -> SeedResult:
-    """Run one seed of operators' commands in any order, likewise."""
+    """Run one seed of randomly ordered operator commands to its end or its first failure."""
     world, failure = Commanded(seed), ""
     try:
         run_scenario(world)
@@ -73,7 +73,7 @@ def run_seeds(seeds: Iterable[int], *, projections: bool = False, commands: bool
 
 
 def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
-    """Return the last steps before a failure, which are found by running the seed again, and how to repeat it."""
+    """Return the last steps before a failure, found by rerunning the seed, and the command that reproduces it."""
     if outcome.commands:
         steps = "\n".join(outcome.commands[-steps_max:])
         return f"{steps}\n{outcome.failure}\nREPRODUCE: {outcome.command}"
@@ -84,7 +84,7 @@ def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
 
 
 def main() -> int:
-    """Run what the command line says; return 1 after a failure."""
+    """Run the seeds given on the command line; return 1 if any of them failed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--count", type=int, default=1, help="how many seeds")

@@ -1,7 +1,7 @@
-"""What kind of day it is: how bad the network, the disks and the clocks are, and which misfortunes happen at all.
+"""The parameters of one run: how unreliable the network, the disks and the clocks are, and which faults can occur.
 
-All of it is drawn from the seed. A day on which everything happens finds other bugs than one with a single kind of
-trouble, so most kinds are left out of any one day.
+All of them are drawn from the seed. A run with every kind of fault finds different bugs than a run with a single kind,
+so most kinds are left out of any one run.
 """
 
 from dataclasses import dataclass
@@ -45,37 +45,37 @@ FAULT_NAMES = (
     "snapshot",
     "burst",
 )
-"""The methods of `faults.Nemesis`; what stands here twice happens twice as often."""
+"""Names of methods of `faults.Nemesis`. A fault that is listed twice occurs twice as often."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """One day. Times are in microseconds of simulated time, probabilities in [0, 1]."""
+    """The parameters of one run. Times are in microseconds of simulated time, probabilities in [0, 1]."""
 
     moves: int
-    """Events before the weather clears."""
+    """The number of events before the faults stop."""
     size: int
-    """Nodes that are members at first."""
+    """The number of initial members."""
     spares: int
-    """Nodes that may become members; 3 to 7 nodes in all."""
+    """The number of additional nodes that may become members. There are 3 to 7 nodes in total."""
     starts_on_one_node: bool
-    """The cluster begins on one node, and the others are fed; else all of them are members already."""
+    """Whether only one node is bootstrapped and replicates to the others. Otherwise all initial members are bootstrapped."""
     loss: float
     duplication: float
     latency_us: int
     jitter_us: int
     straggling: float
-    """How many messages come seconds late."""
+    """The probability that a message arrives seconds late."""
     is_ordered: bool
-    """Messages from one node to another overtake each other never, or freely."""
+    """Whether messages on a link keep their order. Otherwise they overtake each other freely."""
     write_us: int
     clock_rate_min: float
     clock_rate_max: float
     fault_interval_us: int
-    """Between one trouble and the next, on average."""
+    """The average time between two faults."""
     fault_names: tuple[str, ...]
     is_apply_slow: bool
-    """Entries are applied a while after they were handed out; else at once, as the driver does."""
+    """Whether committed entries are applied after a delay. Otherwise they are applied immediately, as the driver does."""
     snapshot_threshold: int
     window_bytes: int
     inflight_messages_max: int
@@ -84,12 +84,12 @@ class Scenario:
     uncommitted_bytes_max: int
     clients: int
     read_share: float
-    """How many requests are reads."""
+    """The share of requests that are reads."""
     client_timeout_us: int
-    """How long a client waits for an answer before it asks another node."""
+    """How long a client waits for a response before it tries another node."""
 
     def build_raft_config(self, node_id: int, storage: Storage, dice: SeededRandom, *, applied: int) -> RaftConfig:
-        """Return the options of a core on such a day."""
+        """Return the configuration of a node's Raft core for this scenario."""
         return RaftConfig(
             id=node_id,
             storage=storage,
@@ -107,7 +107,7 @@ class Scenario:
 
 
 def draw_scenario(dice: SeededRandom, *, moves: int | None = None) -> Scenario:
-    """Return the weather of a seed."""
+    """Return a random scenario drawn from `dice`."""
     size = dice.pick((1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7))
     spares = dice.below(8 - size) if size > 1 else 2 + dice.below(3)
     is_fair = dice.chance(0.15)

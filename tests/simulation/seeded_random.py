@@ -1,4 +1,4 @@
-"""The one source of chance. It uses nothing but `random()`, whose numbers are the same on every machine and Python."""
+"""The only source of randomness. It uses only `random()`, whose output is the same on every machine and Python version."""
 
 import random
 from collections.abc import Sequence
@@ -8,7 +8,7 @@ T = TypeVar("T")
 
 
 class SeededRandom:
-    """Throws that a seed repeats. It also serves the core, which draws its election timeouts from it."""
+    """Random numbers that a seed reproduces. The Raft core also draws its election timeouts from it."""
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed).random
@@ -25,7 +25,7 @@ class SeededRandom:
         return low + int(self.random() * (high - low + 1))
 
     def chance(self, probability: float) -> bool:
-        """Return True that often."""
+        """Return True with the given probability."""
         return self.random() < probability
 
     def pick(self, choices: Sequence[T]) -> T:
@@ -33,6 +33,6 @@ class SeededRandom:
         return choices[int(self.random() * len(choices))]
 
     def sample(self, choices: Sequence[T], count: int) -> list[T]:
-        """Return `count` different ones of `choices`, or all of them when there are fewer."""
+        """Return `count` distinct items of `choices`, or all of them if there are fewer."""
         left = list(choices)
         return [left.pop(int(self.random() * len(left))) for _ in range(min(count, len(left)))]

@@ -1,7 +1,7 @@
-"""Operators' commands in any order, on whole nodes.
+"""Runs operator commands in random order against complete nodes.
 
-See `commands/judge.py` for what must hold, `commands/operator.py` for what they do.
-A failure prints what was done, and the command that repeats it. Seeds that found something stay in `kept_seeds.txt`.
+See `commands/judge.py` for the guarantees and `commands/operator.py` for the commands.
+A failure prints the steps taken and the command that reproduces it. Seeds that found a bug are kept in `kept_seeds.txt`.
 """
 
 import subprocess
@@ -17,12 +17,12 @@ from tests.simulation.test_simulation import PROJECT, check, fresh_seed, load_re
 FRESH = 10
 FRESH_THOROUGH = 250
 HUNG_S = 600
-"""They take some 30 s on one core."""
+"""The timeout for the fresh seeds, which take about 30 s on one core."""
 
 
 @pytest.fixture(autouse=True)
 def unwatched(blockbuster: BlockBuster) -> Iterator[None]:
-    """Let SQLite be used on the loop, which has no other thread here."""
+    """Allow blocking SQLite calls on the event loop, because the simulation has no other thread."""
     blockbuster.deactivate()
     yield
     blockbuster.activate()

@@ -1,6 +1,6 @@
-"""Whole clusters on bad days, each of them a seed. See `weather` for what a day may bring, `referee` for what must hold.
+"""Simulates whole clusters under random faults, one run per seed. See `scenario` for the faults, `invariants` for the checks.
 
-A failure prints the command that repeats it. Seeds that found something stay in `kept_seeds.txt`.
+A failure prints the command that reproduces it. Seeds that found a bug are kept in `kept_seeds.txt`.
 """
 
 import os
@@ -24,14 +24,14 @@ REGRESSION_SEEDS_FILE = Path(__file__).with_name("kept_seeds.txt")
 
 FRESH = 2000
 HUNG_S = 600
-"""The fresh seeds take some 40 s on two cores, and 100 on slow ones."""
+"""The timeout for the fresh seeds, which take about 40 s on two cores, and 100 s on slow ones."""
 FRESH_WITH_PROJECTIONS = 100
 PARTS = 5
 PART_S = 5.0
-"""A part of the fresh seeds with projections ends after this on a slow machine, however many it has run."""
+"""On a slow machine, each part of the fresh seeds with projections stops after this time, however many it has run."""
 
 BUG_SEEDS = range(1, 400)
-"""Within these a bug must be found; most take fewer than ten."""
+"""An injected bug must be found within these seeds; most need fewer than ten."""
 
 
 def load_regression_seeds(kind: str) -> list[int]:
@@ -46,7 +46,7 @@ def check(outcome: SeedResult) -> None:
 
 
 def fresh_seed() -> int:
-    """Return the first of many seeds that nobody has run before."""
+    """Return a random start for a range of seeds that have not been run before."""
     return random.SystemRandom().randrange(2**40)
 
 
@@ -65,7 +65,7 @@ def test_regression_seeds_with_projections_pass(seed: int) -> None:
 @pytest.mark.drill
 @pytest.mark.timeout(HUNG_S + 10)
 def test_invariants_hold_under_random_faults() -> None:
-    """In processes of their own: coverage, which CI measures in this one, makes them five times as slow."""
+    """Run the seeds in subprocesses: CI measures coverage in this process, which makes them five times as slow."""
     options = ["--seed", str(fresh_seed()), "--count", str(FRESH), "--jobs", "2"]
 
     run = subprocess.run(

@@ -1,4 +1,4 @@
-"""What happened, for people and for comparing: the last steps in words, and a digest of all of them."""
+"""The trace of a run: its last steps as readable text, and a digest of all steps for comparing runs."""
 
 import hashlib
 from collections import deque
@@ -11,14 +11,14 @@ if TYPE_CHECKING:
 
 
 class Trace:
-    """Keeps the last `kept` steps, and a digest of every step and of what it made of the nodes."""
+    """Keeps the last `lines_max` steps, and a digest of every step and the resulting node states."""
 
     def __init__(self, *, lines_max: int = 60) -> None:
         self.lines: deque[str] = deque(maxlen=lines_max)
         self._digest = hashlib.sha256()
 
     def record(self, world: "World", handler: "Handler", argument: Any) -> None:
-        """Note a step that was taken."""
+        """Record a completed step."""
         line = f"{world.now_us / 1000:10.1f} ms  {_format_handler(handler)} {_format_argument(argument)}".rstrip()
         self.lines.append(line)
         self._digest.update(line.encode())
@@ -30,7 +30,7 @@ class Trace:
             self.lines[-1] = f"{line}\n{'':15}{_format_node_state(world.nodes[node_id])}"
 
     def digest(self) -> str:
-        """Return the SHA-256 of all that was noted, as hexadecimal digits."""
+        """Return the SHA-256 of everything recorded, in hexadecimal."""
         return self._digest.hexdigest()
 
 
@@ -53,7 +53,7 @@ def _format_argument(argument: Any) -> str:
 
 
 def format_message(message: Message) -> str:
-    """Return a message in words."""
+    """Return a readable description of a message."""
     parts = [f"{message.sender}->{message.to} {message.type.name} term {message.term}"]
     parts += [f"at {message.index}/{message.log_term}"] if message.index or message.log_term else []
     parts += [" ".join(map(_format_entry, message.entries))] if message.entries else []

@@ -1,4 +1,4 @@
-"""Clients that use a node as agents do, each with a few sessions of its own, and look at once whether it keeps its word."""
+"""Clients that use a node as agents do, each with a few sessions of its own, and check its guarantees immediately."""
 
 import asyncio
 import random
@@ -18,7 +18,7 @@ from tests.soak.wire import RequestAbandonedError, RequestPacer, RetryingClient,
 
 SESSIONS = 3
 MESSAGES_MAX = (20, 120)
-"""A session is forgotten when it has a number of messages between these: whole pages can hold them."""
+"""The range of message counts at which a session is deleted; small enough that a page can hold all its messages."""
 FACTS_MAX = 8
 BATCH_MAX = 8
 LONG_SENTENCES = (50, 400)
@@ -39,7 +39,7 @@ WRITE_SHARE = 0.4
 
 
 class Client:
-    """One user: the only one who writes to his sessions."""
+    """One simulated user, who is the only writer of its sessions."""
 
     def __init__(
         self,
@@ -60,15 +60,15 @@ class Client:
         self._http = RetryingClient(pace, tally)
         self._sessions: list[Session] = []
         self._forgotten: deque[str] = deque(maxlen=FORGOTTEN_WORDS_MAX)
-        """Words of messages that were deleted."""
+        """The unique words of deleted messages."""
         self._count = 0
         self._port = ports[number % len(ports)]
-        """Of the node that acknowledged the last write: it has all of them."""
+        """The port of the node that acknowledged the last write, and therefore has all of this client's writes."""
         self._index = 0
-        """Of the last acknowledged write: what any node must have applied for a read."""
+        """The log index of the last acknowledged write; a node must have applied it before serving a read."""
 
     async def run(self, stopping: asyncio.Event) -> None:
-        """Write and read until told to stop."""
+        """Write and read until `stopping` is set."""
         try:
             while not stopping.is_set():
                 try:
@@ -106,7 +106,7 @@ class Client:
         self._sessions.append(session)
 
     async def _write_randomly(self, session: Session) -> None:
-        """Write something; what cannot be done yet becomes another message."""
+        """Perform a random write; if the chosen kind is not possible yet, append a message instead."""
         (what,) = self._rng.choices(list(WRITE_WEIGHTS), list(WRITE_WEIGHTS.values()))
         expected = session.expected
         if what == "pin" and len(expected.facts) < FACTS_MAX:
@@ -153,7 +153,7 @@ class Client:
         session.expected.facts[fact_id] = fact
 
     async def _resend(self, session: Session, message_id: str) -> None:
-        """Send a message again that is there; the next reading shows that it is there once."""
+        """Resend an existing message, and check that it is stored only once."""
         before = session.expected.log_index
         body = {"messages": [_build_draft(message_id, session.expected.messages[message_id])]}
         response = await self._write(session, "write again", "POST", session.path("/messages"), body)
@@ -185,7 +185,7 @@ class Client:
             await self._search_for_forgotten(self._sessions[0])
 
     async def _search_for_forgotten(self, session: Session) -> None:
-        """Search all sessions of the user for a word that was deleted."""
+        """Search all of the user's sessions for the word of a deleted message."""
         query = {"query": self._forgotten[-1], "scope": "user", "top_k": 50}
         path = session.path("/search")
         await self._run_read_check(
@@ -193,7 +193,7 @@ class Client:
         )
 
     async def _read(self, session: Session) -> None:
-        """Read in one of all ways, and sometimes hang up before the answer."""
+        """Perform a random kind of read, and sometimes disconnect before the response."""
         (build_check,) = self._rng.choices(list(readings.READ_WEIGHTS), list(readings.READ_WEIGHTS.values()))
         read_check = build_check(session, self._rng, self._generator.query())
         if self._rng.random() < 0.02:
@@ -204,14 +204,14 @@ class Client:
         await self._run_read_check(session, read_check)
 
     async def _read_outside_session(self) -> None:
-        """Read what is of no session."""
+        """Perform a read that is not tied to a session."""
         session = self._rng.choice(self._sessions)
         owned = readings.build_session_list_check(self.user_id, [each.expected.session_id for each in self._sessions])
         first = readings.build_sessionless_context_check(self.user_id, self._generator.query())
         await self._run_read_check(session, self._rng.choice((owned, first, readings.build_metrics_check())))
 
     async def _run_read_check(self, session: Session, read_check: ReadCheck) -> None:
-        """Read on the connection that wrote, on another one, or from another node, and judge the answer."""
+        """Read on the writing connection, on another connection or from another node, and check the response."""
         others = [port for port in self._ports if port != self._port]
         where = self._rng.choice(("the same connection", "another connection", *(["another node"] if others else [])))
         port, headers = self._port, {}
@@ -230,10 +230,10 @@ class Client:
         )
 
     async def _write(self, session: Session, kind: str, method: str, path: str, body: object = None) -> HttpResponse:
-        """Have a write acknowledged, wherever the leader is.
+        """Send a write, following redirects to the leader, and return its acknowledgement.
 
         Raises:
-            GivenUpError: It was refused.
+            RequestAbandonedError: The write was rejected.
         """
         port = self._rng.choice(self._ports) if self._rng.random() < 0.05 else self._port
         response, self._port = await self._http.send(kind, port, build_request(method, path, body))

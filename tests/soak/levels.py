@@ -1,35 +1,35 @@
-"""Whether something that is measured again and again stays at its level, or goes on growing. No I/O."""
+"""Decide whether a series of measurements stays level or keeps growing. No I/O."""
 
 from collections.abc import Sequence
 from statistics import median
 from typing import NamedTuple
 
 SAMPLES_MIN = 16
-"""Fewer say nothing of a level: each quarter needs some."""
+"""The minimum for detecting growth: each quarter needs several samples."""
 
 
 class GrowthAllowance(NamedTuple):
-    """How far the last quarter may lie above the second one, before that counts as growth."""
+    """How far the last quarter may exceed the second before it counts as growth."""
 
     share: float
     absolute: float
 
 
 class QuarterMedians(NamedTuple):
-    """Medians of the second and of the last quarter of a run: the first one is its warming up."""
+    """The medians of the second and last quarters of a run; the first quarter is warm-up."""
 
     second: float
     last: float
 
 
 def compute_quarter_medians(series: Sequence[float]) -> QuarterMedians:
-    """Return the level of a series in its second quarter and in its last."""
+    """Return the medians of the second and last quarters of `series`."""
     size = len(series)
     return QuarterMedians(median(series[size // 4 : max(size // 2, size // 4 + 1)]), median(series[size * 3 // 4 :]))
 
 
 def detect_growth(series: Sequence[float], allowance: GrowthAllowance) -> QuarterMedians | None:
-    """Return the levels of a series that goes on growing, None for one that does not, or that is too short to tell."""
+    """Return the quarter medians if `series` keeps growing; None if it does not, or has too few samples."""
     if len(series) < SAMPLES_MIN:
         return None
     levels = compute_quarter_medians(series)

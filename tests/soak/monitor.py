@@ -1,4 +1,4 @@
-"""What the processes of a node take: memory, open files, threads, and the room of its data."""
+"""The resource usage of a node's processes: memory, open files, threads, and the disk space of its data."""
 
 import os
 from collections import defaultdict
@@ -13,7 +13,7 @@ from tests.soak.levels import GrowthAllowance, detect_growth
 
 MIB = 1024 * 1024
 LONG_LIVED_SHARE = 0.7
-"""A process that was there for less of the run, as the one for long texts is, has no level to be judged."""
+"""A process that lived for a smaller share of the run, such as the one for long texts, is not checked for growth."""
 
 ALLOWANCES: Mapping[str, GrowthAllowance] = {
     "memory_mib": GrowthAllowance(0.1, 24),
@@ -23,17 +23,17 @@ ALLOWANCES: Mapping[str, GrowthAllowance] = {
 
 
 class ResourceUsage(NamedTuple):
-    """What one process takes at a moment."""
+    """One sample of the resource usage of a process."""
 
     memory_mib: float
-    """Its own: pages of mapped files are the system's, which takes them back when it needs room."""
+    """Excludes the pages of mapped files, which the system reclaims when it needs memory."""
     files: int
     threads: int
 
 
 @dataclass
 class NodeMonitor:
-    """One node, over the run."""
+    """The resource samples of one node over the whole run."""
 
     name: str
     server: ServerProcess
@@ -41,11 +41,11 @@ class NodeMonitor:
     """By process id."""
     titles: dict[int, str] = field(default_factory=dict)
     process_counts: list[int] = field(default_factory=list)
-    """How many processes the node had."""
+    """The node's number of processes at each sample."""
     data_mib: list[float] = field(default_factory=list)
 
     live_pids: set[int] = field(default_factory=set)
-    """Processes at the last look."""
+    """The processes that were alive at the last sample."""
 
     def sample(self) -> None:
         """Measure everything once."""
@@ -60,18 +60,18 @@ class NodeMonitor:
         self.data_mib.append(_measure_folder_bytes(self.server.data) / MIB)
 
     def is_running(self) -> bool:
-        """Whether its first process runs."""
+        """Return whether the node's main process is running."""
         return self.server.pid in _list_process_group(self.server.pid)
 
     def long_lived_processes(self) -> Mapping[int, Sequence[ResourceUsage]]:
-        """Return the processes that were there for most of the run, up to its end."""
+        """Return the samples of the processes that lived for most of the run and are still alive."""
         least = LONG_LIVED_SHARE * len(self.process_counts)
         return {
             pid: samples for pid, samples in self.processes.items() if pid in self.live_pids and len(samples) >= least
         }
 
     def find_growth(self) -> Iterator[str]:
-        """Tell what went on growing in the second half."""
+        """Yield a description of each resource that kept growing in the second half of the run."""
         for pid, samples in self.long_lived_processes().items():
             for what, allowance in ALLOWANCES.items():
                 levels = detect_growth([getattr(each, what) for each in samples], allowance)
@@ -83,7 +83,7 @@ class NodeMonitor:
 
 
 def _list_process_group(leader_pid: int) -> list[int]:
-    """Return the ids of a server's processes: it leads a group."""
+    """Return the ids of a server's processes; its main process is the leader of their process group."""
     pids = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
@@ -104,7 +104,7 @@ def _read_usage(pid: int) -> ResourceUsage:
 
 
 def _read_process_title(pid: int) -> str:
-    """Return what a process of the node runs, as its arguments name it."""
+    """Return a title for a node's process: the engram module in its command line, and its id."""
     words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
     return next((word.removeprefix("engram.") for word in words if word.startswith("engram.")), "process") + f" {pid}"
 

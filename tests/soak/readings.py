@@ -1,4 +1,4 @@
-"""Ways to read what was written: each is a request, and a judgement of its answer."""
+"""The ways to read back what was written: each is a request and a check of its response."""
 
 import random
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -19,18 +19,18 @@ PAGE_MAX = 200
 
 
 class ReadCheck(NamedTuple):
-    """One request that changes nothing."""
+    """A read-only request and the check of its response."""
 
     kind: str
     promise: str
     path: str
     check: Callable[[HttpResponse], str | None]
     body: object = None
-    """What is posted; None: it is a GET."""
+    """The body of a POST; None for a GET."""
 
 
 ReadCheckBuilder = Callable[[Session, random.Random, str], ReadCheck]
-"""Makes a reading of a session; the text is a question."""
+"""Builds a `ReadCheck` for a session; the string is a query."""
 
 
 def build_page_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
@@ -66,7 +66,7 @@ def build_facts_check(session: Session, _rng: random.Random, _question: str) -> 
 
 
 def build_search_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
-    """Look for a word that one of the latest messages alone has."""
+    """Search for the unique word of one of the latest messages."""
     if not session.expected.messages:
         return build_page_check(session, rng, question)
     target_id = rng.choice(list(session.expected.messages)[-3:])
@@ -97,7 +97,7 @@ def build_scoped_search_check(session: Session, rng: random.Random, question: st
 
 
 def build_context_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
-    """Read a context of any form and scope."""
+    """Read a context with a random format and scope."""
     parameters = {"max_tokens": str(rng.choice(BUDGETS)), "scope": rng.choice(("session", "user", "agent"))}
     if rng.random() < 0.5:
         parameters["query"] = question
@@ -112,13 +112,13 @@ def build_context_check(session: Session, rng: random.Random, question: str) -> 
 
 
 def build_counts_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
-    """Read what a session says of itself."""
+    """Read a session's message and fact counts."""
     judge = partial(_check_json, partial(sessions.check_counts, session))
     return ReadCheck("session", "counts are right", session.path(), judge)
 
 
 def build_as_of_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
-    """Look back to what was there after an earlier write."""
+    """Read the messages as of an earlier write."""
     if not session.past:
         return build_page_check(session, rng, question)
     then = rng.choice(session.past)
@@ -159,7 +159,7 @@ def build_metrics_check() -> ReadCheck:
 
 
 def build_sessionless_context_check(user_id: str, question: str) -> ReadCheck:
-    """Read a context of no session, as the first turn of a conversation does."""
+    """Read a context without a session, as the first turn of a conversation does."""
 
     def judge(response: Mapping[str, int]) -> str | None:
         return None if response["tokens"] <= response["max_tokens"] else f"{response['tokens']} tokens"
@@ -181,7 +181,7 @@ READ_WEIGHTS: Mapping[ReadCheckBuilder, float] = {
     build_export_check: 1,
     build_history_check: 2,
 }
-"""How often each comes."""
+"""The relative frequency of each kind of read."""
 
 
 def _check_json(judge: Callable[[Any], str | None], response: HttpResponse) -> str | None:

@@ -1,4 +1,4 @@
-"""How a run is shown: a line while it goes on, a table at the end."""
+"""The output of a soak run: progress lines while it runs, and tables at the end."""
 
 from collections.abc import Iterator, Sequence
 from itertools import chain
@@ -11,7 +11,7 @@ from tests.soak.tally import SoakCounters
 
 
 def format_progress(at_s: float, tally: SoakCounters, nodes: Sequence[NodeMonitor]) -> str:
-    """Return how far it is, in one line."""
+    """Return a one-line progress report."""
     usage = [
         f"{node.name} {sum(each[-1].memory_mib for each in node.long_lived_processes().values()):.0f} MiB, "
         f"{node.data_mib[-1]:.0f} MiB on disk"
@@ -24,7 +24,7 @@ def format_progress(at_s: float, tally: SoakCounters, nodes: Sequence[NodeMonito
 
 
 def build_tables(tally: SoakCounters, nodes: Sequence[NodeMonitor]) -> Iterator[Table]:
-    """Yield what was asked and checked, and what the nodes took."""
+    """Yield a table of the requests and checks, and one of the nodes' resource usage."""
     counts = Table("requests", "", "checked", "", "asked again", "")
     columns = [counter.most_common() for counter in (tally.requests, tally.checked, tally.refused)]
     for row in range(max(map(len, columns))):

@@ -1,10 +1,10 @@
-"""Use a node, or a cluster, for as long as one likes, and see that it keeps its promises and does not grow.
+"""Put a node or a cluster under load for any length of time, and check its guarantees and that its resource usage stays level.
 
     python -m tests.soak.run --minutes 60                     one node
     python -m tests.soak.run --minutes 60 --fronts 2          one node with two fronts
     python -m tests.soak.run --minutes 60 --nodes 3           a cluster
 
-Ctrl-C ends it sooner; it is judged all the same.
+Ctrl-C stops the run early; the results are still evaluated.
 """
 
 import argparse
@@ -34,14 +34,14 @@ CLIENTS = 12
 SAMPLE_INTERVAL_S = 5.0
 PROGRESS_INTERVAL_S = 30.0
 FINISH_S_MAX = 150.0
-"""A client's last requests are answered within so long, or told as broken by then."""
+"""Within this time a client's last requests have either completed or been reported as violations."""
 TABLE_COLUMNS = 150
-"""Where it does not go to a terminal, whose width is its own."""
+"""The output width when standard output is not a terminal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SoakOptions:
-    """How a run is to be."""
+    """The parameters of a soak run."""
 
     minutes: float
     seed: int
@@ -49,18 +49,18 @@ class SoakOptions:
     nodes: int = 1
     fronts: int = 0
     keep: Path | None = None
-    """Where the nodes' logs go when something is wrong."""
+    """The folder in which the nodes' logs are saved if the run finds a problem."""
 
 
 @dataclass
 class SoakResult:
-    """What came of it."""
+    """The counters and resource samples of a soak run."""
 
     tally: SoakCounters
     nodes: list[NodeMonitor] = field(default_factory=list)
 
     def problems(self) -> list[str]:
-        """Return what was broken, in words."""
+        """Return descriptions of the violations and of any resource growth."""
         lines = [*self.tally.violations, *(line for node in self.nodes for line in node.find_growth())]
         more = self.tally.violation_count - len(self.tally.violations)
         return [*lines, f"and {more} more like these"] if more else lines
@@ -83,7 +83,7 @@ async def _serving(folder: Path, options: SoakOptions) -> AsyncIterator[Sequence
 
 
 async def run(options: SoakOptions, folder: Path, log: Callable[[str], None]) -> SoakResult:
-    """Start nodes in `folder`, use them, and return what was seen; `log` gets a line now and then."""
+    """Start nodes in `folder`, put them under load, and return the result; `log` receives occasional progress lines."""
     outcome = SoakResult(SoakCounters(log))
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -122,7 +122,7 @@ async def _monitor(
     stopping: asyncio.Event,
     log: Callable[[str], None],
 ) -> None:
-    """Look at the nodes every few seconds until the time is over, or somebody ends it."""
+    """Sample the nodes every few seconds until the time is up or `stopping` is set."""
     loop = asyncio.get_running_loop()
     started_s = logged_s = loop.time()
     while not stopping.is_set() and loop.time() < started_s + options.minutes * 60:
@@ -142,7 +142,7 @@ async def _monitor(
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run it, and show what came of it; the exit code is 1 when a promise was broken."""
+    """Run the soak and print the results; return exit code 1 if it found a problem."""
     parser = argparse.ArgumentParser(prog="soak", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--rate", type=float, default=60, help="requests a second, of all clients together")

@@ -1,6 +1,6 @@
-"""What a client knows of its sessions, and what that says about an answer. No I/O.
+"""A client's model of its sessions, and checks of responses against that model. No I/O.
 
-Every judgement returns what is wrong in words, and nothing when the answer is what it has to be.
+Each check returns a description of the problem, or None if the response is correct.
 """
 
 from collections import deque
@@ -15,7 +15,7 @@ from tests.projection_drill.expectations import ExpectedSession, format_tail
 
 
 class PastState(NamedTuple):
-    """The messages of a session as of an entry of the log."""
+    """The message ids of a session as of a log index."""
 
     log_index: int
     ids: Sequence[str]
@@ -23,11 +23,11 @@ class PastState(NamedTuple):
 
 @dataclass
 class Session:
-    """One session, which one client alone writes."""
+    """A session that only one client writes to."""
 
     expected: ExpectedSession
     messages_max: int
-    """When it has so many, it is forgotten: what a node keeps stays within bounds."""
+    """The session is deleted when it has this many messages, which keeps the node's data bounded."""
     first_index: int = 0
     past: deque[PastState] = field(default_factory=lambda: deque(maxlen=4))
 
@@ -41,12 +41,12 @@ class Session:
 
 
 def unique_word(session_id: str, message_id: str) -> str:
-    """Return the word that only one message of all has."""
+    """Return a word that occurs in only this message, across all sessions."""
     return f"zq{session_id}{message_id}k".replace("-", "x")
 
 
 def check_forgotten_absent(forgotten: Collection[str], body: bytes) -> str | None:
-    """Judge any answer: no word of a forgotten message stands in it."""
+    """Check that a response body contains no unique word of a deleted message."""
     leaked_words = [each for each in forgotten if each.encode() in body]
     return (
         f"{format_tail(leaked_words)} was forgotten, and is there: {format_tail(body.decode(errors='replace'))}"
@@ -56,7 +56,7 @@ def check_forgotten_absent(forgotten: Collection[str], body: bytes) -> str | Non
 
 
 def check_context(session: Session, response: Mapping[str, Any]) -> str | None:
-    """Judge a context of any budget: it is kept to, and the newest message is there, in every form."""
+    """Check that a context stays within its token budget and includes the newest message, in every format."""
     if response["tokens"] > response["max_tokens"]:
         return f"{response['tokens']} tokens, and {response['max_tokens']} were asked for"
     if not session.expected.messages:
@@ -76,7 +76,7 @@ def check_context(session: Session, response: Mapping[str, Any]) -> str | None:
 
 
 def check_counts(session: Session, response: Mapping[str, Any]) -> str | None:
-    """Judge what a session says of itself."""
+    """Check a session's message and fact counts."""
     counts = response["counts"]
     expected = (len(session.expected.messages), len(session.expected.facts))
     actual = (counts["messages"], counts["facts"])
@@ -84,7 +84,7 @@ def check_counts(session: Session, response: Mapping[str, Any]) -> str | None:
 
 
 def check_as_of(session: Session, past: PastState, response: Mapping[str, Any]) -> str | None:
-    """Judge the messages as of an entry: those of then, less what was forgotten since."""
+    """Check the messages as of a log index: those that existed then, minus those deleted since."""
     expected = [key for key in past.ids if key in session.expected.messages]
     actual = [message["id"] for message in response["messages"]]
     return (
@@ -95,7 +95,7 @@ def check_as_of(session: Session, past: PastState, response: Mapping[str, Any]) 
 
 
 def check_session_list(sessions: Collection[str], response: Mapping[str, Any]) -> str | None:
-    """Judge the list of a user's sessions."""
+    """Check the list of a user's sessions."""
     actual = [each["session_id"] for each in response["sessions"]]
     return (
         None
@@ -105,7 +105,7 @@ def check_session_list(sessions: Collection[str], response: Mapping[str, Any]) -
 
 
 def check_export(session: Session, body: bytes) -> str | None:
-    """Judge an export: it is whole, and has every message once, in order."""
+    """Check that an export is complete and contains every message once, in order."""
     lines = [msgspec.json.decode(line) for line in body.splitlines()]
     if not lines or not lines[-1].get("end"):
         return f"it has no end, and {len(lines)} lines"
@@ -120,7 +120,7 @@ def check_export(session: Session, body: bytes) -> str | None:
 
 
 def check_history(response: Mapping[str, Any]) -> str | None:
-    """Judge a page of events, latest first: each comes once, in order."""
+    """Check that a page of events is ordered newest first and has no duplicates."""
     positions = [(event["index"], event["position"]) for event in response["events"]]
     return (
         None

@@ -1,4 +1,4 @@
-"""Whoever follows the events of a node: they come in order, and every acknowledged message is among them."""
+"""Follow a node's event stream, and check that events arrive in order and include every acknowledged message."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable
@@ -12,24 +12,24 @@ from tests.soak.tally import SoakCounters
 
 LINE_BYTES_MAX = 16 * 1024 * 1024
 LAG_S_MAX = 60.0
-"""An event comes sooner than that after its message was acknowledged, however busy the machine is."""
+"""The longest allowed delay between a message's acknowledgement and its event, however busy the machine is."""
 RECONNECT_S = 0.5
 EVENTS_PER_CONNECTION = 2_000
-"""After so many a follower hangs up, and comes back with the last id."""
+"""After this many events a follower disconnects, and resumes from the last event id."""
 
 _Key = tuple[str, str]
 
 
 class StreamFollower:
-    """One stream, taken up again and again."""
+    """Follows the event stream of one node, reconnecting repeatedly."""
 
     def __init__(self, port: int, tally: SoakCounters) -> None:
         self._port = port
         self._tally = tally
         self._early: set[_Key] = set()
-        """Messages that came before their writer heard of them."""
+        """Messages whose event arrived before their writer received the acknowledgement."""
         self._awaited: dict[_Key, float] = {}
-        """Messages that were acknowledged, and when."""
+        """Acknowledged messages whose event has not arrived yet, with the time of the acknowledgement."""
         self._last_id = ""
         self._position = (0, 0)
 
@@ -50,11 +50,11 @@ class StreamFollower:
             self._awaited[key] = asyncio.get_running_loop().time()
 
     def stop_expecting(self, key: _Key) -> None:
-        """Note that a message is forgotten, so that it may never come."""
+        """Note that a message is being deleted, so its event may never arrive."""
         self._awaited.pop(key, None)
 
     def check_overdue(self) -> None:
-        """Look whether anything is missing."""
+        """Record a violation for each event that is more than `LAG_S_MAX` late."""
         late_s = asyncio.get_running_loop().time() - LAG_S_MAX
         for key in [key for key, since_s in self._awaited.items() if since_s < late_s]:
             del self._awaited[key]
@@ -101,7 +101,7 @@ class StreamFollower:
 
 
 class WriteNotifier:
-    """What writers tell the followers."""
+    """Notifies all stream followers of the clients' writes and deletions."""
 
     def __init__(self, followers: Iterable[StreamFollower]) -> None:
         self._followers = list(followers)

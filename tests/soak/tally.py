@@ -1,14 +1,14 @@
-"""What was asked, what was checked, and what was wrong."""
+"""Counters of the requests, checks and violations of a soak run."""
 
 from collections import Counter
 from collections.abc import Callable
 
 VIOLATIONS_MAX = 50
-"""So many cases are kept; after that they are only counted."""
+"""How many violations are stored; further ones are only counted."""
 
 
 class SoakCounters:
-    """Counts of a whole run; `tell` hears at once of what is broken."""
+    """The counters of a whole run; violations are passed to `log` immediately."""
 
     def __init__(self, log: Callable[[str], None]) -> None:
         self._log = log
@@ -17,18 +17,18 @@ class SoakCounters:
         self.checked: Counter[str] = Counter()
         """By promise."""
         self.refused: Counter[str] = Counter()
-        """Documented answers that ask for patience, by their code."""
+        """Documented retryable responses, by problem code."""
         self.violations: list[str] = []
         self.violation_count = 0
 
     def record_check(self, promise: str, problem: str | None) -> None:
-        """Note that a promise was looked at, and what is wrong, if anything is."""
+        """Count a check of `promise`, and record a violation if `problem` is not None."""
         self.checked[promise] += 1
         if problem is not None:
             self.record_violation(f"{promise}: {problem}")
 
     def record_violation(self, what: str) -> None:
-        """Note something that must not be."""
+        """Count a violation; store and log it unless `VIOLATIONS_MAX` is reached."""
         self.violation_count += 1
         if len(self.violations) < VIOLATIONS_MAX:
             self.violations.append(what)

@@ -1,4 +1,4 @@
-"""The judgement of what a node takes: growth is told, a level is not."""
+"""Growth detection for a node's resource usage: a growing series is reported, a level one is not."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The judgement of answers: each can fail."""
+"""The soak's response checks: each of them can fail."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""Half a minute of the soak with a fixed seed; `make soak MINUTES=60` goes on for as long as one likes."""
+"""Half a minute of the soak with a fixed seed; `make soak MINUTES=60` runs it for any length of time."""
 
 from pathlib import Path
 

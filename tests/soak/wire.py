@@ -1,4 +1,4 @@
-"""Requests of one client to any node, at a common pace, asked again where the node may ask for patience."""
+"""Send one client's requests to any node, at a rate shared by all clients, and retry the retryable errors."""
 
 import asyncio
 from contextlib import suppress
@@ -12,21 +12,21 @@ from tests.cluster.waiting import pause
 from tests.soak.tally import SoakCounters
 
 RESPONSE_S_MAX = 120.0
-"""Within so long every request has its answer, however busy the machine is."""
+"""Every request must get its response within this time, however busy the machine is."""
 RETRY_S = 0.2
 CATCH_UP_S = 1.0
-"""What was missed of the pace is made up for so long, and no longer: a slow moment is followed by no storm."""
+"""The pacer catches up on at most this much lost time, so that a slow moment is not followed by a burst."""
 
 RETRYABLE_CODES = frozenset({"not_ready", "no_leader", "overloaded", "unavailable", "outcome_unknown"})
-"""Documented codes of 503 and 504 that a node may answer a client of good behaviour. All else from 500 on is broken."""
+"""Documented 503 and 504 problem codes that a well-behaved client may receive. Any other 5xx response is a violation."""
 
 
 class RequestAbandonedError(Exception):
-    """A request got no answer that a client can go on with; it is noted already."""
+    """A request got no usable response; the violation has already been recorded."""
 
 
 class RequestPacer:
-    """So many requests a second, of all clients together."""
+    """Limits all clients together to `rate` requests per second."""
 
     def __init__(self, rate: float) -> None:
         self._every_s = 1 / rate
@@ -41,7 +41,7 @@ class RequestPacer:
 
 
 class RetryingClient:
-    """Connections of one client: to each node one for each lane, kept open."""
+    """The persistent connections of one client: one per node and lane."""
 
     def __init__(self, pace: RequestPacer, tally: SoakCounters) -> None:
         self._pace = pace
@@ -49,10 +49,10 @@ class RetryingClient:
         self._connections: dict[tuple[int, int], HttpConnection] = {}
 
     async def send(self, kind: str, port: int, request: bytes, *, lane: int = 0) -> tuple[HttpResponse, int]:
-        """Return the answer and the port that gave it.
+        """Return the response and the port of the node that sent it.
 
         Raises:
-            GivenUpError: There is none within `RESPONSE_S_MAX`, or one that must not be.
+            RequestAbandonedError: There is no response within `RESPONSE_S_MAX`, or it is a server error that is not retryable.
         """
         request_line, last = request[:200].partition(b" HTTP/")[0].decode(), "no answer"
         with suppress(TimeoutError):
@@ -71,7 +71,7 @@ class RetryingClient:
         raise RequestAbandonedError
 
     async def send_and_disconnect(self, kind: str, port: int, request: bytes, after_s: float) -> None:
-        """Send a request, or a part of one, and be gone before its answer."""
+        """Send a request, or part of one, and disconnect before the response."""
         await self._pace.wait_for_slot()
         self._tally.requests[kind] += 1
         with suppress(OSError, TimeoutError):
@@ -79,13 +79,13 @@ class RetryingClient:
                 await connection.send(request)
 
     def close(self) -> None:
-        """Hang up everywhere."""
+        """Close all connections."""
         for connection in self._connections.values():
             connection.close()
         self._connections.clear()
 
     async def _send_once(self, kind: str, port: int, lane: int, request: bytes) -> HttpResponse | None:
-        """Return an answer; None when the node hung up, as it may on a connection that was idle for long."""
+        """Return the response, or None if the node closed the connection, as it may after a long idle time."""
         await self._pace.wait_for_slot()
         self._tally.requests[kind] += 1
         try:
@@ -112,7 +112,7 @@ class RetryingClient:
 
 
 def get_problem_code(response: HttpResponse) -> str:
-    """Return the code of an error answer, its status where it has none."""
+    """Return the problem code of an error response, or its HTTP status if it has none."""
     try:
         problem: dict[str, Any] = msgspec.json.decode(response.body)
         return str(problem["code"])
@@ -121,7 +121,7 @@ def get_problem_code(response: HttpResponse) -> str:
 
 
 def get_log_index(response: HttpResponse) -> int:
-    """Return the log index that an answer names."""
+    """Return the log index in the `Engram-Index` header of a response."""
     return int(get_header(response, b"engram-index") or 0)
 
 

@@ -188,7 +188,7 @@ class Authenticator:
 
         Raises:
             UnauthenticatedError: The key is invalid or only reads metrics, or this node requires none.
-            TooManyTriesError: Too many wrong keys came from this address.
+            TooManyLoginsError: Too many wrong keys came from this address.
         """
         self._login_throttle.check(address)
         principal = self.authenticate_cached({KEY_HEADER: text})

@@ -52,7 +52,7 @@ def build_cookie_header(request: web.BaseRequest, token: str, cluster_tag: str) 
     """Return the `Set-Cookie` header that stores a token for the cluster `cluster_tag`; an empty token deletes the cookie.
 
     Raises:
-        ForeignPageError: A page of another origin asks for it.
+        CrossOriginError: A page of another origin asks for it.
     """
     if is_cross_origin(request.headers):
         raise CrossOriginError("the request came from a page of another site; only the node's own console can log in")
@@ -85,7 +85,7 @@ class LoginThrottle:
         """Check that an address may try a key.
 
         Raises:
-            TooManyTriesError: It tried too many wrong ones.
+            TooManyLoginsError: It tried too many wrong ones.
         """
         if self._current_window(address)[1] >= FAILED_LOGINS_MAX:
             raise TooManyLoginsError(

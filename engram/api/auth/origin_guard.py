@@ -110,7 +110,7 @@ class OriginGuard:
 
         Raises:
             UnknownHostError: Its `Host` may be the name of a foreign page.
-            ForeignPageError: A foreign page sent it.
+            CrossOriginError: A foreign page sent it.
         """
         violation = self._find_violation(request)
         if violation is None:

@@ -133,7 +133,7 @@ def _format_heartbeat(reached: int) -> bytes:
 
 
 async def _wait_for_next_entry(node: HandlerServices, reached: int) -> int:
-    """Wait up to `look_s` for an entry after the index `reached`; return 1 when there was none."""
+    """Wait up to `poll_interval_s` for an entry after the index `reached`; return 1 when there was none."""
     try:
         await node.applied.wait_applied(reached + 1, node.streams.poll_interval_s)
     except NotReadyError:

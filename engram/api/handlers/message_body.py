@@ -89,7 +89,7 @@ def parse_message_body(data: bytes, new_id: IdGenerator) -> MessageBody:
     """Return the messages of a body; those without an id get one.
 
     Raises:
-        MalformedError, InvalidError, TooLargeError: There is none, or one is invalid; the error names the first such.
+        MalformedRequestError, InvalidError, TooLargeError: There is none, or one is invalid; the error names the first such.
     """
     body = _parse_body(data, new_id)
     if len(data) > BATCH_BYTES_MAX:  # what a shorter body holds is within the limit

@@ -16,7 +16,7 @@ def decode_percent(where: str, text: str) -> str:
     """Return `text` percent-decoded once.
 
     Raises:
-        MalformedError: A `%` is not followed by two hexadecimal digits, or the bytes are not UTF-8.
+        MalformedRequestError: A `%` is not followed by two hexadecimal digits, or the bytes are not UTF-8.
     """
     if "%" not in text:
         return text
@@ -68,7 +68,7 @@ class PathNode(Generic[PathRoute]):
         """Return the route for `method`; HEAD is served by GET.
 
         Raises:
-            MethodError: This path takes other methods.
+            MethodNotAllowedError: This path takes other methods.
         """
         route = self.methods.get("GET" if method == "HEAD" else method)
         if route is None:
@@ -104,7 +104,7 @@ class Router(Generic[PathRoute]):
         """Return the branch of a path, and the values of its placeholders.
 
         Raises:
-            MalformedError: The percent-encoding is wrong.
+            MalformedRequestError: The percent-encoding is wrong.
             UnknownPathError: No route has this path.
         """
         if not path.startswith("/"):  # the `*` of OPTIONS

@@ -210,7 +210,7 @@ class Transport:
         """Forward a client's request to node `node_id` at `address`, and return the answer.
 
         Raises:
-            UnansweredError: It takes none; nothing was done.
+            UnsupportedRequestError: It takes none; nothing was done.
             StreamError: There was no answer within `timeout_s`.
         """
         return await call_unary(address, "PassOn", request, timeout_s, node_id, self._tls)

@@ -188,7 +188,7 @@ def decode_messages(values: Sequence[bytes]) -> list[MessageRow]:
     """Return the messages of a list.
 
     Raises:
-        UnreadableError: One of them is no message.
+        UnreadableValueError: One of them is no message.
     """
     return [MessageRow(*_decode_fields(_message_decoder, value)) for value in values]
 
@@ -197,7 +197,7 @@ def decode_facts(values: Mapping[bytes, bytes]) -> list[FactRow]:
     """Return the facts of a hash, in order of pinning.
 
     Raises:
-        UnreadableError: One of them is no fact.
+        UnreadableValueError: One of them is no fact.
     """
     ordered = sorted(_decode_fields(_fact_decoder, value) for value in values.values())
     return [FactRow(*fields[1:]) for fields in ordered]

@@ -13,7 +13,7 @@ from engram.workers.embedding.model_switch import EmbedderSwitcher, as_remote_em
 
 
 class ReembedRequestHandler:
-    """Takes requests for the embedders of a node. `widths` are those of models that need no dimension."""
+    """Takes requests for the embedders of a node. `default_dimensions` are those of models that need no dimension."""
 
     def __init__(
         self,

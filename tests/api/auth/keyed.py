@@ -1,4 +1,4 @@
-"""A node that asks for keys, as its clients see it."""
+"""A client for a node that requires API keys."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, get_args
@@ -11,7 +11,7 @@ RIGHTS: Sequence[Right] = get_args(Right)
 
 
 class KeyedClient(NamedTuple):
-    """A node with a key for each right, and its client."""
+    """An HTTP client for a node, with one key for each right."""
 
     http: aiohttp.ClientSession
     keys: Mapping[Right, str]

@@ -1,7 +1,8 @@
-"""A program that uses every method of mem0's `Memory`, and returns what it got back.
+"""A program that calls every method of mem0's `Memory` and returns the results.
 
-Run as a module it uses mem0's own class and prints the answers as JSON: `bench_peers` says why that has an environment of its own. mem0
-stores in a folder and gets engram's embedder. It calls no model, because nothing is extracted (`infer=False`).
+Run as a module, it uses mem0's own class and prints the results as JSON. `bench_peers` explains why that needs a separate
+environment. mem0 stores its data in a folder and uses engram's embedder. It calls no model, because nothing is extracted
+(`infer=False`).
 """
 
 import json
@@ -21,7 +22,7 @@ MESSAGES = [
 
 
 def program(memory: Any) -> list[Any]:
-    """Use every method, and return all answers."""
+    """Call every method, and return all results."""
     added = memory.add(MESSAGES, user_id="ann", run_id=7, metadata={"kind": "sport", "user_id": "x"}, infer=False)
     note = memory.add("I ride trains.", agent_id="guide", expiration_date="2999-01-01", infer=False)
     first, plain = added["results"][0]["id"], note["results"][0]["id"]
@@ -55,19 +56,19 @@ def program(memory: Any) -> list[Any]:
 
 
 def normalize(response: Any) -> Any:
-    """Return an answer with the kinds of its values where these differ between any two runs."""
+    """Return a response with the values that vary between runs replaced by their type names."""
     if isinstance(response, dict):
         return {name: type(each).__name__ if name in VARYING else normalize(each) for name, each in response.items()}
     return [normalize(each) for each in response] if isinstance(response, list) else response
 
 
 def normalize_sorted(response: Any) -> Any:
-    """Return what was found, in the order of its texts."""
+    """Return the normalized results of a response, sorted by text."""
     return sorted(normalize(response["results"]), key=lambda item: str(item["memory"]))
 
 
 def call_or_error_name(method: Any, *arguments: Any, **named: Any) -> Any:
-    """Return an answer, or what kind of error came instead."""
+    """Return the normalized result of the call, or "ValueError" if it raises one."""
     try:
         return normalize(method(*arguments, **named))
     except ValueError:

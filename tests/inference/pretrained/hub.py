@@ -1,4 +1,4 @@
-"""The real MiniLM, from the hub: without a network and a copy from before, what needs it is skipped, and says so."""
+"""The real MiniLM from the model hub. Without a network or a cached copy, tests that need it are skipped with a reason."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def minilm() -> SentenceModel:
 
 
 def require_model(name: str) -> None:
-    """Skip the test unless the hub gives the model."""
+    """Skip the test unless the model is available from the hub."""
     try:
         resolve_model_folder(name, ())
     except ConfigError as error:

@@ -1,4 +1,4 @@
-"""A model of BERT's family with random weights, as small as one can be, in the files that a hub has."""
+"""A minimal BERT-family model with random weights, in the file layout of a model hub."""
 
 import json
 from collections.abc import Mapping
@@ -61,7 +61,7 @@ Weights = dict[str, NDArray[np.float32]]
 
 
 def weights(seed: int = 1) -> Weights:
-    """Return random tensors, under the names that the family has for them."""
+    """Return random tensors under BERT's standard names."""
     shapes: dict[str, tuple[int, ...]] = {
         "embeddings.word_embeddings.weight": (len(PIECES), WIDTH),
         "embeddings.position_embeddings.weight": (POSITIONS, WIDTH),
@@ -87,7 +87,7 @@ def weights(seed: int = 1) -> Weights:
 
 
 def _spread(name: str) -> tuple[float, float]:
-    """Return mean and deviation, such that what goes in is still to be seen in what comes out."""
+    """Return a mean and standard deviation at which the input still visibly affects the output."""
     if name.endswith("LayerNorm.weight"):
         return 1.0, 0.2
     return 0.0, 0.1 if name.endswith("bias") else 1.0 if name.startswith("embeddings") else 0.4
@@ -106,9 +106,9 @@ def write_tensors(path: Path, tensors: Mapping[str, NDArray[Any]]) -> None:
 
 
 def write_model(folder: Path, tensors: Mapping[str, NDArray[Any]] | None = None, **files: Any) -> str:
-    """Write all files of a model, and return its folder; `files` are some of them, by their names, in place of the usual ones.
+    """Write all files of a model, and return its folder. `files` overrides individual JSON files by name.
 
-    None leaves a file out. In the names `__` stands for `/`.
+    A value of None omits the file. In the names, `__` stands for `/`.
     """
     usual = {
         "config": CONFIG,

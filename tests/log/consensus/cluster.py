@@ -1,7 +1,7 @@
-"""A cluster in one thread: nodes with disks that can be lost, a network that does as it is told, and a referee.
+"""A single-threaded Raft cluster with simulated disks, a network that the test controls, and a safety checker.
 
-Nothing happens by itself. Every move is a method here, and after each the referee looks at all nodes: a broken promise
-fails where it is broken, whatever the test was about.
+Nothing happens by itself: every step is a method call. After each step the `Referee` checks the nodes, so a safety
+violation fails the test at the step that causes it, whatever the test is about.
 """
 
 import random
@@ -31,11 +31,11 @@ from tests.log.consensus.memory_storage import MemoryStorage
 
 ELECTION_TICKS = 10
 MOVES_MAX = 10_000
-"""More than any quiet cluster needs to come to rest."""
+"""More rounds than any idle cluster needs to settle."""
 
 
 class Node:
-    """One process and its disk. What it was asked to write and to apply waits until it is told to."""
+    """One process and its disk. Writes and applies are queued until the test runs them."""
 
     def __init__(self, config: RaftConfig, storage: MemoryStorage) -> None:
         self.id = config.id
@@ -47,7 +47,7 @@ class Node:
         self.applied_index = config.applied
         self.conf_state = storage.initial_state()[1]
         self.covered_index = 0
-        """The index of the last snapshot that came in: nothing up to there is applied any more."""
+        """The index of the last snapshot received. Entries up to it are no longer applied."""
 
     @property
     def raft(self) -> Raft:
@@ -64,7 +64,7 @@ class Node:
 
 
 class Cluster:
-    """Nodes 1 to n, all of them voters unless `conf_state` says otherwise. `messages` are on their way."""
+    """Nodes 1 to n, all voters unless `conf_state` is given. `messages` holds the messages in flight."""
 
     def __init__(
         self,
@@ -100,9 +100,9 @@ class Cluster:
     # One move.
 
     def boot(self, node_id: int, storage: MemoryStorage) -> None:
-        """Start a process, for the first time or again, on what its disk holds.
+        """Start or restart a node from `storage`.
 
-        It starts from its snapshot, and applies all that came after that anew.
+        The node starts from its snapshot and applies all later entries again.
         """
         config = RaftConfig(
             id=node_id,
@@ -117,11 +117,11 @@ class Cluster:
         self._look(self.nodes[node_id])
 
     def crash(self, node_id: int) -> None:
-        """Stop the process, and start it again: what was not written is gone."""
+        """Restart the node, losing everything that it has not written to its disk."""
         self.boot(node_id, self.nodes[node_id].storage)
 
     def do(self, node_id: int, move: Callable[[RawNode], None]) -> bool:
-        """Let the node make `move`; return False if it was a proposal that was dropped."""
+        """Call `move` on the node. Return False if a proposal was dropped or a message was refused."""
         node = self.nodes[node_id]
         try:
             move(node.raw)
@@ -136,7 +136,7 @@ class Cluster:
         self.do(node_id, RawNode.tick)
 
     def deliver(self, message: Message) -> None:
-        """Let `message` arrive; it may have been taken from `messages` or not."""
+        """Deliver `message` unless its link is cut. It does not have to come from `messages`."""
         if (message.sender, message.to) not in self.cut and message.to in self.nodes:
             self.do(message.to, lambda raw: raw.step(message))
 
@@ -144,7 +144,7 @@ class Cluster:
         self.deliver(self.messages.pop(position))
 
     def write(self, node_id: int) -> None:
-        """Make the node's oldest write durable, and let go of what waited for it."""
+        """Make the node's oldest pending write durable, and release the responses that waited for it."""
         node = self.nodes[node_id]
         message = node.appends.pop(0)
         if message.term:
@@ -157,7 +157,7 @@ class Cluster:
         self._release(node, message.responses)
 
     def apply(self, node_id: int) -> None:
-        """Let the node apply what it was handed, in full."""
+        """Apply the node's oldest pending batch of committed entries, in full."""
         node = self.nodes[node_id]
         message = node.applies.pop(0)
         for entry in message.entries:
@@ -172,7 +172,7 @@ class Cluster:
         self._release(node, message.responses)
 
     def compact(self, node_id: int, *, retained_entries: int = 0) -> None:
-        """Make a snapshot of what the node has applied, and forget the entries before it but for the last `retained_entries`."""
+        """Snapshot the node's applied state, and discard the entries it covers except the last `retained_entries`."""
         node = self.nodes[node_id]
         index, storage = node.applied_index, node.storage
         if storage.snapshot().meta.index < index <= storage.last_index():
@@ -181,7 +181,7 @@ class Cluster:
             storage.compact(storage.snapshot().meta.index - retained_entries)
 
     def step_once(self) -> None:
-        """Make the one move that is due: the oldest write, else what is to be applied, else the oldest message."""
+        """Run one step: the oldest pending write, else a pending apply, else the delivery of the oldest message."""
         for node in self.nodes.values():
             if node.appends:
                 self.write(node.id)
@@ -195,7 +195,7 @@ class Cluster:
     # Many moves.
 
     def settle(self, *, only: Iterable[int] | None = None) -> None:
-        """Write, apply and deliver, in turn, until nothing is left to do; without time passing."""
+        """Write, apply and deliver in turn until nothing is pending. No time passes."""
         ids = sorted(self.nodes) if only is None else sorted(only)
         for _ in range(MOVES_MAX):
             if not self._settle_once(ids):
@@ -203,7 +203,7 @@ class Cluster:
         raise AssertionError("the cluster does not come to rest")
 
     def elect(self, node_id: int) -> None:
-        """Let the node campaign, and win."""
+        """Make the node campaign, and assert that it wins."""
         self.do(node_id, RawNode.campaign)
         self.settle()
         assert self.nodes[node_id].leads
@@ -212,14 +212,14 @@ class Cluster:
         return self.do(node_id, lambda raw: raw.propose(data))
 
     def pass_time(self, ticks: int) -> None:
-        """Let all nodes tick, and settle after each."""
+        """Tick all nodes `ticks` times, and settle after each round."""
         for _ in range(ticks):
             for node_id in sorted(self.nodes):
                 self.tick(node_id)
             self.settle()
 
     def isolate(self, *node_ids: int) -> None:
-        """Lose all messages between these nodes and the others."""
+        """Drop all messages between these nodes and the others."""
         self.messages = [
             message for message in self.messages if (message.sender in node_ids) is (message.to in node_ids)
         ]
@@ -228,7 +228,7 @@ class Cluster:
         self.cut |= {(other, one) for one in node_ids for other in others}
 
     def connect_only(self, links: Iterable[tuple[int, int]]) -> None:
-        """Lose all messages but those on `links`, which work both ways."""
+        """Drop all messages except those on `links`, which are bidirectional."""
         good = {pair for one, other in links for pair in ((one, other), (other, one))}
         self.cut = {(one, other) for one in self.nodes for other in self.nodes if (one, other) not in good}
 
@@ -284,23 +284,23 @@ class Cluster:
 
 
 class Referee:
-    """Remembers what was promised by whom, and fails the test when two promises do not go together."""
+    """Records leaders, votes and applied entries across nodes, and fails the test when a Raft safety property is violated."""
 
     def __init__(self) -> None:
         self.committed: dict[int, Entry] = {}
-        """What some node has applied, by index: from then on it is the truth."""
+        """The entries that any node has applied, by index. All other nodes must agree with them."""
         self._leaders: dict[int, int] = {}
         self._votes: dict[tuple[int, int], int] = {}
         self._commits: dict[Raft, int] = {}
 
     def applied(self, node: Node, entry: Entry) -> None:
-        """State machine safety: what is applied at an index is the same everywhere, for ever."""
+        """Check state machine safety: every node applies the same entry at a given index, always."""
         first_applied = self.committed.setdefault(entry.index, entry)
         assert first_applied == entry, f"node {node.id} applied {entry}, another one {first_applied}"
         assert node.storage.last_index() >= entry.index, "applied before it was durable here"
 
     def sent(self, node: Node, message: Message) -> None:
-        """A promise leaves only when it can be kept after a crash; a vote is given once."""
+        """Check that votes and acknowledgements are durable before they are sent, and that a node votes once per term."""
         state = node.storage.initial_state()[0]
         if message.type is MessageType.VOTE_RESPONSE and not message.reject:
             assert (state.term, state.vote) == (message.term, message.to), "a vote left before it was durable"
@@ -313,7 +313,7 @@ class Referee:
             assert node.storage.last_index() >= message.index, "an acknowledgement left before the entries were durable"
 
     def look(self, node: Node, nodes: dict[int, Node]) -> None:
-        """Check what only someone who sees all disks can check."""
+        """Check the properties that require a view of all nodes' disks."""
         raft = node.raft
         before = self._commits.get(raft, raft.log.committed)
         self._commits[raft] = raft.log.committed

@@ -1,4 +1,4 @@
-"""Reads the text scripts of etcd/raft, and compares what they expect with what happens."""
+"""Parses the data-driven test scripts of etcd/raft, and compares their expected output with the actual output."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -31,23 +31,23 @@ class Directive:
     command: str
     arguments: tuple[Argument, ...]
     text: str
-    """What stands between the command and the expectation."""
+    """The input between the command line and the expected output."""
     expected: str
 
     def argument(self, key: str) -> Argument | None:
         return next((argument for argument in self.arguments if argument.key == key), None)
 
     def ids(self) -> list[int]:
-        """Return the arguments that are nothing but a number."""
+        """Return the arguments that are plain numbers."""
         return [int(argument.key) for argument in self.arguments if argument.key.isdecimal()]
 
 
 LEFT_OUT = frozenset({"forget_leader_read_only_lease_based"})
-"""Scripts of what this implementation has not: reads by a lease."""
+"""Scripts for a feature that this implementation lacks: lease-based reads."""
 
 
 def scripts(folder: str) -> Sequence[object]:
-    """Return the files of `folder` as parameters, or one that is skipped, and says so, where there are none."""
+    """Return the scripts in `folder` as pytest parameters, or one parameter that is skipped with a reason if there are none."""
     files = sorted((TESTDATA / folder).glob("*.txt"))
     if not files:
         return [pytest.param(Path(), marks=pytest.mark.skip(reason=f"no scripts in {TESTDATA / folder}"))]

@@ -1,4 +1,4 @@
-"""Runs the directives of an interaction script: a handful of nodes, and the messages between them, one move at a time."""
+"""Runs the directives of an interaction script, which drives a few nodes and their messages one step at a time."""
 
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -46,7 +46,7 @@ _TYPES_OF_NAMES = {name: kind for kind, name in MESSAGE_NAMES.items()}
 
 
 class ScriptStorage(MemoryStorage):
-    """Its newest snapshot is the state of an application that strings together all that it applies."""
+    """Storage whose latest snapshot is the state of an application that concatenates all the payloads it applies."""
 
     def __init__(self, first: Snapshot) -> None:
         super().__init__()
@@ -90,7 +90,7 @@ class Words(Protocol):
 
 
 class Interaction:
-    """One script's world. Every node is checked for its invariants after every move."""
+    """The nodes and messages of one script. Every node's invariants are checked after each directive."""
 
     def __init__(self) -> None:
         self.nodes: dict[int, Node] = {}

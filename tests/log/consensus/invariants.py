@@ -1,4 +1,4 @@
-"""What must hold between any two calls; tests ask after each."""
+"""Invariants that must hold between any two calls into Raft. Tests check them after each call."""
 
 from collections.abc import Iterator
 
@@ -9,10 +9,10 @@ from engram.log.consensus.types import NO_NODE, InvariantViolation, Role
 
 
 def check(raft: Raft) -> None:
-    """Check all that can be seen from one node alone.
+    """Check all invariants that are visible from a single node.
 
     Raises:
-        InvariantViolation: Something does not hold; the message says all of it.
+        InvariantViolation: An invariant does not hold. The message lists all that are violated.
     """
     broken = [claim for claim, holds in _claims(raft) if not holds]
     if broken:

@@ -7,7 +7,7 @@ from engram.log.consensus.types import ConfState, Entry, HardState, InvariantVio
 
 
 class SnapshotOutOfDateError(Exception):
-    """The snapshot is older than the one that is there."""
+    """The snapshot is not newer than the existing one."""
 
 
 class MemoryStorage:
@@ -52,10 +52,10 @@ class MemoryStorage:
         self._hard_state = state
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Add `entries` in place of whatever is at their first index and beyond; compacted ones are left out.
+        """Append `entries`, replacing existing entries from their first index on. Skip those already compacted.
 
         Raises:
-            InvariantViolation: They would leave a gap.
+            InvariantViolation: The entries would leave a gap.
         """
         if not entries or entries[-1].index < self.first_index():
             return
@@ -68,10 +68,10 @@ class MemoryStorage:
         self._entries[position:] = uncompacted
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:
-        """Replace the whole log by `snapshot`.
+        """Replace the whole log with `snapshot`.
 
         Raises:
-            SnapshotOutOfDateError: There is one that is as new.
+            SnapshotOutOfDateError: The existing snapshot is at least as new.
         """
         if snapshot.meta.index <= self._snapshot.meta.index:
             raise SnapshotOutOfDateError
@@ -79,11 +79,11 @@ class MemoryStorage:
         self._entries = [Entry(snapshot.meta.term, snapshot.meta.index)]
 
     def create_snapshot(self, index: int, data: bytes, conf_state: ConfState | None = None) -> Snapshot:
-        """Make the state at entry `index` the newest snapshot; the entries stay. Without `conf_state` no member changed.
+        """Create a snapshot at `index` and keep the entries. Without `conf_state` the membership is unchanged.
 
         Raises:
-            SnapshotOutOfDateError: There is one that is as new.
-            UnavailableError: `index` is beyond the last entry.
+            SnapshotOutOfDateError: The existing snapshot is at least as new.
+            EntryUnavailableError: `index` is beyond the last entry.
         """
         if index <= self._snapshot.meta.index:
             raise SnapshotOutOfDateError
@@ -92,11 +92,11 @@ class MemoryStorage:
         return self._snapshot
 
     def compact(self, index: int) -> None:
-        """Forget the entries up to `index`, the payload of that one included.
+        """Discard the entries up to `index`, including the payload of that entry.
 
         Raises:
-            CompactedError: They are gone already.
-            UnavailableError: `index` is beyond the last entry.
+            CompactedError: The entries are already compacted.
+            EntryUnavailableError: `index` is beyond the last entry.
         """
         offset = self._entries[0].index
         if index <= offset:
@@ -105,7 +105,7 @@ class MemoryStorage:
         self._entries[: index - offset + 1] = [Entry(term, index)]
 
     def copy(self) -> "MemoryStorage":
-        """Return a log of its own with the same content: what a crash leaves, for a simulated disk."""
+        """Return an independent copy of the log: what a simulated disk holds after a crash."""
         other = MemoryStorage()
         other._hard_state, other._snapshot, other._entries = self._hard_state, self._snapshot, self._entries.copy()
         return other

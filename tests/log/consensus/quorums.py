@@ -1,4 +1,4 @@
-"""Runs the directives of a quorum script, with its drawings of who holds what."""
+"""Runs the directives of a quorum script, and draws its diagrams of each voter's match index."""
 
 from collections.abc import Mapping, Sequence
 

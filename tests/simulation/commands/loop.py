@@ -1,4 +1,4 @@
-"""An event loop whose time is made up: nothing is waited for, and a seed repeats every step."""
+"""An event loop with virtual time: it never really waits, and a seed reproduces every step."""
 
 import asyncio
 import selectors
@@ -11,11 +11,11 @@ T = TypeVar("T")
 
 
 class StalledError(Exception):
-    """Nothing will ever happen again: every task waits for another, or for a thread, which there are none of."""
+    """The loop is deadlocked: every task waits for another task, or for a thread, and the simulation has no threads."""
 
 
 class _VirtualTimeSelector(selectors.SelectSelector):
-    """Hears of nothing from outside: to wait is to move the time."""
+    """A selector that reports no I/O events and advances the virtual time instead of waiting."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -29,7 +29,7 @@ class _VirtualTimeSelector(selectors.SelectSelector):
 
 
 class _NumberedTask(asyncio.Task[T]):
-    """Its hash is its number: asyncio keeps tasks in sets, whose order would else depend on where in memory they are."""
+    """A task hashed by its sequence number. asyncio keeps tasks in sets, whose order would otherwise depend on addresses."""
 
     _numbers = count()
 
@@ -49,7 +49,7 @@ def _create_task(loop: asyncio.AbstractEventLoop, work: Any, *, context: Context
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """asyncio's own loop, with this time."""
+    """The standard asyncio loop, running on virtual time."""
 
     def __init__(self) -> None:
         self._time_selector = _VirtualTimeSelector()
@@ -58,11 +58,11 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
         self.set_task_factory(_create_task)
 
     def time(self) -> float:
-        """Return the seconds since this loop was made."""
+        """Return the virtual seconds since this loop was created."""
         return self._time_selector.now_s
 
 
 def run_in_virtual_time(work: Coroutine[Any, Any, T]) -> T:
-    """Run `work` on a loop of its own, and return what it returns."""
+    """Run `work` on a new `VirtualTimeLoop` and return its result."""
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(work)

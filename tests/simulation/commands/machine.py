@@ -1,6 +1,6 @@
-"""A machine: its disk, its settings, and the process that runs on them, which is the product's own from the log up.
+"""A simulated machine: its disk, its settings and its process, which runs the product's own code from the log upwards.
 
-What stands in for something is SQLite's thread, the network, and the clock: see `FakeDatabase`, wire.py and loop.py.
+Only SQLite's thread, the network and the clock are faked: see `FakeDatabase`, wire.py and loop.py.
 """
 
 import asyncio
@@ -45,25 +45,25 @@ class LoopClock:
 
 
 class JoinListener(Protocol):
-    """Who wants to know which cluster a disk belongs to."""
+    """Is notified when a disk joins a cluster."""
 
     def on_joined(self, before: LogState, after: LogState) -> None:
-        """A disk belongs to another cluster than before."""
+        """Handle a change of the cluster that a disk belongs to."""
 
 
 class InMemoryDisk:
-    """What a machine keeps when its process ends: SQLite, in memory."""
+    """The data that outlives a machine's process: an in-memory SQLite database."""
 
     def __init__(self) -> None:
         self.connection = sqlite3.connect(":memory:", isolation_level=None, cached_statements=256)
 
     @property
     def state(self) -> LogState | None:
-        """What the log's file says; None: there is no log."""
+        """The stored state of the log, or None if there is no log."""
         return None if rows.detect_format(self.connection) is None else rows.load_state(self.connection)
 
     def copy(self) -> "InMemoryDisk":
-        """Return another disk that holds the same."""
+        """Return a new disk with the same contents."""
         copy = InMemoryDisk()
         self.connection.backup(copy.connection)
         return copy
@@ -76,7 +76,7 @@ class InMemoryDisk:
 
 
 class FakeDatabase:
-    """What a process has of its disk: `engram.disk.database.Database`, without the thread, and late."""
+    """A replacement for `engram.disk.database.Database` that has no thread and adds a random latency to transactions."""
 
     path = Path("log.db")
 
@@ -107,7 +107,7 @@ class FakeDatabase:
         return True
 
     async def close(self) -> None:
-        """Leave the disk as it is."""
+        """Do nothing: the disk outlives the process."""
 
     def _transact(self, function: Callable[[Connection], T]) -> T:
         assert self._host.is_alive, "a dead process writes"
@@ -122,7 +122,7 @@ class FakeDatabase:
 
 
 class ObservedLog(SqliteLog):
-    """The product's log, which tells when it belongs to another cluster."""
+    """The product's log, extended to notify `join_listener` when it joins or bootstraps a cluster."""
 
     join_listener: JoinListener
 
@@ -138,7 +138,7 @@ class ObservedLog(SqliteLog):
 
 
 class _LeaderObserver(Transactions):
-    """Tells who leads."""
+    """Notifies the checker when its process becomes the leader."""
 
     def __init__(self, process: "SimulatedProcess") -> None:
         super().__init__()
@@ -151,7 +151,7 @@ class _LeaderObserver(Transactions):
 
 
 class SimulatedProcess(Host):
-    """One run of engram on a place."""
+    """One run of engram on a machine."""
 
     def __init__(self, machine: "SimulatedMachine") -> None:
         super().__init__(machine.number)
@@ -160,14 +160,14 @@ class SimulatedProcess(Host):
         self.peers = dict(machine.peers)
         self.address = machine.address
         self.cluster: Cluster | None = None
-        """None: it runs standalone."""
+        """None if the node runs standalone."""
         self.log: ObservedLog
         self.replica: Replica
         self.adapter: TransportAdapter
         self.is_ready = asyncio.Event()
-        """Set when it has started, or failed to."""
+        """Set once startup has succeeded or failed."""
         self.refusal = ""
-        """Why it did not start."""
+        """The error that prevented startup; empty if there was none."""
         self._stopping = asyncio.Event()
         self._tasks: list[asyncio.Task[Any]] = []
         self.context = Context()
@@ -180,24 +180,24 @@ class SimulatedProcess(Host):
 
     @property
     def takes_writes(self) -> bool:
-        """Whether a client's write is tried here, as the API decides it."""
+        """Whether this node would attempt a client's write, by the same rule as the API."""
         return self.is_serving and (self.replica.is_leader if self.cluster is None else self.cluster.is_leader)
 
     def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Do something in this process, and with its end, no more."""
+        """Run `work` as a task of this process, which is cancelled when the process exits."""
         task = asyncio.get_running_loop().create_task(work, context=self.context)
         self._tasks = [one for one in self._tasks if not one.done()]
         self._tasks.append(task)
         return task
 
     async def stop(self) -> None:
-        """Stop as after SIGTERM."""
+        """Shut down gracefully, as on SIGTERM."""
         self._stopping.set()
         await asyncio.wait([self.task])
         self.kill()
 
     def kill(self) -> None:
-        """End at once."""
+        """Kill the process immediately."""
         self.machine.world.network.kill(self)
         for work in self._tasks:
             work.cancel()
@@ -276,14 +276,14 @@ class SimulatedProcess(Host):
 
 
 class SimulatedMachine:
-    """A machine."""
+    """A machine with a disk, settings and at most one running process."""
 
     def __init__(self, number: int, world: "World") -> None:
         self.number = number
         self.world = world
         self.disk = InMemoryDisk()
         self.node_id: int | None = number
-        """NODE_ID; None: it is not set, and the node runs standalone."""
+        """NODE_ID, or None if it is unset and the node runs standalone."""
         self.address = f"10.0.0.{number}:4000"
         self.peers: Mapping[int, str] = {}
         self.process: SimulatedProcess | None = None
@@ -299,7 +299,7 @@ class SimulatedMachine:
         return process if process is not None and process.is_serving else None
 
     async def start(self) -> str:
-        """Start engram, if it does not run; return why it did not start."""
+        """Start engram unless it is running; return the startup error, or an empty string."""
         if self.process is not None and self.process.is_alive:
             return ""
         process = self.process = SimulatedProcess(self)
@@ -309,7 +309,7 @@ class SimulatedMachine:
         return process.refusal
 
     async def stop(self) -> None:
-        """Stop it, if it runs."""
+        """Stop engram if it is running."""
         if self.process is not None and self.process.is_alive:
             await self.process.stop()
 
@@ -318,12 +318,12 @@ class SimulatedMachine:
             self.process.kill()
 
     async def restore(self, entries: Sequence[Entry]) -> None:
-        """Make an empty disk that of a backup, as `engram restore` does."""
+        """Restore a backup onto the empty disk, as `engram restore` does."""
         host = Host(self.number)
         await self._run_offline(host, partial(self._restore, entries))
 
     async def recover(self) -> RecoveryResult:
-        """Do what `engram cluster recover` does; raises ConfigError."""
+        """Run the equivalent of `engram cluster recover`, which may raise `ConfigError`."""
         return await self._run_offline(Host(self.number), self._recover)
 
     async def _restore(self, entries: Sequence[Entry]) -> None:

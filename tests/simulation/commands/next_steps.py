@@ -1,4 +1,4 @@
-"""What a refusal has to say: each code that operators get, and the next steps that it may name."""
+"""The error codes that operators can receive, and the next steps of which each error message must name one."""
 
 from collections.abc import Mapping, Sequence
 
@@ -10,7 +10,7 @@ _EMPTY_FOLDER_HINTS = (
 )
 _RETRY_HINTS = ("try again", "repeat the request")
 _STOPPING_HINTS = ("the node is stopping", "the node has stopped")
-"""Who asked has just stopped it."""
+"""These need no next step: the operator who sent the request has just stopped the node."""
 _COMMAND_HINTS = ("`engram cluster add ", "`engram cluster remove ", "`engram cluster recover`", "POST /cluster/init")
 
 NEXT_STEPS: Mapping[str, Sequence[str]] = {
@@ -52,5 +52,5 @@ NEXT_STEPS: Mapping[str, Sequence[str]] = {
 
 
 def mentions_next_step(code: str, text: str) -> bool:
-    """Return whether a refusal says what to do."""
+    """Return whether an error message tells the operator what to do next."""
     return any(step in text for step in NEXT_STEPS.get(code, ()))

@@ -1,4 +1,4 @@
-"""What operators do, in any order: sensible or not. Each command is the product's own, asked as `engram cluster` asks it."""
+"""Operator actions in any order, sensible or not. Each command is the product's own, called as `engram cluster` calls it."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
@@ -20,7 +20,7 @@ COMMON_WEIGHT = 3
 
 
 class Operator:
-    """Gives commands, and shows the judge what was answered."""
+    """Issues commands and passes their responses to the `GuaranteeChecker`."""
 
     def __init__(self, world: "World", group: asyncio.TaskGroup) -> None:
         self._world = world
@@ -50,7 +50,7 @@ class Operator:
         )
 
     async def set_up(self) -> None:
-        """Set the machines up, as somebody would who has read half of the manual."""
+        """Configure and start the machines, sometimes with mistakes or omitted steps."""
         dice, machines = self._world.dice, self._world.machines
         self.configure_all_peers()
         if dice.chance(0.3):
@@ -63,7 +63,7 @@ class Operator:
             await self._submit("init", lambda cluster: cluster.initialize(), machines[0])
 
     async def run_random_command(self) -> None:
-        """Give a command."""
+        """Run one randomly chosen command."""
         command = self._world.dice.pick(self._commands)
         before = len(self._world.lines)
         await command()
@@ -170,7 +170,7 @@ class Operator:
             await self._start(machine)
 
     async def copy(self) -> None:
-        """Start a copy of a member's disk on another machine that reaches it, for a while."""
+        """Briefly run a copy of a member's disk on another machine that can reach the member."""
         first, second = self._world.dice.sample(self._world.machines, 2)
         state = first.disk.state
         if (
@@ -209,7 +209,7 @@ class Operator:
     # Settings.
 
     async def move(self) -> None:
-        """Start some machines with other addresses."""
+        """Restart some machines with new addresses."""
         world = self._world
         moved = world.dice.sample(world.machines, 1 + world.dice.below(len(world.machines)))
         for machine in moved:
@@ -223,7 +223,7 @@ class Operator:
             await self._start(machine)
 
     async def name_others(self) -> None:
-        """Write any others into CLUSTER_PEERS."""
+        """Set one machine's CLUSTER_PEERS to a random subset of the other machines."""
         world = self._world
         machine = world.dice.pick(world.machines)
         others = [one for one in world.machines if one is not machine]
@@ -248,7 +248,7 @@ class Operator:
             await self._start(machine)
 
     def configure_all_peers(self) -> None:
-        """Let CLUSTER_PEERS name all others, on each machine."""
+        """Set each machine's CLUSTER_PEERS to all the other machines."""
         machines = self._world.machines
         for machine in machines:
             others = {one.node_id: one.address for one in machines if one.node_id is not None}
@@ -273,7 +273,7 @@ class Operator:
             self._world.checker.on_refused("config", refusal)
 
     async def _run_standalone(self, machine: SimulatedMachine) -> None:
-        """Let a node run standalone for a moment, and somebody write to it."""
+        """Run a node standalone briefly, and write to it."""
         own_id, machine.node_id = machine.node_id, None
         await self._start(machine)
         process = machine.running
@@ -290,7 +290,10 @@ class Operator:
         machine.disk = InMemoryDisk()
 
     async def _submit(self, name: str, command: ClusterCommand, machine: SimulatedMachine | None = None) -> None:
-        """Ask any node that runs, and whichever it names. Who has waited long enough goes on; the node does, too."""
+        """Send a command to `machine` or a random running node, following redirects.
+
+        After a random timeout the operator moves on, while the node continues with the command.
+        """
         world = self._world
         machines = [machine for machine in world.machines if machine.running is not None]
         if not machines:
@@ -322,7 +325,7 @@ class Operator:
                 return
 
     def _find_leader(self, process: SimulatedProcess) -> SimulatedMachine | None:
-        """Return who leads, as a node says when it sends somebody there."""
+        """Return the machine that `process` would redirect to as the leader."""
         address = None if process.cluster is None else process.cluster.leader_http_address()
         return next((machine for machine in self._world.machines if machine.http_address == address), None)
 

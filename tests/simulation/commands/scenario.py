@@ -1,4 +1,4 @@
-"""A day of commands: any of them in any order, then all is put right, and what was promised must be there."""
+"""One run of operator commands: issue them in random order, repair the cluster, then check that the guarantees held."""
 
 import asyncio
 
@@ -16,7 +16,7 @@ CHECK_INTERVAL_S = 1.0
 
 
 def run_scenario(world: World) -> None:
-    """Live through one day; raises a Foul if anything is not as it should be."""
+    """Run one scenario; raise `InvariantViolation` if a guarantee is violated."""
     try:
         run_in_virtual_time(_run_scenario(world))
     except BaseExceptionGroup as errors:
@@ -52,7 +52,7 @@ async def _issue_commands(world: World, operator: Operator) -> None:
 
 
 async def _repair_cluster(world: World, operator: Operator) -> None:
-    """Let every machine run with its own settings, and all reach each other."""
+    """Heal the network and run every machine with its correct settings."""
     world.record_step("all is put right")
     world.network.heal()
     before = {machine.number: machine.node_id for machine in world.machines}
@@ -73,7 +73,7 @@ async def _restart(machine: SimulatedMachine) -> None:
 
 
 async def _wait_until_healthy(world: World) -> None:
-    """Wait until all that can serve does, and takes writes."""
+    """Wait until every node that is able to serve does so, then check that the leaders accept writes."""
     problems = ["nobody has looked"]
     loop = asyncio.get_running_loop()
     until_s = loop.time() + RECOVERY_S_MAX

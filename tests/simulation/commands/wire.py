@@ -1,7 +1,7 @@
-"""The connections between nodes, with the manners of gRPC: see engram/log/wire/grpc_io.py, whose place this takes.
+"""Simulated connections between nodes that behave like gRPC. They replace engram/log/wire/grpc_io.py.
 
-Streams keep their order. Where the network is cut they stand still, and both ends hear of it when the keep-alive has run
-out; where a process ends, the other end hears of it at once.
+Streams preserve order. Across a cut link they stall, and both ends get an error when the keep-alive expires. When a
+process exits, the other end gets an error immediately.
 """
 
 import asyncio
@@ -21,11 +21,11 @@ from tests.simulation.seeded_random import SeededRandom
 KEEP_ALIVE_S = 7.0
 CONNECT_S = 1.0
 RETRY_S = 0.2
-"""How often it is looked whether a cut network is whole again."""
+"""The interval between checks whether a cut link has healed."""
 
 
 class Host:
-    """Where a process runs: the end of its connections."""
+    """The network endpoint of one process."""
 
     def __init__(self, number: int) -> None:
         self.number = number
@@ -33,11 +33,11 @@ class Host:
 
 
 CURRENT_HOST: ContextVar[Host] = ContextVar("HERE")
-"""The host whose process runs now."""
+"""The host of the process that is currently running."""
 
 
 class _AbortedError(Exception):
-    """The handler refused."""
+    """The handler refused the stream."""
 
 
 class _StreamDirection:
@@ -50,7 +50,7 @@ class _StreamDirection:
 
 
 class FakeOutgoingStream:
-    """A stream between two processes; the client's end, as `engram.log.wire.grpc_io.OutgoingStream` has it, is the link itself."""
+    """A stream between two processes. It also acts as the client's end, like `engram.log.wire.grpc_io.OutgoingStream`."""
 
     def __init__(self, network: "FakeGrpcNetwork", client: Host, address: str, method: str) -> None:
         self.client = client
@@ -100,7 +100,7 @@ class FakeOutgoingStream:
             raise self._end
 
     def close_from_client(self) -> None:
-        """Close the connection: the server hears of it."""
+        """Close the stream from the client's end, and notify the server."""
         if self._task is not None and not self.is_closed:
             self._schedule_delivery(self._to_server, partial(_cancel, self._task))
         self.end(StreamError("CANCELLED: closed here"))
@@ -108,7 +108,7 @@ class FakeOutgoingStream:
     # The server's end.
 
     async def read_from_client(self) -> bytes | None:
-        """Return the next frame of the client."""
+        """Return the next frame from the client."""
         return await self._to_server.arrived.get()
 
     def write_to_client(self, frame: bytes) -> None:
@@ -116,11 +116,11 @@ class FakeOutgoingStream:
         self._schedule_delivery(self._to_client, lambda: self._to_client.arrived.put_nowait(frame))
 
     def close(self, error: StreamError | None) -> None:
-        """End the stream from the server's end; the client hears of it behind all that it was sent."""
+        """Close the stream from the server's end. The client is notified after all frames that were already sent."""
         self._schedule_delivery(self._to_client, lambda: self.end(error))
 
     def end(self, error: StreamError | None) -> None:
-        """Let the client know that it is over."""
+        """Mark the stream as closed, and notify the client."""
         if self.is_closed:
             return
         self.is_closed, self._end = True, error
@@ -131,7 +131,7 @@ class FakeOutgoingStream:
             asyncio.get_running_loop().call_soon(callback)
 
     def abort(self) -> None:
-        """End it at both ends."""
+        """Break the stream at both ends."""
         if self._task is not None:
             self._task.cancel()
         self.end(StreamError("UNAVAILABLE: the connection broke"))
@@ -154,7 +154,7 @@ def _cancel(task: asyncio.Task[None]) -> None:
 
 
 class FakeIncomingStream:
-    """The server's end of a link, as `engram.log.wire.grpc_io.IncomingStream` is one."""
+    """The server's end of a stream, like `engram.log.wire.grpc_io.IncomingStream`."""
 
     certificate_node_ids = None
 
@@ -173,7 +173,7 @@ class FakeIncomingStream:
 
 
 class FakeGrpcServer:
-    """What listens at an address, as `engram.log.wire.grpc_io.Server` does."""
+    """A server that listens at an address, like `engram.log.wire.grpc_io.GrpcServer`."""
 
     def __init__(
         self,
@@ -207,7 +207,7 @@ class FakeGrpcServer:
             await asyncio.wait(tasks)
 
     def serve(self, method: str, incoming: FakeIncomingStream) -> asyncio.Task[None]:
-        """Let a stream be taken, in this process."""
+        """Start the handler of an incoming stream in the server's process."""
         task = asyncio.get_running_loop().create_task(
             self._run_stream_handler(self._streams[method], incoming), context=self._context()
         )
@@ -216,7 +216,7 @@ class FakeGrpcServer:
         return task
 
     async def handle_unary(self, method: str, request: bytes) -> bytes:
-        """Return the answer of this process to a request."""
+        """Handle a unary request in the server's process and return the response."""
         response = await asyncio.get_running_loop().create_task(
             self._call_handler(self._unary_handlers[method], request), context=self._context()
         )
@@ -248,7 +248,7 @@ class FakeGrpcServer:
 
 
 class FakeGrpcNetwork:
-    """All connections, and what is cut."""
+    """All connections, and the links that are cut."""
 
     def __init__(self, dice: SeededRandom, latency_s: float) -> None:
         self.listening: dict[str, FakeGrpcServer] = {}
@@ -259,26 +259,26 @@ class FakeGrpcNetwork:
         self._cuts = 0
 
     def delay_s(self) -> float:
-        """Return how long something is on its way."""
+        """Return a random one-way latency."""
         return self._latency_s * (0.5 + self._dice.random())
 
     def is_cut(self, one: Host, other: Host) -> bool:
-        """Return whether nothing gets from one to the other."""
+        """Return whether the link between two hosts is cut."""
         return frozenset({one.number, other.number}) in self._cut
 
     def cut(self, one: int, other: int) -> None:
-        """Let nothing through between two places."""
+        """Block all traffic between two machines."""
         self._cuts += 1
         pair = frozenset({one, other})
         self._cut[pair] = self._cuts
         asyncio.get_running_loop().call_later(KEEP_ALIVE_S, self._abort_cut_links, pair, self._cuts)
 
     def heal(self) -> None:
-        """Let everything through again."""
+        """Restore all links."""
         self._cut.clear()
 
     def kill(self, host: Host) -> None:
-        """Break what a process had open, which is no more."""
+        """Mark a process as dead, remove its listeners and abort its streams."""
         host.is_alive = False
         for address in [address for address, server in self.listening.items() if server.host is host]:
             del self.listening[address]
@@ -286,7 +286,7 @@ class FakeGrpcNetwork:
             link.abort()
 
     async def connect(self, client: Host, address: str) -> FakeGrpcServer:
-        """Return who listens at an address; raises StreamError if nobody does."""
+        """Return the server that listens at `address`; raise `StreamError` if there is none or it is unreachable."""
         try:
             async with asyncio.timeout(CONNECT_S):
                 await asyncio.sleep(self.delay_s())
@@ -310,7 +310,7 @@ class FakeGrpcNetwork:
     async def call_unary(
         self, address: str, method: str, request: bytes, timeout_s: float, _node_id: int, _tls: None
     ) -> bytes:
-        """Return the answer to a request, as `engram.log.wire.grpc_io.call_unary` does."""
+        """Send a request and return the response, as `engram.log.wire.grpc_io.call_unary` does."""
         client = CURRENT_HOST.get()
         try:
             async with asyncio.timeout(timeout_s):
@@ -325,7 +325,7 @@ class FakeGrpcNetwork:
 
     @contextmanager
     def patch_transport(self) -> Iterator[None]:
-        """Let nodes talk over this network."""
+        """Patch the product's transport to use this network."""
         with ExitStack() as stack:
             stack.enter_context(patch.object(transport, "dial", self.dial))
             stack.enter_context(patch.object(transport, "call_unary", self.call_unary))

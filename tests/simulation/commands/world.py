@@ -1,4 +1,4 @@
-"""One seed: some machines, the commands that an operator gives, clients that write, and a network that fails."""
+"""The simulation of one seed: machines, an operator's commands, clients that write, and a faulty network."""
 
 import asyncio
 import random
@@ -20,7 +20,7 @@ WRITE_TIMEOUT_S = 3.0
 
 
 class World:
-    """What there is."""
+    """The machines, the network and the checker of one run."""
 
     def __init__(self, seed: int) -> None:
         self.dice = SeededRandom(seed)
@@ -33,29 +33,29 @@ class World:
         )
         self.replaces_lost_disks = dice.chance(0.5)
         self.has_copies = SeededRandom(seed + 1).chance(0.3)
-        """Whether the day ends with a disk that is copied. By dice of its own, so that older seeds repeat what they found."""
+        """Whether the run ends by copying a disk. Uses a separate generator, so that older seeds still reproduce their bugs."""
         self.machines = [SimulatedMachine(number, self) for number in range(1, 4 + dice.chance(0.3))]
         self.lines: list[str] = []
-        """What was done, and what became of it."""
+        """The steps taken, with their outcomes."""
         self._names = 0
         self._writes = 0
 
     def new_random(self) -> random.Random:
-        """Return chance for a process."""
+        """Return a seeded random generator for a process."""
         return random.Random(self.dice.below(2**50))
 
     def new_store_id(self) -> str:
-        """Return a name that nothing else has."""
+        """Return a unique store id."""
         self._names += 1
         return f"store-{self._names}"
 
     def record_step(self, line: str) -> None:
-        """Note what happened."""
+        """Append a timestamped step to `lines`."""
         self.lines.append(f"{asyncio.get_running_loop().time():7.2f} s  {line}")
 
     @contextmanager
     def patch_environment(self) -> Iterator[None]:
-        """Let nodes live in this world: its network, and its names."""
+        """Make nodes use the simulated network and seeded UUIDs."""
         with (
             self.network.patch_transport(),
             patch.object(uuid, "uuid4", lambda: uuid.UUID(int=self.dice.below(2**50), version=4)),
@@ -63,7 +63,7 @@ class World:
             yield
 
     async def write_for_ever(self) -> None:
-        """Be a client."""
+        """Act as a client that keeps writing to random nodes."""
         while True:
             await asyncio.sleep(THINK_S * 2 * self.dice.random())
             process = self.dice.pick(self.machines).running
@@ -71,20 +71,20 @@ class World:
                 await self.write(process)
 
     async def write(self, process: SimulatedProcess) -> bool:
-        """Write something new; return whether it was acknowledged."""
+        """Write a new entry; return whether it was acknowledged."""
         self._writes += 1
         writing = process.spawn(self._write(process, b"%d" % self._writes))
         await asyncio.wait([writing])
         return not writing.cancelled() and writing.result()
 
     async def check_periodically(self) -> None:
-        """Look at all nodes, again and again."""
+        """Check all nodes at a fixed interval."""
         while True:
             self.check_nodes()
             await asyncio.sleep(0.5)
 
     def check_nodes(self) -> None:
-        """Look at all nodes; raises a Foul if anything is wrong."""
+        """Check all nodes; raise `InvariantViolation` if a guarantee is violated."""
         for machine in self.machines:
             process = machine.process
             if process is None or not process.is_alive:
