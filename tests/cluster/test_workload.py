@@ -17,7 +17,7 @@ from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import GuaranteeViolationError, Workload, WorkloadOptions
 from tests.server_process import find_free_port
 
-HABITS = WorkloadOptions(writers=3, pause_s=0.001, timeout_s=0.5, batch_share=0.3, read_every_s=0.005)
+OPTIONS = WorkloadOptions(writers=3, pause_s=0.001, timeout_s=0.5, batch_share=0.3, read_every_s=0.005)
 
 Answering = Callable[[str], Awaitable[bytes]]
 """Takes the first line of a request, returns the response."""
@@ -62,9 +62,9 @@ async def hanging(line: str) -> bytes:
 
 
 async def write_some(
-    ports: dict[int, int], *, but_by: tuple[int, ...] = (), habits: WorkloadOptions = HABITS
+    ports: dict[int, int], *, but_by: tuple[int, ...] = (), options: WorkloadOptions = OPTIONS
 ) -> Workload:
-    async with Workload(ports, random.Random(1), habits) as workload:
+    async with Workload(ports, random.Random(1), options) as workload:
         for _ in range(20):
             await workload.wait_written(perf_counter(), excluded_ids=but_by, within_s=10)
     return workload
@@ -75,7 +75,7 @@ async def test_workload_detects_loss_and_crash_loses_nothing(tmp_path: Path) -> 
     node = Node(1, tmp_path, port=find_free_port(), raft_port=find_free_port(), announced_port=0)
     await asyncio.to_thread(node.start)
     try:
-        async with Workload({1: node.port}, random.Random(1), HABITS) as workload:
+        async with Workload({1: node.port}, random.Random(1), OPTIONS) as workload:
             await workload.wait_written(perf_counter(), excluded_ids=(), within_s=10)
             node.signal(signal.SIGKILL)
             await node.wait_ended()
@@ -98,9 +98,9 @@ async def test_a_node_that_refuses_is_left_for_another() -> None:
 
 
 async def test_a_node_that_hangs_is_left_for_another_in_time() -> None:
-    habits = WorkloadOptions(writers=2, pause_s=0.001, timeout_s=0.2, batch_share=0)
+    options = WorkloadOptions(writers=2, pause_s=0.001, timeout_s=0.2, batch_share=0)
     async with fake_node(hanging) as one, fake_node(accepting) as other:
-        workload = await write_some({1: one, 2: other}, habits=habits)
+        workload = await write_some({1: one, 2: other}, options=options)
 
     assert {done.node_id for done in workload.acknowledgements()} == {2}
     assert workload.outcomes()["no answer"] > 0
@@ -128,7 +128,7 @@ async def test_nodes_that_redirect_to_one_another_are_no_endless_loop() -> None:
     async with fake_node(redirecting) as one, fake_node(redirecting) as other:
         redirect_ports.append(one)
         with pytest.raises(ExceptionGroup) as caught:
-            async with Workload({1: one, 2: other}, random.Random(1), HABITS) as workload:
+            async with Workload({1: one, 2: other}, random.Random(1), OPTIONS) as workload:
                 await workload.wait_written(perf_counter(), excluded_ids=(), within_s=0.2)
 
     assert caught.group_contains(WaitTimeoutError)

@@ -65,18 +65,18 @@ class _FakeNodeProtocol(asyncio.Protocol):
 @asynccontextmanager
 async def serving(node: Node) -> AsyncIterator[int]:
     """Serve one fake node and yield its port."""
-    ears: list[_FakeNodeProtocol] = []
+    protocols: list[_FakeNodeProtocol] = []
 
     def listen() -> _FakeNodeProtocol:
-        ears.append(_FakeNodeProtocol(node))
-        return ears[-1]
+        protocols.append(_FakeNodeProtocol(node))
+        return protocols[-1]
 
     server = await asyncio.get_running_loop().create_server(listen, "127.0.0.1", 0)
     try:
         yield server.sockets[0].getsockname()[1]
     finally:
         server.close()
-        for ear in ears:
+        for ear in protocols:
             if ear.transport is not None:
                 ear.transport.abort()
         await server.wait_closed()

@@ -14,15 +14,15 @@ from tests.linearizability.run import PLAN, record_history
 from tests.linearizability.wgl import Verdict
 
 PATIENT = replace(PLAN, heartbeat_ms=50, election_ms=300)
-HABITS = WorkloadOptions(timeout_s=1.0)
+OPTIONS = WorkloadOptions(timeout_s=1.0)
 
 
 @pytest.mark.drill
 @pytest.mark.timeout(180)
 async def test_a_history_under_faults_is_linearizable_and_one_of_local_reads_is_not(tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, PATIENT) as cluster:
-        history, problem = await record_history(cluster, "mix", 7, HABITS)
-        stale, stale_problem = await record_history(cluster, "partition-follower", 8, replace(HABITS, level=LOCAL))
+        history, problem = await record_history(cluster, "mix", 7, OPTIONS)
+        stale, stale_problem = await record_history(cluster, "partition-follower", 8, replace(OPTIONS, level=LOCAL))
 
     assert (problem, stale_problem) == ("", "")
     judgement = check_history(history.operations)

@@ -119,9 +119,7 @@ class Client:
         world = self.world
         self._number = world.next_number()
         self._data = (
-            None
-            if world.dice.chance(world.scenario.read_share)
-            else world.model.build_command(self._number, world.dice)
+            None if world.rng.chance(world.scenario.read_share) else world.model.build_command(self._number, world.rng)
         )
         self._redirects = 0
         self._send_request()
@@ -136,7 +134,7 @@ class Client:
         """Send one more write."""
         self.is_stopped = False
         self._number = self.world.next_number()
-        self._data = self.world.model.build_command(self._number, self.world.dice)
+        self._data = self.world.model.build_command(self._number, self.world.rng)
         self._send_request()
 
     def on_success(self, attempt: RequestAttempt) -> None:
@@ -149,12 +147,12 @@ class Client:
         world = self.world
         if world.network.is_calm:
             return
-        world.schedule(1 + world.dice.below(THINK_US), self.start_request)
+        world.schedule(1 + world.rng.below(THINK_US), self.start_request)
 
     def on_refusal(self, attempt: RequestAttempt) -> None:
         """Schedule a retry if the refused attempt is the current one."""
         if attempt is self._attempt:
-            self._schedule_retry(self.world.dice.below(THINK_US))
+            self._schedule_retry(self.world.rng.below(THINK_US))
 
     def _schedule_retry(self, delay_us: int) -> None:
         self._attempt = None
@@ -168,8 +166,8 @@ class Client:
         world = self.world
         node = world.nodes.get(self._target)
         if node is None or not node.is_up or node.paused_until_us > world.now_us:
-            self._target = world.dice.pick(world.ids)
-            self._schedule_retry(world.dice.below(THINK_US))
+            self._target = world.rng.pick(world.ids)
+            self._schedule_retry(world.rng.below(THINK_US))
             return
         attempt = self._attempt = RequestAttempt(self, self._number, len(world.checker.committed))
         world.schedule(world.scenario.client_timeout_us, self._on_timeout, attempt)
@@ -184,11 +182,11 @@ class Client:
         leader_id = node.raw.raft.leader_id if node.is_up else NO_NODE
         self._redirects += 1
         is_lost = leader_id in {NO_NODE, node.id} or self._redirects % REDIRECTS_MAX == 0
-        self._target = world.dice.pick(world.ids) if is_lost else leader_id
-        self._schedule_retry(world.dice.below(THINK_US) if is_lost else 1000)
+        self._target = world.rng.pick(world.ids) if is_lost else leader_id
+        self._schedule_retry(world.rng.below(THINK_US) if is_lost else 1000)
 
     def _on_timeout(self, attempt: RequestAttempt) -> None:
         """Retry at a random node with the same id, because the outcome of the attempt is unknown."""
         if attempt is self._attempt and not self.is_stopped:
-            self._target = self.world.dice.pick(self.world.ids)
+            self._target = self.world.rng.pick(self.world.ids)
             self._schedule_retry(0)

@@ -22,17 +22,17 @@ class Nemesis:
 
     def __init__(self, world: "World") -> None:
         self._world = world
-        self._dice = world.dice
+        self._rng = world.rng
         self._is_stopped = False
         self._bursts = 0
 
     def start(self) -> None:
         """Start injecting faults."""
-        self._world.schedule(self._dice.below(2 * self._world.scenario.fault_interval_us), self._inject_fault)
+        self._world.schedule(self._rng.below(2 * self._world.scenario.fault_interval_us), self._inject_fault)
 
     def _inject_fault(self, _: object) -> None:
         if not self._is_stopped:
-            getattr(self, self._dice.pick(self._world.scenario.fault_names))()
+            getattr(self, self._rng.pick(self._world.scenario.fault_names))()
             self.start()
 
     def stop(self) -> None:
@@ -46,7 +46,7 @@ class Nemesis:
             disk.write_us = 500
             disk.hung_until_us = disk.full_until_us = 0
             disk.is_failing = False
-            node.clock_rate = 0.9 + 0.2 * self._dice.random()
+            node.clock_rate = 0.9 + 0.2 * self._rng.random()
             node.paused_until_us = min(node.paused_until_us, world.now_us)
             node.restart()
 
@@ -57,33 +57,33 @@ class Nemesis:
 
     def crash_many(self) -> None:
         ids = self._world.ids
-        self._kill([self._world.nodes[node_id] for node_id in self._dice.sample(ids, 1 + self._dice.below(len(ids)))])
+        self._kill([self._world.nodes[node_id] for node_id in self._rng.sample(ids, 1 + self._rng.below(len(ids)))])
 
     def _kill(self, nodes: Sequence["Node"]) -> None:
         for node in nodes:
             node.crash()
-            self._world.schedule(self._dice.below(6 * ELECTION_US), node.restart)
-            if self._dice.chance(0.7):
+            self._world.schedule(self._rng.below(6 * ELECTION_US), node.restart)
+            if self._rng.chance(0.7):
                 self._break_connections(node)
 
     def pause(self) -> None:
         node = self._pick_node()
-        node.paused_until_us = self._world.now_us + self._dice.below(4 * ELECTION_US)
+        node.paused_until_us = self._world.now_us + self._rng.below(4 * ELECTION_US)
 
     def clock(self) -> None:
         node = self._pick_node()
-        node.clock_rate = 0.5 + 1.5 * self._dice.random()
+        node.clock_rate = 0.5 + 1.5 * self._rng.random()
 
     # Links.
 
     def split(self) -> None:
         """Cut the cluster in two."""
         ids = self._world.ids
-        part = set(self._dice.sample(ids, 1 + self._dice.below(len(ids) - 1)))
+        part = set(self._rng.sample(ids, 1 + self._rng.below(len(ids) - 1)))
         self._cut({(one, other) for one in ids for other in ids if (one in part) is not (other in part)})
 
     def isolate(self) -> None:
-        node = self._world.leader() if self._dice.chance(0.6) else None
+        node = self._world.leader() if self._rng.chance(0.6) else None
         alone = self._pick_node().id if node is None else node.id
         self._cut({(one, other) for one in self._world.ids for other in self._world.ids if alone in {one, other}})
 
@@ -94,13 +94,13 @@ class Nemesis:
         kinds = (
             {(alone, other) for other in ids},
             {(other, alone) for other in ids},
-            {(one, other) for one in ids for other in ids if self._dice.chance(0.3)},
+            {(one, other) for one in ids for other in ids if self._rng.chance(0.3)},
         )
-        self._cut(self._dice.pick(kinds))
+        self._cut(self._rng.pick(kinds))
 
     def bridge(self) -> None:
         """Cut the cluster in two, except for one node that both halves can reach."""
-        ids = self._dice.sample(self._world.ids, len(self._world.ids))
+        ids = self._rng.sample(self._world.ids, len(self._world.ids))
         middle, half = ids[0], set(ids[1 : 1 + len(ids) // 2])
         self._cut(
             {
@@ -112,10 +112,10 @@ class Nemesis:
         )
 
     def _cut(self, links: set[tuple[int, int]]) -> None:
-        if self._dice.chance(0.7):
+        if self._rng.chance(0.7):
             self._world.network.cut.clear()
         self._world.network.cut |= {link for link in links if link[0] != link[1]}
-        if self._dice.chance(0.3):
+        if self._rng.chance(0.3):
             for node_id in self._world.ids:
                 self._break_connections(self._world.nodes[node_id], only_cut=True)
 
@@ -125,18 +125,18 @@ class Nemesis:
         if leader is None:
             return
         others = [node_id for node_id in world.ids if node_id != leader.id]
-        stranded = {leader.id, *self._dice.sample(others, self._dice.below(2 + len(others) // 2))}
+        stranded = {leader.id, *self._rng.sample(others, self._rng.below(2 + len(others) // 2))}
         world.network.cut = {
             (one, other) for one in world.ids for other in world.ids if (one in stranded) is not (other in stranded)
         }
-        if self._dice.chance(0.5):
+        if self._rng.chance(0.5):
             for node_id in sorted(stranded):
-                world.nodes[node_id].disk.write_us = self._dice.pick((10_000, 100_000))
+                world.nodes[node_id].disk.write_us = self._rng.pick((10_000, 100_000))
         self.burst()
-        if self._dice.chance(0.5):
+        if self._rng.chance(0.5):
             for node_id in world.ids:
                 self._break_connections(world.nodes[node_id], only_cut=True)
-        world.schedule(self._dice.below(6 * ELECTION_US), lambda _: self.heal())
+        world.schedule(self._rng.below(6 * ELECTION_US), lambda _: self.heal())
 
     def heal(self) -> None:
         self._world.network.cut.clear()
@@ -148,7 +148,7 @@ class Nemesis:
         """Notify the other nodes, after a short random delay, that their connection to `node` is lost."""
         for other_id in self._world.ids:
             if other_id != node.id and (not only_cut or (node.id, other_id) in self._world.network.cut):
-                self._world.schedule(self._dice.below(50_000), self._report_connection_lost, (other_id, node.id))
+                self._world.schedule(self._rng.below(50_000), self._report_connection_lost, (other_id, node.id))
 
     def _report_connection_lost(self, pair: tuple[int, int]) -> None:
         node = self._world.nodes[pair[0]]
@@ -158,16 +158,16 @@ class Nemesis:
     # Disks.
 
     def slow_disk(self) -> None:
-        self._pick_node().disk.write_us = self._dice.pick((500, 10_000, 100_000, 400_000))
+        self._pick_node().disk.write_us = self._rng.pick((500, 10_000, 100_000, 400_000))
 
     def hung_disk(self) -> None:
-        self._pick_node().disk.hung_until_us = self._world.now_us + self._dice.below(3_000_000)
+        self._pick_node().disk.hung_until_us = self._world.now_us + self._rng.below(3_000_000)
 
     def failing_sync(self) -> None:
         self._pick_node().disk.is_failing = True
 
     def full_disk(self) -> None:
-        self._pick_node().disk.full_until_us = self._world.now_us + self._dice.below(4 * ELECTION_US)
+        self._pick_node().disk.full_until_us = self._world.now_us + self._rng.below(4 * ELECTION_US)
 
     def replace_disk(self) -> None:
         """Give a non-member a new disk. If all nodes are members, propose to remove one instead."""
@@ -176,7 +176,7 @@ class Nemesis:
         if not non_members:
             self._propose([Change(ChangeKind.REMOVE, self._pick_node().id)])
             return
-        self._replace_disk(self._dice.pick(non_members))
+        self._replace_disk(self._rng.pick(non_members))
 
     def come_back(self, node_id: int = 0) -> None:
         """Remove a node, give it a new disk and add it again, within one term if all goes well."""
@@ -185,10 +185,10 @@ class Nemesis:
         if node_id in _member_ids(members):
             self._propose([Change(ChangeKind.REMOVE, node_id)])
         elif self._replace_disk(node_id):
-            self._propose([Change(self._dice.pick((ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER)), node_id)])
+            self._propose([Change(self._rng.pick((ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER)), node_id)])
             return
-        if self._dice.chance(0.9) and not self._is_stopped:
-            self._world.schedule(self._dice.below(ELECTION_US), lambda _: self.come_back(node_id))
+        if self._rng.chance(0.9) and not self._is_stopped:
+            self._world.schedule(self._rng.below(ELECTION_US), lambda _: self.come_back(node_id))
 
     def _replace_disk(self, node_id: int) -> bool:
         world = self._world
@@ -200,7 +200,7 @@ class Nemesis:
         node.applied_ever = 0
         if node.machine is not None:
             node.machine.on_wipe()
-        world.schedule(self._dice.below(ELECTION_US), node.restart)
+        world.schedule(self._rng.below(ELECTION_US), node.restart)
         return True
 
     def _is_permanently_removed(self, node_id: int) -> bool:
@@ -237,21 +237,21 @@ class Nemesis:
             kinds = (ChangeKind.REMOVE, ChangeKind.REMOVE, ChangeKind.ADD_LEARNER)
         else:
             kinds = (ChangeKind.ADD_LEARNER, ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER)
-        changes = [Change(self._dice.pick(kinds), node_id)]
+        changes = [Change(self._rng.pick(kinds), node_id)]
         self._propose(changes)
-        if self._dice.chance(0.2):  # and back again, at once, in the same term
-            self._world.schedule(self._dice.below(100_000), lambda _: self._propose([Change(kinds[0], node_id)]))
+        if self._rng.chance(0.2):  # and back again, at once, in the same term
+            self._world.schedule(self._rng.below(100_000), lambda _: self._propose([Change(kinds[0], node_id)]))
 
     def joint_change(self) -> None:
         kinds = (ChangeKind.ADD_VOTER, ChangeKind.ADD_VOTER, ChangeKind.ADD_LEARNER, ChangeKind.REMOVE)
-        ids = self._dice.sample(self._world.ids, 1 + self._dice.below(3))
-        transition = self._dice.pick((Transition.AUTO, Transition.JOINT_IMPLICIT, Transition.JOINT_EXPLICIT))
-        self._propose([Change(self._dice.pick(kinds), node_id) for node_id in ids], transition)
+        ids = self._rng.sample(self._world.ids, 1 + self._rng.below(3))
+        transition = self._rng.pick((Transition.AUTO, Transition.JOINT_IMPLICIT, Transition.JOINT_EXPLICIT))
+        self._propose([Change(self._rng.pick(kinds), node_id) for node_id in ids], transition)
         if transition is Transition.JOINT_EXPLICIT:
-            self._world.schedule(self._dice.below(500_000), self.leave_joint)
-        if self._dice.chance(0.5):  # no time is worse for another leader, or for a handover that comes to nothing
-            fault = self._dice.pick((self.strand, self.isolate, self.transfer, self.rivals))
-            self._world.schedule(self._dice.below(50_000), lambda _: None if self._is_stopped else fault())
+            self._world.schedule(self._rng.below(500_000), self.leave_joint)
+        if self._rng.chance(0.5):  # no time is worse for another leader, or for a handover that comes to nothing
+            fault = self._rng.pick((self.strand, self.isolate, self.transfer, self.rivals))
+            self._world.schedule(self._rng.below(50_000), lambda _: None if self._is_stopped else fault())
 
     def leave_joint(self, _: object = None) -> None:
         """Leave a joint configuration that is not left automatically."""
@@ -281,9 +281,9 @@ class Nemesis:
 
     def rivals(self) -> None:
         """Make some nodes campaign at the same time, even if they know a leader."""
-        for node_id in self._dice.sample(self._world.ids, 1 + self._dice.below(3)):
+        for node_id in self._rng.sample(self._world.ids, 1 + self._rng.below(3)):
             node = self._world.nodes[node_id]
-            if self._dice.chance(0.7):
+            if self._rng.chance(0.7):
                 self._run_if_up(node, lambda node: node.run_action(lambda raw: raw.forget_leader()))
             self._run_if_up(node, lambda node: node.run_action(lambda raw: raw.campaign()))
 
@@ -292,7 +292,7 @@ class Nemesis:
         leader = self._world.leader() or self._pick_node()
         if about == leader.id:
             return
-        if self._dice.chance(0.5):
+        if self._rng.chance(0.5):
             self._run_if_up(leader, lambda node: node.run_action(lambda raw: raw.report_unreachable(about)))
         else:
             self._run_if_up(leader, lambda node: node.run_action(lambda raw: raw.report_snapshot(about, ok=False)))
@@ -305,16 +305,16 @@ class Nemesis:
         leader = self._world.leader()
         if leader is None:
             return
-        numbers = [self._world.next_number() for _ in range(1 + self._dice.below(20))]
-        payloads = [self._world.model.build_command(number, self._dice) for number in numbers]
-        if self._dice.chance(0.3):
+        numbers = [self._world.next_number() for _ in range(1 + self._rng.below(20))]
+        payloads = [self._world.model.build_command(number, self._rng) for number in numbers]
+        if self._rng.chance(0.3):
             self._run_if_up(leader, lambda node: node.run_action(lambda raw: raw.propose(*payloads)))
             return
         for data in payloads:
             self._run_if_up(leader, lambda node, data=data: node.run_action(lambda raw: raw.propose(data)))  # type: ignore[misc]
 
     def _pick_node(self) -> "Node":
-        return self._world.nodes[self._dice.pick(self._world.ids)]
+        return self._world.nodes[self._rng.pick(self._world.ids)]
 
     def _run_if_up(self, node: "Node", action: "Callable[[Node], object]") -> None:
         if node.is_up and node.paused_until_us <= self._world.now_us:

@@ -26,7 +26,7 @@ _TERM_BITS = 24
 _FROM_LEADER = frozenset({MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT, MessageType.TIMEOUT_NOW})
 
 
-class InvariantViolation(Exception):  # noqa: N818 - what a referee calls
+class InvariantViolation(Exception):  # noqa: N818 - the usual term
     """An invariant does not hold."""
 
 

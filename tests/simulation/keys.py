@@ -24,8 +24,8 @@ class ApiKeyModel:
     """Tracks which keys are valid. It has its own random generator, so that it does not change runs that use no keys."""
 
     def __init__(self, seed: int) -> None:
-        self._dice = SeededRandom(seed + 1)
-        self._are_used = seed > KEYLESS_SEED_MAX and self._dice.chance(0.5)
+        self._rng = SeededRandom(seed + 1)
+        self._are_used = seed > KEYLESS_SEED_MAX and self._rng.chance(0.5)
         self._created_count = 0
         self._valid_ids: set[str] = set()
         self._revoked_at: dict[str, int] = {}
@@ -36,9 +36,9 @@ class ApiKeyModel:
         """Return the command, usually attributed to a key, or replace it with the creation or revocation of a key."""
         if not self._are_used:
             return events
-        dice = self._dice
-        key_id = f"k{max(1, self._created_count - dice.below(RECENT_KEYS))}"
-        if dice.chance(0.08) or not self._created_count:
+        rng = self._rng
+        key_id = f"k{max(1, self._created_count - rng.below(RECENT_KEYS))}"
+        if rng.chance(0.08) or not self._created_count:
             self._created_count += 1
             key_event = KeyMade(
                 session_id="",
@@ -49,9 +49,9 @@ class ApiKeyModel:
                 rights=["write"],
             )
             return [key_event]
-        if dice.chance(0.08):
+        if rng.chance(0.08):
             return [KeyRevoked(session_id="", at_ms=number, key_id=key_id)]
-        return attribute_to_key(events, key_id) if dice.chance(0.7) else events
+        return attribute_to_key(events, key_id) if rng.chance(0.7) else events
 
     def on_committed(self, index: int, events: Sequence[Event], verdicts: Sequence[Verdict]) -> None:
         """Check that an entry takes effect if its key is valid at its index, and is refused entirely otherwise."""

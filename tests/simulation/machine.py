@@ -20,7 +20,7 @@ KEYS = 4
 class ReferenceModel(Protocol):
     """The expected result of the committed log."""
 
-    def build_command(self, number: int, dice: "SeededRandom") -> bytes:
+    def build_command(self, number: int, rng: "SeededRandom") -> bytes:
         """Return the payload of a new command with the unique id `number`."""
 
     def on_committed(self, entry: Entry) -> None:
@@ -65,9 +65,9 @@ class CountingModel:
         self._indexes_by_key: dict[int, list[int]] = {}
         self._erased: set[int] = set()
 
-    def build_command(self, number: int, dice: "SeededRandom") -> bytes:
-        kind = b"d" if dice.chance(0.08) else b"w"
-        return b"%b %d %d %b" % (kind, number, dice.below(KEYS), b"x" * dice.pick((0, 0, 20, 150)))
+    def build_command(self, number: int, rng: "SeededRandom") -> bytes:
+        kind = b"d" if rng.chance(0.08) else b"w"
+        return b"%b %d %d %b" % (kind, number, rng.below(KEYS), b"x" * rng.pick((0, 0, 20, 150)))
 
     def on_committed(self, entry: Entry) -> None:
         if entry.kind is not EntryKind.NORMAL or not entry.data:

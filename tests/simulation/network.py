@@ -93,12 +93,12 @@ class Network:
             return
         scenario = world.scenario
         if self.is_calm:
-            world.schedule(self._in_order_us(message, 300 + world.dice.below(700)), self.deliver, envelope)
+            world.schedule(self._in_order_us(message, 300 + world.rng.below(700)), self.deliver, envelope)
             return
-        if scenario.loss and world.dice.chance(scenario.loss):
+        if scenario.loss and world.rng.chance(scenario.loss):
             return
         world.schedule(self._delay_us(message), self.deliver, envelope)
-        if scenario.duplication and world.dice.chance(scenario.duplication):
+        if scenario.duplication and world.rng.chance(scenario.duplication):
             world.schedule(self._delay_us(message), self.deliver, envelope)
 
     def messages_in_flight(self) -> list[Message]:
@@ -107,10 +107,10 @@ class Network:
 
     def _delay_us(self, message: Message) -> int:
         world = self._world
-        scenario, dice = world.scenario, world.dice
-        delay_us = scenario.latency_us + dice.below(scenario.jitter_us)
-        if scenario.straggling and dice.chance(scenario.straggling):
-            return delay_us + dice.below(STRAGGLER_US)
+        scenario, rng = world.scenario, world.rng
+        delay_us = scenario.latency_us + rng.below(scenario.jitter_us)
+        if scenario.straggling and rng.chance(scenario.straggling):
+            return delay_us + rng.below(STRAGGLER_US)
         return self._in_order_us(message, delay_us) if scenario.is_ordered else delay_us
 
     def _in_order_us(self, message: Message, delay_us: int) -> int:
@@ -169,7 +169,7 @@ class Network:
         self._world.schedule(self._hop_us(), self._offer_snapshot, transfer)
 
     def _hop_us(self) -> int:
-        return 300 if self.is_calm else self._world.scenario.latency_us + self._world.dice.below(20_000)
+        return 300 if self.is_calm else self._world.scenario.latency_us + self._world.rng.below(20_000)
 
     def _is_broken(self, transfer: SnapshotTransfer) -> bool:
         message = transfer.message
@@ -221,7 +221,7 @@ class Network:
     def _is_aborted(self, transfer: SnapshotTransfer) -> bool:
         receiver_id = transfer.message.to
         receiver = self._world.nodes[receiver_id]
-        is_torn_off = not self.is_calm and self._world.dice.chance(self._world.scenario.loss)
+        is_torn_off = not self.is_calm and self._world.rng.chance(self._world.scenario.loss)
         return (
             is_torn_off
             or self._receiving.get(receiver_id) is not transfer
@@ -231,9 +231,9 @@ class Network:
 
     def _deliver_snapshot(self, transfer: SnapshotTransfer) -> None:
         self._world.nodes[transfer.message.to].receive(transfer.message)
-        if not self.is_calm and self._world.dice.chance(0.3):
-            self._world.schedule(self._world.dice.below(STRAGGLER_US), self._redeliver_snapshot, transfer)
-        is_response_lost = not self.is_calm and self._world.dice.chance(self._world.scenario.loss)
+        if not self.is_calm and self._world.rng.chance(0.3):
+            self._world.schedule(self._world.rng.below(STRAGGLER_US), self._redeliver_snapshot, transfer)
+        is_response_lost = not self.is_calm and self._world.rng.chance(self._world.scenario.loss)
         self._finish_transfer(transfer, is_ok=not is_response_lost)
 
     def _redeliver_snapshot(self, transfer: SnapshotTransfer) -> None:

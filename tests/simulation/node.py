@@ -110,7 +110,7 @@ class Node:
         self._must_sync = self._base_due = False
         self._write_started_us = self._writing = None
         self._pending = PendingRequests()
-        self.raw = RawNode(scenario.build_raft_config(self.id, disk, self._world.dice, applied=self.applied_index))
+        self.raw = RawNode(scenario.build_raft_config(self.id, disk, self._world.rng, applied=self.applied_index))
         self._world.checker.on_boot(self)
         for entry in disk.membership_changes(self.applied_index):
             self._change_members(entry)
@@ -120,7 +120,7 @@ class Node:
         if self.membership.voters == {self.id}:
             self.raw.campaign()
         self.settle()
-        self._world.schedule(self._world.dice.below(TICK_US), self.tick, incarnation)
+        self._world.schedule(self._world.rng.below(TICK_US), self.tick, incarnation)
 
     def crash(self) -> None:
         """Kill the process immediately."""
@@ -351,7 +351,7 @@ class Node:
             return
         self._applies.append(message)
         if len(self._applies) == 1:
-            self._world.schedule(self._world.dice.below(self._scenario.write_us), self._apply_next, self.incarnation)
+            self._world.schedule(self._world.rng.below(self._scenario.write_us), self._apply_next, self.incarnation)
 
     def _apply_next(self, incarnation: int) -> None:
         if incarnation != self.incarnation:
@@ -362,16 +362,16 @@ class Node:
             return
         self._apply(self._applies.popleft())
         if self._applies:
-            world.schedule(world.dice.below(self._scenario.write_us), self._apply_next, incarnation)
+            world.schedule(world.rng.below(self._scenario.write_us), self._apply_next, incarnation)
         self.settle()
 
     def _apply(self, message: Message) -> None:
-        referee = self._world.checker
+        checker = self._world.checker
         for entry in message.entries:
             if entry.index <= max(self.applied_index, self._covered_index):
-                referee.on_skipped_by_snapshot(self, entry)
+                checker.on_skipped_by_snapshot(self, entry)
                 continue
-            referee.on_apply(self, entry)
+            checker.on_apply(self, entry)
             self.applied_index = entry.index
             if entry.kind is not EntryKind.NORMAL:
                 self._change_members(entry)

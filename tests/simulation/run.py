@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from tests.simulation.commands.scenario import run_scenario
-from tests.simulation.commands.world import World as Commanded
+from tests.simulation.commands.world import World as CommandWorld
 from tests.simulation.healing import heal_and_check_recovery
 from tests.simulation.trace import Trace
 from tests.simulation.world import World
@@ -59,7 +59,7 @@ def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False
 
 def run_commands(seed: int) -> SeedResult:
     """Run one seed of randomly ordered operator commands to its end or its first failure."""
-    world, failure = Commanded(seed), ""
+    world, failure = CommandWorld(seed), ""
     try:
         run_scenario(world)
     except Exception as error:  # noqa: BLE001 - as above

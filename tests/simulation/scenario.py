@@ -88,12 +88,12 @@ class Scenario:
     client_timeout_us: int
     """How long a client waits for a response before it tries another node."""
 
-    def build_raft_config(self, node_id: int, storage: Storage, dice: SeededRandom, *, applied: int) -> RaftConfig:
+    def build_raft_config(self, node_id: int, storage: Storage, rng: SeededRandom, *, applied: int) -> RaftConfig:
         """Return the configuration of a node's Raft core for this scenario."""
         return RaftConfig(
             id=node_id,
             storage=storage,
-            rng=dice,
+            rng=rng,
             election_ticks=ELECTION_TICKS,
             heartbeat_ticks=HEARTBEAT_TICKS,
             applied=applied,
@@ -106,40 +106,40 @@ class Scenario:
         )
 
 
-def draw_scenario(dice: SeededRandom, *, moves: int | None = None) -> Scenario:
-    """Return a random scenario drawn from `dice`."""
-    size = dice.pick((1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7))
-    spares = dice.below(8 - size) if size > 1 else 2 + dice.below(3)
-    is_fair = dice.chance(0.15)
+def draw_scenario(rng: SeededRandom, *, moves: int | None = None) -> Scenario:
+    """Return a random scenario drawn from `rng`."""
+    size = rng.pick((1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7))
+    spares = rng.below(8 - size) if size > 1 else 2 + rng.below(3)
+    is_fair = rng.chance(0.15)
     return Scenario(
-        moves=moves or dice.pick((500, 700, 1000, 1400, 2000, 3000)),
+        moves=moves or rng.pick((500, 700, 1000, 1400, 2000, 3000)),
         size=size,
         spares=spares if size + spares >= 3 else 3 - size,
-        starts_on_one_node=dice.chance(0.3),
-        loss=dice.pick((0.0, 0.0, 0.01, 0.05, 0.2)),
-        duplication=dice.pick((0.0, 0.0, 0.02, 0.1)),
-        latency_us=dice.pick((300, 1000, 3000, 10_000)),
-        jitter_us=dice.pick((200, 2000, 10_000, 40_000)),
-        straggling=dice.pick((0.0, 0.0, 0.01, 0.03)),
-        is_ordered=dice.chance(0.4),
-        write_us=dice.pick((500, 2000, 10_000, 40_000)),
-        clock_rate_min=1.0 if is_fair else dice.pick((0.5, 0.8, 1.0)),
-        clock_rate_max=1.0 if is_fair else dice.pick((1.0, 1.25, 2.0)),
-        fault_interval_us=dice.pick((50_000, 100_000, 200_000, 400_000)),
-        fault_names=_draw_fault_names(dice),
-        is_apply_slow=dice.chance(0.4),
-        snapshot_threshold=dice.pick((3, 10, 30, 1000)),
-        window_bytes=dice.pick((1, 2000, 10_000, 1_000_000)),
-        inflight_messages_max=dice.pick((1, 2, 4, 64)),
-        message_bytes_max=dice.pick((0, 100, 100, 100_000)),
-        applying_bytes_max=dice.pick((1, 100, UNLIMITED)),
-        uncommitted_bytes_max=dice.pick((200, UNLIMITED, UNLIMITED)),
-        clients=dice.between(1, 4),
-        read_share=dice.pick((0.1, 0.3, 0.8)),
-        client_timeout_us=dice.pick((100_000, 400_000, 1_500_000)),
+        starts_on_one_node=rng.chance(0.3),
+        loss=rng.pick((0.0, 0.0, 0.01, 0.05, 0.2)),
+        duplication=rng.pick((0.0, 0.0, 0.02, 0.1)),
+        latency_us=rng.pick((300, 1000, 3000, 10_000)),
+        jitter_us=rng.pick((200, 2000, 10_000, 40_000)),
+        straggling=rng.pick((0.0, 0.0, 0.01, 0.03)),
+        is_ordered=rng.chance(0.4),
+        write_us=rng.pick((500, 2000, 10_000, 40_000)),
+        clock_rate_min=1.0 if is_fair else rng.pick((0.5, 0.8, 1.0)),
+        clock_rate_max=1.0 if is_fair else rng.pick((1.0, 1.25, 2.0)),
+        fault_interval_us=rng.pick((50_000, 100_000, 200_000, 400_000)),
+        fault_names=_draw_fault_names(rng),
+        is_apply_slow=rng.chance(0.4),
+        snapshot_threshold=rng.pick((3, 10, 30, 1000)),
+        window_bytes=rng.pick((1, 2000, 10_000, 1_000_000)),
+        inflight_messages_max=rng.pick((1, 2, 4, 64)),
+        message_bytes_max=rng.pick((0, 100, 100, 100_000)),
+        applying_bytes_max=rng.pick((1, 100, UNLIMITED)),
+        uncommitted_bytes_max=rng.pick((200, UNLIMITED, UNLIMITED)),
+        clients=rng.between(1, 4),
+        read_share=rng.pick((0.1, 0.3, 0.8)),
+        client_timeout_us=rng.pick((100_000, 400_000, 1_500_000)),
     )
 
 
-def _draw_fault_names(dice: SeededRandom) -> tuple[str, ...]:
-    share = dice.pick((0.2, 0.4, 0.7, 1.0))
-    return tuple(fault_name for fault_name in FAULT_NAMES if dice.chance(share)) or ("crash",)
+def _draw_fault_names(rng: SeededRandom) -> tuple[str, ...]:
+    share = rng.pick((0.2, 0.4, 0.7, 1.0))
+    return tuple(fault_name for fault_name in FAULT_NAMES if rng.chance(share)) or ("crash",)

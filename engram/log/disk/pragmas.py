@@ -15,7 +15,7 @@ SETTINGS = (
     Pragma(
         "fullfsync", 1
     ),  # the same on macOS, where fdatasync leaves it in the drive's cache; elsewhere without effect
-    Pragma("wal_autocheckpoint", 4 * CHECKPOINT_FRAMES),  # when nobody calls `checkpoint_wal`, as during an erasure
+    Pragma("wal_autocheckpoint", 4 * CHECKPOINT_FRAMES),  # when nobody calls `checkpoint_if_due`, as during an erasure
     Pragma("secure_delete", 1),
     Pragma("cache_size", -16_000),
     Pragma("temp_store", 2),  # memory: a temporary file would keep erased data

@@ -1,6 +1,6 @@
 """A single-threaded Raft cluster with simulated disks, a network that the test controls, and a safety checker.
 
-Nothing happens by itself: every step is a method call. After each step the `Referee` checks the nodes, so a safety
+Nothing happens by itself: every step is a method call. After each step the `SafetyChecker` checks the nodes, so a safety
 violation fails the test at the step that causes it, whatever the test is about.
 """
 
@@ -80,7 +80,7 @@ class Cluster:
         self.messages: list[Message] = []
         self.cut: set[tuple[int, int]] = set()
         """Pairs (from, to) whose messages are lost."""
-        self.referee = Referee()
+        self.checker = SafetyChecker()
         self.nodes: dict[int, Node] = {}
         for node_id in range(1, size + 1):
             self.boot(node_id, MemoryStorage(conf_state=members))
@@ -164,7 +164,7 @@ class Cluster:
             if entry.index <= node.covered_index:
                 continue
             assert entry.index == node.applied_index + 1, "applied out of order"
-            self.referee.applied(node, entry)
+            self.checker.applied(node, entry)
             node.applied_index = entry.index
             if entry.kind is not EntryKind.NORMAL:
                 change = decode_conf_change(entry)
@@ -258,7 +258,7 @@ class Cluster:
             if response.to == node.id:
                 self.do(node.id, lambda raw, response=response: raw.step(response))  # type: ignore[misc]
             else:
-                self.referee.sent(node, response)
+                self.checker.sent(node, response)
                 self.messages.append(response)
         self._look(node)
         self._take(node)
@@ -275,15 +275,15 @@ class Cluster:
                 elif message.to == LOCAL_APPLY_THREAD:
                     node.applies.append(message)
                 else:
-                    self.referee.sent(node, message)
+                    self.checker.sent(node, message)
                     self.messages.append(message)
 
     def _look(self, node: Node) -> None:
         invariants.check(node.raft)
-        self.referee.look(node, self.nodes)
+        self.checker.look(node, self.nodes)
 
 
-class Referee:
+class SafetyChecker:
     """Records leaders, votes and applied entries across nodes, and fails the test when a Raft safety property is violated."""
 
     def __init__(self) -> None:

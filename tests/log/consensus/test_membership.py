@@ -81,7 +81,7 @@ def test_a_second_change_is_refused_while_the_first_is_under_way() -> None:
     cluster.settle()
 
     assert members(cluster, 1).incoming == {1, 2}
-    assert [entry.kind for entry in cluster.referee.committed.values()] == [
+    assert [entry.kind for entry in cluster.checker.committed.values()] == [
         EntryKind.NORMAL,
         EntryKind.CONF_CHANGE_V2,
         EntryKind.NORMAL,
@@ -117,7 +117,7 @@ def test_several_changes_go_through_a_joint_configuration_that_is_left_by_itself
     cluster.pass_time(2)
 
     assert [members(cluster, node_id) for node_id in (1, 4, 5)] == [MemberConfig(incoming=frozenset({1, 4, 5}))] * 3
-    kinds = [entry.kind for entry in cluster.referee.committed.values()]
+    kinds = [entry.kind for entry in cluster.checker.committed.values()]
     assert kinds.count(EntryKind.CONF_CHANGE_V2) == 2
 
 
@@ -130,7 +130,7 @@ def test_a_joint_configuration_is_left_once_however_much_is_applied_meanwhile() 
 
     cluster.settle()
 
-    data = [entry.data for entry in cluster.referee.committed.values() if entry.kind is EntryKind.NORMAL]
+    data = [entry.data for entry in cluster.checker.committed.values() if entry.kind is EntryKind.NORMAL]
     assert data == [b"", *[b"x"] * 4]
     assert cluster[1].raft.log.last_index == 7
     assert members(cluster, 1) == MemberConfig(incoming=frozenset({1, 2}), learners=frozenset({3}))
@@ -212,7 +212,7 @@ def test_a_new_leader_leaves_a_joint_configuration_that_was_applied_before_once_
     cluster.settle()
     cluster.pass_time(1)
 
-    kinds = [entry.kind for entry in cluster.referee.committed.values()]
+    kinds = [entry.kind for entry in cluster.checker.committed.values()]
     assert kinds == [EntryKind.NORMAL, EntryKind.CONF_CHANGE_V2]  # nobody but the leader, and once
     assert [members(cluster, node_id) for node_id in (1, 2, 4)] == [
         MemberConfig(incoming=frozenset({1, 2}), learners=frozenset({4}))
@@ -296,7 +296,7 @@ def test_a_change_that_does_not_fit_the_membership_is_refused_by_the_leader(unfi
     cluster.do(1, lambda raw: raw.propose_conf_change(unfit))
     cluster.settle()
 
-    assert [entry.kind for entry in cluster.referee.committed.values()] == [EntryKind.NORMAL] * 2
+    assert [entry.kind for entry in cluster.checker.committed.values()] == [EntryKind.NORMAL] * 2
 
 
 def test_a_joint_configuration_is_not_entered_twice_not_even_by_an_empty_change() -> None:
@@ -576,7 +576,7 @@ def test_of_several_entries_only_the_changes_are_refused() -> None:
     )
     cluster.settle()
 
-    committed = [(entry.kind, entry.data) for entry in cluster.referee.committed.values()]
+    committed = [(entry.kind, entry.data) for entry in cluster.checker.committed.values()]
     assert committed[1:] == [(EntryKind.NORMAL, b"x"), (EntryKind.NORMAL, b""), (EntryKind.NORMAL, b"y")]
 
 

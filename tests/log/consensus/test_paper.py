@@ -422,7 +422,7 @@ def test_inconsistency_lowers_next_index_and_tries_again() -> None:
 
 @pytest.mark.parametrize("seed", range(30))
 def test_at_most_one_leader_is_elected_in_a_term_however_the_votes_fall(seed: int) -> None:
-    """The referee compares all leaders that there ever are."""
+    """The checker compares all leaders that there ever are."""
     cluster = Cluster(5, configure=BARE, rng=random.Random(seed))
     for _ in range(3):
         for node_id in cluster.nodes:

@@ -160,7 +160,7 @@ def interrupted_change(seed: int) -> Cluster:
 
 @pytest.mark.parametrize("seed", range(40))
 def test_at_no_point_can_the_old_and_the_new_configuration_decide_unilaterally(seed: int) -> None:
-    """Should both, the referee sees two entries applied in one place."""
+    """Should both, the checker sees two entries applied in one place."""
     cluster = interrupted_change(seed)
 
     for node_id in cluster.rng.sample(sorted(cluster.nodes), 5):

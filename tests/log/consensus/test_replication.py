@@ -94,7 +94,7 @@ def test_what_is_proposed_is_applied_by_all() -> None:
     cluster.pass_time(1)
 
     assert [node.applied_index for node in cluster.nodes.values()] == [6, 6, 6]
-    assert [cluster.referee.committed[index].data for index in range(2, 7)] == [b"0", b"1", b"2", b"3", b"4"]
+    assert [cluster.checker.committed[index].data for index in range(2, 7)] == [b"0", b"1", b"2", b"3", b"4"]
 
 
 def test_new_leader_appends_an_empty_entry_of_its_term() -> None:
@@ -102,7 +102,7 @@ def test_new_leader_appends_an_empty_entry_of_its_term() -> None:
 
     cluster.elect(1)
 
-    assert cluster.referee.committed == {1: Entry(1, 1)}
+    assert cluster.checker.committed == {1: Entry(1, 1)}
 
 
 def test_an_entry_of_an_older_term_is_not_committed_by_counting() -> None:
@@ -189,7 +189,7 @@ def test_an_entry_that_was_not_committed_gives_way_to_that_of_a_newer_leader() -
     cluster.pass_time(3)
 
     assert cluster[1].log() == cluster[2].log()
-    assert [entry.data for entry in cluster.referee.committed.values()] == [b"", b"", b"kept"]
+    assert [entry.data for entry in cluster.checker.committed.values()] == [b"", b"", b"kept"]
 
 
 def test_a_proposal_is_the_last_entry_of_the_leaders_term() -> None:
@@ -600,7 +600,7 @@ def test_a_follower_passes_a_proposal_on() -> None:
     assert cluster.propose(2, b"x")
     cluster.settle()
 
-    assert cluster.referee.committed[2].data == b"x"
+    assert cluster.checker.committed[2].data == b"x"
 
 
 def test_a_follower_that_must_not_pass_proposals_on_drops_them() -> None:
@@ -630,7 +630,7 @@ def test_what_is_proposed_together_is_sent_together_and_keeps_its_order() -> Non
     cluster.settle()
 
     assert sent == [[b"a", b"b", b"c"]]
-    assert [cluster.referee.committed[index].data for index in (2, 3, 4)] == [b"a", b"b", b"c"]
+    assert [cluster.checker.committed[index].data for index in (2, 3, 4)] == [b"a", b"b", b"c"]
 
 
 def test_what_is_proposed_together_is_dropped_together() -> None:

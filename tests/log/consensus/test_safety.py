@@ -1,6 +1,6 @@
 """Clusters on a bad day: lost, late and doubled messages, crashes, cut networks, slow disks, changing members.
 
-The referee of `cluster` watches every move; the tests here only see to it that a lot happens, and that the cluster
+The checker of `cluster` watches every move; the tests here only see to it that a lot happens, and that the cluster
 recovers when the day is over. A failure names its seed, and a seed repeats it.
 """
 
@@ -98,7 +98,7 @@ class BadDay:
     def read(self) -> None:
         context = b"read %d" % len(self.reads)
         # Whatever anyone could know by now must be in what is read.
-        self.reads[context] = max(self.cluster.referee.committed, default=0)
+        self.reads[context] = max(self.cluster.checker.committed, default=0)
         self.cluster.do(self.someone(), lambda raw: raw.read_index(context))
 
     def lose_patience(self) -> None:
@@ -199,7 +199,7 @@ def test_cluster_recovers_from_random_faults(seed: int) -> None:
     assert cluster.propose(leader.id, b"still here")
     index = leader.raft.log.last_index
     cluster.pass_time(3)
-    assert cluster.referee.committed[index].data == b"still here"
+    assert cluster.checker.committed[index].data == b"still here"
     assert not leader.raft.tracker.members.is_joint
     for node_id in leader.raft.tracker.progress:
         assert cluster[node_id].raft.log.committed == leader.raft.log.committed

@@ -80,9 +80,9 @@ class FakeDatabase:
 
     path = Path("log.db")
 
-    def __init__(self, disk: InMemoryDisk, dice: SeededRandom, latency_s: float) -> None:
+    def __init__(self, disk: InMemoryDisk, rng: SeededRandom, latency_s: float) -> None:
         self._connection = disk.connection
-        self._dice = dice
+        self._rng = rng
         self._latency_s = latency_s
         self._host = CURRENT_HOST.get()
 
@@ -90,8 +90,8 @@ class FakeDatabase:
         return function(self._connection)
 
     async def transact(self, function: Callable[[Connection], T], *, after: Callable[[], None] = lambda: None) -> T:
-        latency_s = self._latency_s * self._dice.random()
-        if self._dice.chance(0.5):  # a crash meanwhile, and there is nothing of it
+        latency_s = self._latency_s * self._rng.random()
+        if self._rng.chance(0.5):  # a crash meanwhile, and there is nothing of it
             try:
                 await asyncio.sleep(latency_s)
             except asyncio.CancelledError:
@@ -269,7 +269,7 @@ class SimulatedProcess(Host):
         if is_alone and opened.state.cluster_id:
             raise ConfigError("the log belongs to a cluster: set NODE_ID and RAFT_ADDR")
         log = ObservedLog(
-            cast("Database", FakeDatabase(machine.disk, machine.world.dice, machine.world.flush_s)), opened, None
+            cast("Database", FakeDatabase(machine.disk, machine.world.rng, machine.world.flush_s)), opened, None
         )
         log.join_listener = machine.world.checker
         return log
@@ -330,7 +330,7 @@ class SimulatedMachine:
         async def batches() -> Any:
             yield entries
 
-        database = cast("Database", FakeDatabase(self.disk, self.world.dice, 0))
+        database = cast("Database", FakeDatabase(self.disk, self.world.rng, 0))
         await restore.write_entries(database, restore.build_initial_state(self.node_id or STANDALONE_ID), batches())
 
     async def _recover(self) -> RecoveryResult:
@@ -338,7 +338,7 @@ class SimulatedMachine:
         if self.node_id is None or state is None:
             raise ConfigError("NODE_ID and RAFT_ADDR are not set: recover a node with the settings that it ran with")
         opened = startup.load_for_writing(self.disk.connection, state, TAIL_CACHE_BYTES_MAX)
-        log = SqliteLog(cast("Database", FakeDatabase(self.disk, self.world.dice, 0)), opened, None)
+        log = SqliteLog(cast("Database", FakeDatabase(self.disk, self.world.rng, 0)), opened, None)
         own = Member(address=self.address, http_address=self.http_address, store_id=state.store_id)
         return await recover_cluster(log, own, self.peers)
 

@@ -51,20 +51,20 @@ class Operator:
 
     async def set_up(self) -> None:
         """Configure and start the machines, sometimes with mistakes or omitted steps."""
-        dice, machines = self._world.dice, self._world.machines
+        rng, machines = self._world.rng, self._world.machines
         self.configure_all_peers()
-        if dice.chance(0.3):
+        if rng.chance(0.3):
             await self.name_others()
         for machine in machines:
-            if machine.number == 1 and dice.chance(0.7):
+            if machine.number == 1 and rng.chance(0.7):
                 await self._run_standalone(machine)
             await self._start(machine)
-        if dice.chance(0.7):
+        if rng.chance(0.7):
             await self._submit("init", lambda cluster: cluster.initialize(), machines[0])
 
     async def run_random_command(self) -> None:
         """Run one randomly chosen command."""
-        command = self._world.dice.pick(self._commands)
+        command = self._world.rng.pick(self._commands)
         before = len(self._world.lines)
         await command()
         if len(self._world.lines) == before:
@@ -77,7 +77,7 @@ class Operator:
 
     async def add(self) -> None:
         world = self._world
-        machine = world.dice.pick(world.machines)
+        machine = world.rng.pick(world.machines)
         node_id = machine.node_id or 1
 
         async def add(cluster: Cluster) -> None:
@@ -89,7 +89,7 @@ class Operator:
         await self._submit(f"add {node_id} {machine.address}", add)
 
     async def remove(self) -> None:
-        node_id = self._world.dice.pick(self._world.machines).node_id or 1
+        node_id = self._world.rng.pick(self._world.machines).node_id or 1
 
         async def remove(cluster: Cluster) -> None:
             members = cluster.status().members
@@ -100,13 +100,13 @@ class Operator:
         await self._submit(f"remove {node_id}", remove)
 
     async def change(self) -> None:
-        dice = self._world.dice
-        retain = dice.chance(0.5)
+        rng = self._world.rng
+        retain = rng.chance(0.5)
 
         async def change(cluster: Cluster) -> None:
             members = [member.node_id for member in cluster.status().members]
             if members:
-                new_voters = sorted(dice.sample(members, 1 + dice.below(len(members))))
+                new_voters = sorted(rng.sample(members, 1 + rng.below(len(members))))
                 await cluster.change_membership(new_voters, retain=retain)
 
         await self._submit("change the voters", change)
@@ -128,50 +128,50 @@ class Operator:
             await self._start(machine)
 
     async def restart(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         await machine.stop()
         await self._start(machine)
 
     async def stop(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         await machine.stop()
         self._world.record_step(f"stop {machine.number}")
 
     async def kill(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         machine.kill()
         self._world.record_step(f"kill {machine.number}")
 
     async def back_up(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         state = machine.disk.state
         if state is not None and state.commit:
             self._backups.append(machine.disk.read(0, state.commit))
             self._world.record_step(f"back up {machine.number}, up to {state.commit}")
 
     async def restore(self) -> None:
-        dice = self._world.dice
+        rng = self._world.rng
         if not self._backups:
             await self.back_up()
         if not self._backups:
             return
-        backup = dice.pick(self._backups)
-        for machine in dice.sample(self._world.machines, 1 + dice.below(len(self._world.machines))):
+        backup = rng.pick(self._backups)
+        for machine in rng.sample(self._world.machines, 1 + rng.below(len(self._world.machines))):
             await self._wipe_disk(machine)
             await machine.restore(backup)
             self._world.record_step(f"restore {machine.number}, up to {backup[-1].index}")
             await self._start(machine)
 
     async def wipe(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         await self._wipe_disk(machine)
         self._world.record_step(f"empty the disk of {machine.number}")
-        if self._world.dice.chance(0.8):
+        if self._world.rng.chance(0.8):
             await self._start(machine)
 
     async def copy(self) -> None:
         """Briefly run a copy of a member's disk on another machine that can reach the member."""
-        first, second = self._world.dice.sample(self._world.machines, 2)
+        first, second = self._world.rng.sample(self._world.machines, 2)
         state = first.disk.state
         if (
             state is None
@@ -193,7 +193,7 @@ class Operator:
         await self._start(second)
 
     async def recover(self) -> None:
-        machine = self._world.dice.pick(self._world.machines)
+        machine = self._world.rng.pick(self._world.machines)
         await machine.stop()
         before = machine.disk.state
         try:
@@ -211,12 +211,12 @@ class Operator:
     async def move(self) -> None:
         """Restart some machines with new addresses."""
         world = self._world
-        moved = world.dice.sample(world.machines, 1 + world.dice.below(len(world.machines)))
+        moved = world.rng.sample(world.machines, 1 + world.rng.below(len(world.machines)))
         for machine in moved:
             await machine.stop()
             self._moves += 1
             machine.address = f"10.0.{self._moves}.{machine.number}:4000"
-        if world.dice.chance(0.7):
+        if world.rng.chance(0.7):
             self.configure_all_peers()
         for machine in moved:
             world.record_step(f"move {machine.number} to {machine.address}")
@@ -225,9 +225,9 @@ class Operator:
     async def name_others(self) -> None:
         """Set one machine's CLUSTER_PEERS to a random subset of the other machines."""
         world = self._world
-        machine = world.dice.pick(world.machines)
+        machine = world.rng.pick(world.machines)
         others = [one for one in world.machines if one is not machine]
-        some = world.dice.sample(others, world.dice.below(len(others) + 1))
+        some = world.rng.sample(others, world.rng.below(len(others) + 1))
         machine.peers = {one.node_id or 1: one.address for one in some if one.node_id != machine.node_id}
         world.record_step(f"CLUSTER_PEERS of {machine.number}: {sorted(machine.peers)}")
         if machine.running is not None:
@@ -237,12 +237,12 @@ class Operator:
     async def rename(self) -> None:
         """Start a machine with another NODE_ID, or with none."""
         world = self._world
-        machine = world.dice.pick(world.machines)
+        machine = world.rng.pick(world.machines)
         await machine.stop()
         before = machine.node_id
-        machine.node_id = world.dice.pick((None, 1, 2, 3, 7))
+        machine.node_id = world.rng.pick((None, 1, 2, 3, 7))
         await self._start(machine)
-        if world.dice.chance(0.7):
+        if world.rng.chance(0.7):
             await machine.stop()
             machine.node_id = before
             await self._start(machine)
@@ -257,7 +257,7 @@ class Operator:
     # The network.
 
     async def cut(self) -> None:
-        one, other = self._world.dice.sample(self._world.machines, 2)
+        one, other = self._world.rng.sample(self._world.machines, 2)
         self._world.network.cut(one.number, other.number)
         self._world.record_step(f"cut {one.number} from {other.number}")
 
@@ -299,9 +299,9 @@ class Operator:
         if not machines:
             return
         task = self._group.create_task(
-            self._run_following_redirects(name, machine or world.dice.pick(machines), command)
+            self._run_following_redirects(name, machine or world.rng.pick(machines), command)
         )
-        await asyncio.wait([task], timeout=world.dice.pick((0.05, 2, 20, 60)))
+        await asyncio.wait([task], timeout=world.rng.pick((0.05, 2, 20, 60)))
 
     async def _run_following_redirects(self, name: str, machine: SimulatedMachine, command: ClusterCommand) -> None:
         for _ in range(REDIRECTS_MAX):

@@ -41,9 +41,9 @@ async def _run_scenario(world: World) -> None:
 
 async def _issue_commands(world: World, operator: Operator) -> None:
     await operator.set_up()
-    for _ in range(4 + world.dice.below(9)):
+    for _ in range(4 + world.rng.below(9)):
         await operator.run_random_command()
-        await asyncio.sleep(PAUSE_S * world.dice.random())
+        await asyncio.sleep(PAUSE_S * world.rng.random())
         world.check_nodes()
     if world.has_copies:
         await operator.copy()

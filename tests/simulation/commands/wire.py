@@ -250,17 +250,17 @@ class FakeGrpcServer:
 class FakeGrpcNetwork:
     """All connections, and the links that are cut."""
 
-    def __init__(self, dice: SeededRandom, latency_s: float) -> None:
+    def __init__(self, rng: SeededRandom, latency_s: float) -> None:
         self.listening: dict[str, FakeGrpcServer] = {}
         self.links: list[FakeOutgoingStream] = []
-        self._dice = dice
+        self._rng = rng
         self._latency_s = latency_s
         self._cut: dict[frozenset[int], int] = {}
         self._cuts = 0
 
     def delay_s(self) -> float:
         """Return a random one-way latency."""
-        return self._latency_s * (0.5 + self._dice.random())
+        return self._latency_s * (0.5 + self._rng.random())
 
     def is_cut(self, one: Host, other: Host) -> bool:
         """Return whether the link between two hosts is cut."""

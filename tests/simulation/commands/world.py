@@ -23,18 +23,18 @@ class World:
     """The machines, the network and the checker of one run."""
 
     def __init__(self, seed: int) -> None:
-        self.dice = SeededRandom(seed)
-        dice = self.dice
+        self.rng = SeededRandom(seed)
+        rng = self.rng
         self.checker = GuaranteeChecker()
-        self.network = FakeGrpcNetwork(dice, dice.pick((0.001, 0.005, 0.03)))
-        self.flush_s = dice.pick((0.001, 0.01, 0.05))
+        self.network = FakeGrpcNetwork(rng, rng.pick((0.001, 0.005, 0.03)))
+        self.flush_s = rng.pick((0.001, 0.01, 0.05))
         self.options = ReplicaOptions(
-            tick_s=0.1, heartbeat_ticks=2, election_ticks=8, snapshot_threshold=dice.pick((8, 30, 1000))
+            tick_s=0.1, heartbeat_ticks=2, election_ticks=8, snapshot_threshold=rng.pick((8, 30, 1000))
         )
-        self.replaces_lost_disks = dice.chance(0.5)
+        self.replaces_lost_disks = rng.chance(0.5)
         self.has_copies = SeededRandom(seed + 1).chance(0.3)
         """Whether the run ends by copying a disk. Uses a separate generator, so that older seeds still reproduce their bugs."""
-        self.machines = [SimulatedMachine(number, self) for number in range(1, 4 + dice.chance(0.3))]
+        self.machines = [SimulatedMachine(number, self) for number in range(1, 4 + rng.chance(0.3))]
         self.lines: list[str] = []
         """The steps taken, with their outcomes."""
         self._names = 0
@@ -42,7 +42,7 @@ class World:
 
     def new_random(self) -> random.Random:
         """Return a seeded random generator for a process."""
-        return random.Random(self.dice.below(2**50))
+        return random.Random(self.rng.below(2**50))
 
     def new_store_id(self) -> str:
         """Return a unique store id."""
@@ -58,15 +58,15 @@ class World:
         """Make nodes use the simulated network and seeded UUIDs."""
         with (
             self.network.patch_transport(),
-            patch.object(uuid, "uuid4", lambda: uuid.UUID(int=self.dice.below(2**50), version=4)),
+            patch.object(uuid, "uuid4", lambda: uuid.UUID(int=self.rng.below(2**50), version=4)),
         ):
             yield
 
     async def write_for_ever(self) -> None:
         """Act as a client that keeps writing to random nodes."""
         while True:
-            await asyncio.sleep(THINK_S * 2 * self.dice.random())
-            process = self.dice.pick(self.machines).running
+            await asyncio.sleep(THINK_S * 2 * self.rng.random())
+            process = self.rng.pick(self.machines).running
             if process is not None and process.takes_writes:
                 await self.write(process)
 
