@@ -22,7 +22,7 @@ def test_benchmarks_that_need_redis_report_the_skip(tmp_path: Path) -> None:
 
 def _run(name: str, *arguments: str, path: Path) -> str:
     """Run a benchmark, small, with nothing to find on `path`; return what it printed."""
-    command = [sys.executable, "-m", f"benchmarks.{name}", "--quick", *arguments]
+    command = [sys.executable, "-m", f"benchmarks.storage.{name}", "--quick", *arguments]
     environ = {**os.environ, "PATH": str(path), "COLUMNS": "120"}
     done = subprocess.run(command, cwd=PROJECT, env=environ, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr

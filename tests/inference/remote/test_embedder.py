@@ -139,7 +139,7 @@ async def test_each_text_gets_its_normalized_vector(embedder: OpenAIEmbedder) ->
 
 
 @pytest.mark.node
-def test_once_prepared_no_request_waits_for_an_import() -> None:
+def test_load_client_imports_the_sdk_before_any_request() -> None:
     program = """
 import asyncio, random, sys
 from engram.util.clock import SystemClock
@@ -149,7 +149,7 @@ embedder = OpenAIEmbedder(
     model="m", dimension=8, sends_dimension=True, base_url="http://127.0.0.1:9", api_key=None, clock=clock, rng=rng
 )
 before = "openai" in sys.modules
-asyncio.run(embedder.prepare())
+asyncio.run(embedder.load_client())
 print(before, "openai" in sys.modules)
 """
 
