@@ -10,6 +10,7 @@ EngramError
         ForbiddenError            the key does not permit this
         RateLimitedError          the tenant sends too many requests; retry
         QuotaError                the tenant has reached its quota
+        BudgetSpentError          the tenant has used the day's tokens of the chat model
     UnavailableError              retry, here or elsewhere; nothing was written
         NoLeaderError             no leader is known
             HandingOverError      this node is transferring its leadership
@@ -112,6 +113,12 @@ class QuotaError(RequestError):
     """The tenant has reached a quota. The message names what it limits, how much there is, and the limit."""
 
     code = "quota_reached"
+
+
+class BudgetSpentError(RequestError):
+    """The tenant has used the day's tokens of the chat model. The message names them, and the limit."""
+
+    code = "budget_spent"
 
 
 class UnavailableError(EngramError):

@@ -1,4 +1,4 @@
-"""Ids of sessions that engram creates itself: one for each namespace of documents, and one for the home of each user.
+"""Ids of sessions that engram creates itself: one for each namespace of documents, each user's home, and each tenant's learning.
 
 They begin with a control character, which no client's id or key prefix can contain. So a namespace or a home is never mistaken for a
 session of a client, and everything that works for sessions (erasure, history, export, quotas) works for them.
@@ -11,6 +11,9 @@ from typing import Final
 INTERNAL_ID_MARK: Final = "\x1f"
 _NAMESPACE_PREFIX: Final = f"{INTERNAL_ID_MARK}d"
 _HOME_PREFIX: Final = f"{INTERNAL_ID_MARK}u"
+
+LEARNING_SESSION_ID: Final = f"{INTERNAL_ID_MARK}l"
+"""Has a tenant's settings for learning, and its spending."""
 
 
 def namespace_session_id(labels: Sequence[str]) -> str:
@@ -36,7 +39,9 @@ def is_home_session(session_id: str) -> bool:
 
 
 def describe_session(session_id: str) -> str:
-    """Return a display name for a session: the client's id, the namespace's labels, or "home of a user"."""
+    """Return a display name for a session: the client's id, the namespace's labels, or what else it is."""
+    if session_id == LEARNING_SESSION_ID:
+        return "state of learning"
     labels = parse_namespace_labels(session_id)
     if labels is not None:
         return f"namespace {'.'.join(labels)}"
@@ -44,5 +49,5 @@ def describe_session(session_id: str) -> str:
 
 
 def is_client_session(session_id: str) -> bool:
-    """Return whether this is an ordinary session, whose id a client chose or received, and not a namespace or a home."""
+    """Return whether this is an ordinary session, whose id a client chose or received, and not one that engram creates."""
     return not session_id.startswith(INTERNAL_ID_MARK)

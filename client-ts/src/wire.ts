@@ -63,8 +63,8 @@ export interface EdgeView {
   valid_to: string | null;
   /** Whether it holds at `valid_at`. */
   current: boolean;
-  /** `client`: it was stated; `rules`: found in a message. */
-  by: "client" | "rules";
+  /** `client`: it was stated; `rules`, `model`: found in a message. */
+  by: "client" | "model" | "rules";
   sources: Array<Source>;
 }
 
@@ -409,7 +409,7 @@ export interface ContextChange {
 
 /** An item of a context, and where it comes from. */
 export interface Shown {
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
   /** Empty: it is the user's, whatever the session. */
   session_id: string;
@@ -435,7 +435,7 @@ export interface Context {
 
 /** A section of the text. `tokens` counts it within the text; all of them add up to the context's. */
 export interface Part {
-  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  name: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   items: Array<Item>;
 }
@@ -453,6 +453,8 @@ export interface Item {
   score?: number | null;
   similarity?: number | null;
   left_out_tokens?: number | null;
+  /** Of a note: the message that it comes from. */
+  message_id?: string | null;
   /** With `explain`: its first 300 characters. */
   excerpt?: string | null;
 }
@@ -460,7 +462,7 @@ export interface Item {
 /** A piece that is not shown. */
 export interface LeftOut {
   id: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
@@ -1092,6 +1094,147 @@ export interface UserKnowledgeView {
   entities: Array<EntityView>;
   edges: Array<EdgeView>;
   next_cursor?: string | null;
+}
+
+/** A page of notes, the last one recorded first. */
+export interface NoteList {
+  notes: Array<NoteView>;
+  next_cursor: string | null;
+}
+
+/** A fact about the user that a model has noted from one message. */
+export interface NoteView {
+  id: string;
+  text: string;
+  kind: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
+  /** The words of the message that say it. */
+  quote: string;
+  session_id: string;
+  message_id: string;
+  /** When the message was said. */
+  timestamp: string;
+  index: number;
+  /** Earlier notes that are no longer true because of it. */
+  replaces: Array<ReplacedNote>;
+  /** Null: the note is current. */
+  replaced_by: string | null;
+  /** `client`: its text was corrected. */
+  by: "client" | "model";
+  model: string;
+  /** False: the model failed its check, so the note is in no context. */
+  trusted: boolean;
+}
+
+/** A note that another one has replaced. */
+export interface ReplacedNote {
+  id: string;
+  text: string;
+}
+
+/** What to change in a note; omitted fields stay. */
+export interface NoteCorrection {
+  text?: string;
+  kind?: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
+  /** The earlier note that it replaces; null: none. */
+  replaces?: string | null;
+}
+
+/** The state of learning for a tenant. */
+export interface LearningStatus {
+  /** Null: the node has no chat model, and learns nothing. */
+  model: string | null;
+  check: ModelCheckView | null;
+  enabled: boolean;
+  instructions: string;
+  excluded_kinds: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
+  tokens_today: number;
+  tokens_per_day: number | null;
+  /** New ones that wait; only the leader knows. */
+  pending_messages: number | null;
+  /** Why nothing can be read at the moment; only the leader knows. */
+  waiting_for: string | null;
+}
+
+/** The result of the model's check. */
+export interface ModelCheckView {
+  /** `failed`: its notes are listed, but in no context. */
+  status: "failed" | "off" | "passed" | "pending";
+  /** For missed and wrong notes. */
+  points: number | null;
+  points_max: number;
+}
+
+/** What a tenant wants learned; omitted fields stay. */
+export interface LearningSettingsChange {
+  enabled?: boolean;
+  /** For the model, after its rules. */
+  instructions?: string;
+  /** Notes of these kinds are not recorded. */
+  excluded_kinds?: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
+}
+
+/** What a request to learn has achieved, and what is left. */
+export interface LearningProgress {
+  /** Those recorded meanwhile, oldest first; 1 000 at most. */
+  notes: Array<NoteView>;
+  /** User messages that are still unread: repeat to go on. */
+  pending_messages: number;
+  /** To read those. */
+  estimated_calls: number;
+  estimated_tokens: number;
+  /** Why nothing can be read at the moment. */
+  waiting_for: string | null;
+}
+
+/** A question about a user's memory. */
+export interface Question {
+  question: string;
+  /** Of the context that the model reads. */
+  max_tokens?: number;
+  /** What `last week` is relative to, in RFC 3339; else the clock. */
+  now?: string | null;
+}
+
+/** A model's answer from memory. */
+export interface AnswerView {
+  /** Empty if memory had nothing to read. */
+  answer: string;
+  /** Whether it has a valid citation; else do not rely on it. */
+  supported: boolean;
+  citations: Array<CitationView>;
+  usage: TokenUsageView;
+}
+
+/** Words of the memory that an answer rests on. */
+export interface CitationView {
+  /** Checked to be in the cited item. */
+  quote: string;
+  /** Of the context. */
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  /** Of the message, note, fact, statement or summary. */
+  id: string;
+  /** Null: of all conversations of the user. */
+  session_id: string | null;
+  /** The message, or the one that a note comes from. */
+  message_id: string | null;
+  timestamp: string;
+}
+
+/** The tokens of a call of the model. */
+export interface TokenUsageView {
+  input_tokens: number;
+  output_tokens: number;
+}
+
+/** A question about a session's memory. */
+export interface SessionQuestion {
+  question: string;
+  /** Of the context that the model reads. */
+  max_tokens?: number;
+  /** What `last week` is relative to, in RFC 3339; else the clock. */
+  now?: string | null;
+  /** Whose sessions memories come from. */
+  scope?: "agent" | "session" | "user";
 }
 
 /** A page of summaries. */

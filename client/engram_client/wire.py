@@ -96,7 +96,7 @@ class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     current: bool
     """Whether it holds at `valid_at`."""
     by: str
-    """`client`: it was stated; `rules`: found in a message."""
+    """`client`: it was stated; `rules`, `model`: found in a message."""
     sources: "list[Source]" = []
 
 
@@ -521,6 +521,8 @@ class Item(Struct, frozen=True, kw_only=True, omit_defaults=True):
     score: float | None = None
     similarity: float | None = None
     left_out_tokens: int | None = None
+    message_id: str | None = None
+    """Of a note: the message that it comes from."""
     excerpt: str | None = None
     """With `explain`: its first 300 characters."""
 
@@ -1177,6 +1179,160 @@ class UserKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     entities: "list[EntityView]" = []
     edges: "list[EdgeView]" = []
     next_cursor: str | None = None
+
+
+class NoteList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A page of notes, the last one recorded first."""
+
+    notes: "list[NoteView]" = []
+    next_cursor: str | None = None
+
+
+class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A fact about the user that a model has noted from one message."""
+
+    id: str
+    text: str
+    kind: str
+    quote: str
+    """The words of the message that say it."""
+    session_id: str
+    message_id: str
+    timestamp: str
+    """When the message was said."""
+    index: int
+    replaces: "list[ReplacedNote]" = []
+    """Earlier notes that are no longer true because of it."""
+    replaced_by: str | None = None
+    """Null: the note is current."""
+    by: str
+    """`client`: its text was corrected."""
+    model: str
+    trusted: bool
+    """False: the model failed its check, so the note is in no context."""
+
+
+class ReplacedNote(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A note that another one has replaced."""
+
+    id: str
+    text: str
+
+
+class NoteCorrection(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What to change in a note; omitted fields stay."""
+
+    text: str | None = None
+    kind: str | None = None
+    replaces: str | None = None
+    """The earlier note that it replaces; null: none."""
+
+
+class LearningStatus(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The state of learning for a tenant."""
+
+    model: str | None = None
+    """Null: the node has no chat model, and learns nothing."""
+    check: "ModelCheckView | None" = None
+    enabled: bool
+    instructions: str
+    excluded_kinds: list[str] = []
+    tokens_today: int
+    tokens_per_day: int | None = None
+    pending_messages: int | None = None
+    """New ones that wait; only the leader knows."""
+    waiting_for: str | None = None
+    """Why nothing can be read at the moment; only the leader knows."""
+
+
+class ModelCheckView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The result of the model's check."""
+
+    status: str
+    """`failed`: its notes are listed, but in no context."""
+    points: int | None = None
+    """For missed and wrong notes."""
+    points_max: int
+
+
+class LearningSettingsChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What a tenant wants learned; omitted fields stay."""
+
+    enabled: bool | None = None
+    instructions: str | None = None
+    """For the model, after its rules."""
+    excluded_kinds: list[str] | None = None
+    """Notes of these kinds are not recorded."""
+
+
+class LearningProgress(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What a request to learn has achieved, and what is left."""
+
+    notes: "list[NoteView]" = []
+    """Those recorded meanwhile, oldest first; 1 000 at most."""
+    pending_messages: int
+    """User messages that are still unread: repeat to go on."""
+    estimated_calls: int
+    """To read those."""
+    estimated_tokens: int
+    waiting_for: str | None = None
+    """Why nothing can be read at the moment."""
+
+
+class Question(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A question about a user's memory."""
+
+    question: str
+    max_tokens: int = 4000
+    """Of the context that the model reads."""
+    now: str | None = None
+    """What `last week` is relative to, in RFC 3339; else the clock."""
+
+
+class AnswerView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A model's answer from memory."""
+
+    answer: str
+    """Empty if memory had nothing to read."""
+    supported: bool
+    """Whether it has a valid citation; else do not rely on it."""
+    citations: "list[CitationView]" = []
+    usage: "TokenUsageView"
+
+
+class CitationView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Words of the memory that an answer rests on."""
+
+    quote: str
+    """Checked to be in the cited item."""
+    section: str
+    """Of the context."""
+    id: str
+    """Of the message, note, fact, statement or summary."""
+    session_id: str | None = None
+    """Null: of all conversations of the user."""
+    message_id: str | None = None
+    """The message, or the one that a note comes from."""
+    timestamp: str
+
+
+class TokenUsageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The tokens of a call of the model."""
+
+    input_tokens: int
+    output_tokens: int
+
+
+class SessionQuestion(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A question about a session's memory."""
+
+    question: str
+    max_tokens: int = 4000
+    """Of the context that the model reads."""
+    now: str | None = None
+    """What `last week` is relative to, in RFC 3339; else the clock."""
+    scope: Scope = "session"
+    """Whose sessions memories come from."""
 
 
 class SummaryList(Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -3,10 +3,17 @@
 from collections.abc import Sequence
 from functools import cached_property
 from hashlib import blake2b
+from typing import Final
 
 import msgspec
 
 from engram.events.access import TENANT_DEFAULT, SessionRestriction
+
+NOTES_COLLECTION: Final = "notes"
+"""What a model has noted about a user; each record is derived from a message."""
+
+LEARNED_COLLECTION: Final = "learned"
+"""One record for each message that a model has read, derived from that message."""
 
 
 def record_name(collection: str, key: str) -> str:

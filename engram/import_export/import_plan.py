@@ -32,12 +32,14 @@ from engram.events import (
     optional_user_digest,
     user_digest,
 )
+from engram.learning.state import TenantSettings
 from engram.limits import CLOCK_AHEAD_MS_MAX, check_session_id
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
 from engram.projections.state_machine.state import EMBEDDING_DONE, Outcome, SessionState, TombstoneSubject
 from engram.projections.state_machine.users import belongs_to_forgotten_user, hash_tombstone_subject
+from engram.session_ids import LEARNING_SESSION_ID
 
 NORM_TOLERANCE: Final = 0.01
 """Rounding to float16 changes the length of a unit vector by less."""
@@ -140,6 +142,10 @@ def depends_on_unrecorded_message(session: SessionState | None, events: Sequence
 def _classify_event(target: TargetState, event: Event, deletions: DeletionPolicy) -> ImportStatus:
     if deletions == "skip" and isinstance(event, DELETION_EVENTS):
         return ImportStatus.SKIPPED_DELETION
+    if event.session_id == LEARNING_SESSION_ID and not (
+        isinstance(event, RecordPut) and event.key == TenantSettings.KEY
+    ):
+        return ImportStatus.INAPPLICABLE  # the spending and the model of another installation
     session, rules = target.session, RULES[type(event)]
     if (
         target.match_by_id

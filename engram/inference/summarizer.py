@@ -2,9 +2,8 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Literal, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
-from engram.errors import UnavailableError
 from engram.events import Role
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -55,40 +54,11 @@ class Summarizer(Protocol):
         """Return the summary of one or more messages of a conversation, in order; never empty.
 
         Raises:
-            SummarizerError: There is none. The caller decides about retries.
+            ChatError: There is none. The caller decides about retries.
         """
 
     async def close(self) -> None:
         """Close its connections; it can be used again."""
-
-
-FailureKind = Literal["failed", "late", "cut", "useless"]
-"""Any failure of the server; no answer in time; an answer that the server ended early; one that is no summary.
-
-With the last two the server works, and only these messages have no summary.
-"""
-
-
-class SummarizerError(UnavailableError):
-    """Summarizing failed. The message never contains client text or a library's error message."""
-
-    def __init__(
-        self,
-        detail: str,
-        *,
-        permanent: bool,
-        retry_after_s: float | None = None,
-        read_share: float | None = None,
-        kind: FailureKind = "failed",
-    ) -> None:
-        super().__init__(detail)
-        self.permanent = permanent
-        """The same request will fail again: the text, the key or the model is wrong."""
-        self.retry_after_s = retry_after_s
-        """The pause that the server asks for."""
-        self.read_share = read_share
-        """The share of the messages that the model has read, if not all: fewer of them fit."""
-        self.kind: FailureKind = kind
 
 
 MOCK_CHARACTERS_MAX = 80

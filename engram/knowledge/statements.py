@@ -13,8 +13,8 @@ from engram.projections.primary.rows import RecordRow
 COLLECTION: Final = "knowledge"
 """The collection of records that statements are kept in."""
 
-StatementOrigin = Literal["client", "rules"]
-"""The origin of a statement: a client added it, or rules extracted it from a message."""
+StatementOrigin = Literal["client", "rules", "model"]
+"""The origin of a statement: a client added it, or rules or a model found it in a message."""
 
 Topic = tuple[str, str]
 """Subject and relation, as they are compared: only statements with the same topic can end one another."""

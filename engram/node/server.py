@@ -85,6 +85,7 @@ from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 from engram.workers.embedding.worker import EMBED_IDLE_S, EMBED_LOCAL_IDLE_S, EmbeddingWorker
 from engram.workers.expired_records import RecordExpiryWorker
 from engram.workers.idle_sessions import IdleSessionWorker
+from engram.workers.learning.worker import record_learning_off
 from engram.workers.retention import RetentionWorker
 from engram.workers.verification import run_maintenance
 
@@ -291,6 +292,7 @@ class _Node:
         self._consolidation = storage.create_consolidation_worker(
             config, count_tokens=ingest.count_tokens, clock=clock, metrics=metrics
         )
+        self._learning = storage.create_learning_worker(config, clock=clock, metrics=metrics)
         self._frontends: FrontendPool | None = None
         self._services = self._make_services(tokens, ingest)
         self._active_embedders.attach_consumers(self._services.importer, self._services.as_of_reader)
@@ -348,6 +350,7 @@ class _Node:
             maintenance=self._maintenance,
             digests=lambda: self._feed.digests,
             consolidation_worker=self._consolidation,
+            learning_worker=self._learning,
             reembed_requests=ReembedRequestHandler(
                 self._embedders, self._embedder_factory, configured_inference_server(config), MODEL_DIMENSIONS
             ),
@@ -460,6 +463,10 @@ class _Node:
                 group.create_task(work)
             if self._consolidation is not None:
                 group.create_task(self._consolidation.run())
+            if self._learning is None:
+                group.create_task(record_learning_off(self._storage.store, self._storage.recorder))
+            else:
+                group.create_task(self._learning.run())
 
     async def _run_embedding(self) -> None:
         """Embed the messages that wait, once it is known which embedder is in use."""
@@ -489,6 +496,7 @@ class _Node:
             embedding_failures={str(kind): count for kind, count in self._embedder_factory.failures.items()},
             summaries=counts.summaries,
             consolidation_queue_size=0 if self._consolidation is None else self._consolidation.waiting,
+            learning_pending_messages=0 if self._learning is None else self._learning.pending.count(),
             reembedding_remaining=progress.total - progress.done,
             projection_lag_entries={
                 "primary": max(0, status.commit_index - applied_index),
@@ -512,6 +520,7 @@ class _Node:
             readiness.projections_status(self._storage.store.applied_index, status.commit_index, self._floor_index),
             readiness.embedder_status(self._embedders.target, self._searcher.query_embedder.outage()),
             readiness.summarizer_status(self._consolidation),
+            *readiness.learning_status(self._learning),
             readiness.clock_status(self._storage.recorder.log_ahead_of_clock_ms()),
             readiness.lancedb_status(self._feed.status()),
             readiness.redis_status(self._redis),

@@ -22,14 +22,18 @@ from engram.disk.folders import check_lance_folder
 from engram.disk.folders import create_data_folders as prepare_folders
 from engram.disk.free_space import FreeSpaceGuard, free_disk_space
 from engram.errors import ConfigError, NotReadyError
-from engram.events import EVENT_LEVEL
+from engram.events import EVENT_LEVEL, LEARNING_LEVEL
+from engram.ids import IdGenerator
 from engram.import_export.backup_format import BackupHeader
 from engram.inference import factory
 from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
 from engram.inference.factory import AnyEmbedder, EmbedderSpec, InferenceServer
+from engram.inference.remote.chat import RemoteChat
+from engram.inference.remote.lazy_client import LazyOpenAIClient
 from engram.inference.remote.prefixes import PrefixedModel
 from engram.inference.remote.summarizer import OpenAISummarizer
 from engram.inference.summarizer import MockSummarizer, Summarizer
+from engram.learning.prompt import ANSWER_TOKENS_MAX
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import SqliteLog
@@ -51,12 +55,14 @@ from engram.recall.context.reader import LOOK_BACK_MESSAGES
 from engram.recall.ranking.query_vectors import Embedder
 from engram.recorder import Recorder
 from engram.settings.cluster import LOOPBACK_HOSTS
-from engram.settings.config import PRETRAINED_EMBEDDERS, Config
+from engram.settings.config import PRETRAINED_EMBEDDERS, Config, LearningSettings
 from engram.tls.nodes import NodeTls
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationLimits, ConsolidationWorker
 from engram.workers.embedding.factory import EmbedderOverride
 from engram.workers.extractive_summarizer import create_extractive_summarizer
+from engram.workers.learning.metered_model import MeteredModel
+from engram.workers.learning.worker import LearningLimits, LearningWorker
 
 if TYPE_CHECKING:  # most commands need no metrics, and their library takes long to load
     from engram.observability.metrics import Metrics
@@ -133,6 +139,26 @@ class NodeStorage:
             rng=random.SystemRandom(),
             metrics=metrics,
         )
+
+    def create_learning_worker(self, config: Config, *, clock: Clock, metrics: "Metrics") -> LearningWorker | None:
+        """Return the worker that has a chat model write notes; None where there is no model."""
+        settings, cluster = config.learning, self.cluster
+        if settings is None:
+            return None
+        model = MeteredModel(
+            make_learning_chat(config, settings, clock),
+            self.store,
+            self.recorder,
+            tokens_per_day=settings.tokens_per_day,
+            find_outdated_members=lambda: () if cluster is None else cluster.find_members_below_level(LEARNING_LEVEL),
+            clock=clock,
+            metrics=metrics,
+        )
+        limits = LearningLimits(settings.delay_s, settings.concurrency_max, settings.checks_model)
+        return LearningWorker(
+            model, self.store, self.recorder, limits,
+            new_id=IdGenerator(clock).generate, clock=clock, rng=random.SystemRandom(), metrics=metrics,
+        )  # fmt: skip
 
     def build_backup_header(self, clock: Clock) -> BackupHeader:
         """Return the header of a backup or an export: version, time, and ids of the log."""
@@ -327,6 +353,15 @@ def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
             )
         case "off":
             return None
+
+
+def make_learning_chat(config: Config, settings: LearningSettings, clock: Clock) -> RemoteChat:
+    """Return the chat model that writes notes and answers."""
+    is_foreign = settings.base_url != config.openai_base_url
+    connection = LazyOpenAIClient(
+        base_url=settings.base_url, api_key=settings.api_key, clock=clock, is_foreign=is_foreign
+    )
+    return RemoteChat(connection, model=settings.model, service_name="the model", tokens_max=ANSWER_TOKENS_MAX)
 
 
 def configured_inference_server(config: Config) -> InferenceServer:

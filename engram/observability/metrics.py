@@ -77,6 +77,12 @@ class Metrics:
     summarization_duration_seconds: Annotated[Histogram, "Making one summary.", REMOTE_SECONDS, "model"]
     summaries: Annotated[Gauge, "Stored summaries of all sessions."]
     consolidation_queue_size: Annotated[Gauge, "Sessions that wait for a summary, as last seen."]
+    learning_calls_total: Annotated[Counter, "Calls of the chat model that writes notes and answers.", "outcome"]
+    learning_tokens_total: Annotated[Counter, "Tokens of those calls.", "direction"]
+    learning_messages_total: Annotated[Counter, "Messages that were read for notes."]
+    learning_notes_total: Annotated[Counter, "Notes that were recorded.", "kind"]
+    learning_dropped_total: Annotated[Counter, "Notes of the model that failed a check.", "check"]
+    learning_pending_messages: Annotated[Gauge, "New messages that wait for the model."]
     memory_long_term_store_errors_total: Annotated[
         Counter, "Failures of LanceDB, by what was tried. No request fails for it.", "operation"
     ]
@@ -264,6 +270,7 @@ class Metrics:
         self._failures = dict(state.embedding_failures)
         self.summaries.set(state.summaries)
         self.consolidation_queue_size.set(state.consolidation_queue_size)
+        self.learning_pending_messages.set(state.learning_pending_messages)
         self.reembedding_remaining.set(state.reembedding_remaining)
         self.tenant_messages.clear()  # a tenant may have been deleted, or have grown less than others
         self.tenant_bytes.clear()

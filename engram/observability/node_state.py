@@ -23,6 +23,8 @@ class NodeState(NamedTuple):
     """Summaries of all sessions."""
     consolidation_queue_size: int = 0
     """Sessions that wait for a summary, as far as this node has looked."""
+    learning_pending_messages: int = 0
+    """New messages that wait for the chat model."""
     reembedding_remaining: int = 0
     """Messages with vectors of another model than the one in use."""
     digest_index: int = 0

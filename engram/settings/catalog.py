@@ -156,7 +156,13 @@ CONSOLIDATION_TARGET_WINDOW = Setting("CONSOLIDATION_TARGET_WINDOW", 20, parsers
 CONSOLIDATION_MAX_WORKERS = Setting("CONSOLIDATION_MAX_WORKERS", 2, parsers.integer_parser(1, 1000))
 CONSOLIDATION_CHANNEL_SIZE = Setting("CONSOLIDATION_CHANNEL_SIZE", 100, parsers.integer_parser(1, 100_000))
 KNOWLEDGE_EXTRACTOR = Setting("KNOWLEDGE_EXTRACTOR", "rules", parsers.one_of_parser("rules", "mock", "openai", "off"))
-KNOWLEDGE_MAX_WORKERS = Setting("KNOWLEDGE_MAX_WORKERS", 4, parsers.integer_parser(1, 1000), used=False)
+KNOWLEDGE_MAX_WORKERS = Setting("KNOWLEDGE_MAX_WORKERS", 4, parsers.integer_parser(1, 1000))
+KNOWLEDGE_MODEL = Setting[str | None]("KNOWLEDGE_MODEL", None, parsers.parse_text)
+KNOWLEDGE_BASE_URL = Setting[str | None]("KNOWLEDGE_BASE_URL", None, parsers.url_parser("http", "https"), secret=True)
+KNOWLEDGE_API_KEY = Setting[str | None]("KNOWLEDGE_API_KEY", None, parsers.parse_header_value, secret=True)
+KNOWLEDGE_TOKENS_PER_DAY = Setting("KNOWLEDGE_TOKENS_PER_DAY", 2_000_000, parsers.integer_parser(1, 10**12))
+KNOWLEDGE_DELAY_S = Setting("KNOWLEDGE_DELAY_S", 60, parsers.integer_parser(0, 86_400))
+KNOWLEDGE_CHECK = Setting("KNOWLEDGE_CHECK", True, parsers.choice_parser(BOOLEAN_VALUES))  # noqa: FBT003 - a default
 KNOWLEDGE_CHANNEL_SIZE = Setting("KNOWLEDGE_CHANNEL_SIZE", 500, parsers.integer_parser(1, 100_000), used=False)
 
 SETTINGS: Sequence[Setting[Any]] = [value for value in list(globals().values()) if isinstance(value, Setting)]

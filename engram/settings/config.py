@@ -87,6 +87,21 @@ class SummarySettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LearningSettings:
+    """Settings for the chat model that writes notes about users."""
+
+    model: str
+    base_url: str | None = field(repr=False)
+    api_key: str | None = field(repr=False)
+    tokens_per_day: int
+    """Of each tenant."""
+    delay_s: int
+    """A conversation is read when it has had no new message for so long."""
+    concurrency_max: int
+    checks_model: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TracingSettings:
     """OpenTelemetry's variables. They are checked when they are used: they may be set for all programs of a machine."""
 
@@ -150,6 +165,8 @@ class Config:
     embedding_claim_max: int
     """Messages in one pass of the embedding worker, at most."""
     summaries: SummarySettings
+    learning: LearningSettings | None
+    """None: there is no model."""
     short_term_count: int
     snapshot_log_threshold: int
     fronts: int | None
@@ -242,12 +259,13 @@ class Config:
             embedder=embedder,
             embedding_dimension=_resolve_embedding_dimension(reader, embedder),
             summaries=_read_summary_settings(reader),
+            learning=_read_learning_settings(reader),
             recall_cache_bytes_max=reader.get(settings.RECALL_CACHE_MB) * MEBIBYTE,
             operator_key=auth.read_configured_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
             metrics_key=auth.read_configured_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
             issuer=auth.read_issuer_settings(reader),
             recalls_max=reader.get(settings.RECALLS),
-            finds_knowledge=_is_extraction_enabled(reader),
+            finds_knowledge=reader.get(settings.KNOWLEDGE_EXTRACTOR) != "off",
             traces=TracingSettings.from_reader(reader),
             disk_reserve_bytes=_read_disk_reserve_bytes(reader),
             write_timeout_s=reader.get(settings.WRITE_TIMEOUT_MS) / 1000,
@@ -279,11 +297,42 @@ def _read_disk_reserve_bytes(reader: EnvironmentReader) -> int | None:
     return None if reserve_mb is None else reserve_mb * MEBIBYTE
 
 
-def _is_extraction_enabled(reader: EnvironmentReader) -> bool:
+def _read_learning_settings(reader: EnvironmentReader) -> LearningSettings | None:
     choice = reader.get(settings.KNOWLEDGE_EXTRACTOR)
-    if choice == "openai":
-        reader.warnings.append("KNOWLEDGE_EXTRACTOR is 'openai', but this version extracts statements only by rules")
-    return choice != "off"
+    base_url, api_key = _read_endpoint(reader, settings.KNOWLEDGE_BASE_URL, settings.KNOWLEDGE_API_KEY)
+    learning = LearningSettings(
+        model=reader.get(settings.KNOWLEDGE_MODEL) or reader.get(settings.SUMMARIZER_MODEL),
+        base_url=base_url,
+        api_key=api_key,
+        tokens_per_day=reader.get(settings.KNOWLEDGE_TOKENS_PER_DAY),
+        delay_s=reader.get(settings.KNOWLEDGE_DELAY_S),
+        concurrency_max=reader.get(settings.KNOWLEDGE_MAX_WORKERS),
+        checks_model=reader.get(settings.KNOWLEDGE_CHECK),
+    )
+    if choice != "openai":
+        for setting in (settings.KNOWLEDGE_MODEL, settings.KNOWLEDGE_BASE_URL, settings.KNOWLEDGE_API_KEY):
+            if reader.is_set(setting):
+                reader.warnings.append(
+                    f"{setting.name} is set, but KNOWLEDGE_EXTRACTOR is {choice!r}, which uses no model"
+                )
+        return None
+    if base_url is api_key is None:  # no error: earlier versions started with these settings
+        reader.warnings.append(
+            "KNOWLEDGE_EXTRACTOR is 'openai', but nothing is learned: it needs OPENAI_API_KEY or OPENAI_BASE_URL, "
+            "or KNOWLEDGE_API_KEY or KNOWLEDGE_BASE_URL"
+        )
+        return None
+    return learning
+
+
+def _read_endpoint(
+    reader: EnvironmentReader, url_setting: Setting[str | None], key_setting: Setting[str | None]
+) -> tuple[str | None, str | None]:
+    """Return the address and the key of a chat model's server. OPENAI_API_KEY goes to no other server than its own."""
+    base_url, api_key = reader.get(url_setting), reader.get(key_setting)
+    if base_url is None:
+        return reader.get(settings.OPENAI_BASE_URL), api_key or reader.get(settings.OPENAI_API_KEY)
+    return base_url, api_key
 
 
 def _read_bind_address(reader: EnvironmentReader, host: str | None, port: int | None) -> Address:
@@ -330,11 +379,10 @@ def _read_summary_settings(reader: EnvironmentReader) -> SummarySettings:
     )
     model_settings: tuple[Setting[Any], ...] = (settings.SUMMARIZER_MODEL, *endpoint_settings)
     for setting in model_settings:
-        if choice != "openai" and reader.is_set(setting):
+        is_for_learning = setting is settings.SUMMARIZER_MODEL and reader.get(settings.KNOWLEDGE_EXTRACTOR) == "openai"
+        if choice != "openai" and reader.is_set(setting) and not is_for_learning:
             reader.warnings.append(f"{setting.name} is set, but SUMMARIZER is {choice!r}, which uses no model")
-    base_url, api_key = map(reader.get, endpoint_settings)
-    if base_url is None:  # OPENAI_API_KEY goes to no other server than its own
-        base_url, api_key = reader.get(settings.OPENAI_BASE_URL), api_key or reader.get(settings.OPENAI_API_KEY)
+    base_url, api_key = _read_endpoint(reader, *endpoint_settings)
     return SummarySettings(
         summarizer=choice,
         model=reader.get(settings.SUMMARIZER_MODEL),
@@ -375,6 +423,7 @@ def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
     in_use = (
         (settings.OPENAI_BASE_URL, config.embedder == "openai" or shares),
         (settings.SUMMARIZER_BASE_URL, summarizes),
+        (settings.KNOWLEDGE_BASE_URL, config.learning is not None),
     )
     for setting, is_used in in_use:
         url = reader.get(setting) or ""

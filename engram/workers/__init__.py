@@ -3,7 +3,8 @@
 They keep no durable queue: pending work is a query over the projections, so it survives a crash or a change of leader.
 
 * On the leader, `embedding` adds vectors and `consolidation` summarizes long sessions, with `extractive_summarizer` as its fallback.
-  Both pause by `outage_backoff` while a model's server or the log is unavailable.
+  `learning` has a chat model write notes about users. They pause by `outage_backoff` while a model's server or the log is unavailable;
+  `batch_retries` finds how much a chat model can take.
 * Also on the leader, `expired_records`, `idle_sessions` and `tenant_removal` delete data.
 * On every node, `retention` reduces old history and `verification` checks the read models daily.
 

@@ -11,7 +11,8 @@ import pytest
 from engram.commands import MessageDraft, abandon_work, append_messages, delete_message, delete_session
 from engram.errors import ConflictError, NoLeaderError, OverloadedError
 from engram.events import TENANT_DEFAULT, Event, MessagesSummarized, WorkAbandoned
-from engram.inference.remote.summarizer import ANSWER_TOKENS, OpenAISummarizer
+from engram.inference.remote.chat import ANSWER_TOKENS
+from engram.inference.remote.summarizer import OpenAISummarizer
 from engram.inference.summarizer import MockSummarizer, Summarizer, TranscriptLine
 from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import SessionRow, SummaryRow

@@ -46,6 +46,7 @@ class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
     ] = False
     format: Annotated[ContextFormat, Meta(description="Adds `messages` for a model's API.")] = "text"
     rerank: Annotated[bool, Meta(description="False: without the node's reranker, which takes time.")] = True
+    profile: Annotated[bool, Meta(description="False: without what a model has noted about the user.")] = True
 
 
 class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
@@ -94,6 +95,7 @@ async def _build_context_reply(ctx: QueryContext[ContextQuery], subject: str | C
             explain=query.explain,
             rerank=query.rerank,
             include_date=bool(query.today),
+            include_profile=query.profile,
         )
     )
     took_s = clock.monotonic_s() - started_s

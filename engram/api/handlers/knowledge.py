@@ -80,7 +80,8 @@ async def get_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
 async def get_user_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
     """Return the knowledge about a user that applies in all sessions."""
     user_id = context.path_params[0]
-    page = await _load_page(context, context.memory.users.home_session_id(user_id))
+    home = context.memory.users.home_session_id(user_id)
+    page = await _load_page(context, home, (await context.memory.notes.of_user(user_id)).statements())
     return json_reply(
         UserKnowledgeView(user_id=user_id, entities=page.entities, edges=page.edges, next_cursor=page.next_cursor)
     )
@@ -173,10 +174,13 @@ class _KnowledgePage(msgspec.Struct):
     next_cursor: str | None
 
 
-async def _load_page(context: QueryContext[KnowledgeQuery], session_id: str) -> _KnowledgePage:
+async def _load_page(
+    context: QueryContext[KnowledgeQuery], session_id: str, noted: Sequence[SourcedStatement] = ()
+) -> _KnowledgePage:
+    """Return a page of the statements of a session, and of those that a model has `noted` in other ones."""
     query = context.query
     session = await context.memory.session(session_id)
-    statements = () if session is None else await context.memory.knowledge.load_statements(session)
+    statements = [*(() if session is None else await context.memory.knowledge.load_statements(session)), *noted]
     at_ms = await context.memory.now_ms() if query.valid_at is None else parse_time("valid_at", query.valid_at)
     list_key = ("knowledge", session_id, query.history, query.valid_at, query.subject, query.relation)
     after = -1 if query.cursor is None else decode_cursor(query.cursor, list_key)

@@ -1,6 +1,6 @@
 """The dependencies of a node, as GET /ready reports them."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -14,6 +14,7 @@ from engram.projections.redis.projection import RedisProjection
 from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
 from engram.workers.consolidation import ConsolidationWorker
+from engram.workers.learning.worker import LearningWorker
 
 LAG_READY_ENTRIES: Final = 1000
 """A projection that lags by more than this is not ready: its responses would be outdated."""
@@ -96,6 +97,19 @@ def summarizer_status(worker: ConsolidationWorker | None) -> DependencyStatus:
         return DependencyStatus("summarizer", ready=True, detail="not used: SUMMARIZER is off", required=False)
     detail = worker.error or f"{worker.model}, {worker.waiting} sessions wait"
     return DependencyStatus("summarizer", ready=worker.error is None, detail=detail, required=False)
+
+
+def learning_status(worker: LearningWorker | None) -> Sequence[DependencyStatus]:
+    """Return the state of the chat model that writes notes, if there is one; only the leader knows it."""
+    if worker is None:
+        return ()
+    problem = worker.error()
+    if worker.has_failed_check:
+        problem = problem or "it has failed its check, so its notes stay out of contexts"
+    if worker.paused_tenant_count:
+        problem = problem or f"{worker.paused_tenant_count} tenants have spent their budget or reached a quota"
+    detail = f"{worker.model.name}: {problem or worker.check_progress or f'{worker.pending.count()} messages wait'}"
+    return [DependencyStatus("learning", ready=problem is None, detail=detail, required=False)]
 
 
 def lancedb_status(status: LanceStatus) -> DependencyStatus:

@@ -8,6 +8,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from engram.api.memory.notes import TenantNotes
 from engram.api.memory.records import TenantRecords
 from engram.api.schemas.resources import SessionIfNew
 from engram.api.schemas.views import QUOTE_CHARACTERS
@@ -77,15 +78,25 @@ class TenantKnowledge(TenantRecords):
     """Reads and writes statements."""
 
     async def load_statements(self, session: SessionRow) -> Sequence[SourcedStatement]:
-        """Return the statements of a session or a user: those that clients recorded, and those extracted from its messages."""
+        """Return the statements of a session or a user: those that clients recorded, and those that rules or a model found."""
         extracted = (
             await self._services.reads.extract_from_messages(session, extract_from_message)
             if self._services.extracts_knowledge
             else ()
         )
+        noted: Sequence[SourcedStatement] = ()
+        if session.record_count and session.message_count:
+            notes = await TenantNotes(self._services, self._access, self._past).around_session(session)
+            noted = [statement for statement in notes.statements() if statement.session_id == session.session_id]
+        noted_topics = {(each.message_id, topic_key(each.statement)) for each in noted}
         return [
             *(statement_from_row(row, session.session_id) for row in await self._statement_rows(session)),
-            *(statement._replace(session_id=session.session_id) for statement in extracted),
+            *noted,
+            *(
+                statement._replace(session_id=session.session_id)
+                for statement in extracted
+                if not noted or (statement.message_id, topic_key(statement.statement)) not in noted_topics
+            ),
         ]
 
     async def load_shared(self) -> SharedKnowledge:
@@ -165,8 +176,8 @@ class TenantKnowledge(TenantRecords):
     async def _statement_rows(self, session: SessionRow) -> Sequence[RecordRow]:
         if not session.record_count:
             return ()
-        rows = await self.list(session, limit=NO_LIMIT)
-        return [row for row in rows if row.collection == COLLECTION and row.value]
+        rows = await self._reads.record_rows(session.session_key, collection=COLLECTION, limit=NO_LIMIT)
+        return [row for row in rows if row.value]
 
     async def _build_record_draft(self, session: SessionRow | None, draft: StatementDraft) -> RecordDraft:
         """Return the record of a statement. Without `valid_from` it is valid from the time of its source message."""

@@ -10,6 +10,8 @@ from engram.api.memory.diff import MemoryComparison
 from engram.api.memory.documents import TenantDocuments
 from engram.api.memory.events import TenantEvents
 from engram.api.memory.knowledge import TenantKnowledge
+from engram.api.memory.learning import TenantLearning
+from engram.api.memory.notes import TenantNotes
 from engram.api.memory.records import TenantRecords
 from engram.api.memory.users import TenantUsers
 from engram.api.memory.writes import MemoryWriter
@@ -100,6 +102,16 @@ class TenantMemory(MemoryWriter):
     def knowledge(self) -> TenantKnowledge:
         """Its statements."""
         return TenantKnowledge(self._services, self._access, self._past)
+
+    @property
+    def notes(self) -> TenantNotes:
+        """What a model has noted about its users."""
+        return TenantNotes(self._services, self._access, self._past)
+
+    @property
+    def learning(self) -> TenantLearning:
+        """Its use of the chat model."""
+        return TenantLearning(self._services, self._access)
 
     @property
     def recent(self) -> RecentActivity:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from engram.api.memory.replicated_writes import REPLICATION_WAIT_S
 from engram.api.memory.writes import MemoryWriter
-from engram.errors import ConflictError, ForbiddenError, NotFoundError
+from engram.errors import ForbiddenError, NotFoundError
 from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
 from engram.projections.primary import deleted_sessions, users
 from engram.projections.primary.rows import SessionRow
@@ -77,14 +77,7 @@ class TenantUsers(MemoryWriter):
 
     def check_cluster_version(self) -> None:
         """Raise ConflictError where a member of the cluster could not read what is recorded about users: `nodes_too_old`."""
-        cluster = self._services.cluster
-        outdated_nodes = () if cluster is None else cluster.find_members_below_level(RECORDS_LEVEL)
-        if outdated_nodes:
-            raise ConflictError(
-                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
-                "them connected, before you keep facts of a user or forget one",
-                code="nodes_too_old",
-            )
+        self._check_cluster_level(RECORDS_LEVEL, "keep facts of a user or forget one")
 
     async def forget(self, user_id: str) -> ForgottenUser:
         """Forget a user: all sessions, and the keys for this user alone. Also where nothing is there, so that no import adds anything.

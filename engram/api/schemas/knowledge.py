@@ -106,7 +106,7 @@ class EdgeView(Struct, kw_only=True):
     valid_from: str
     valid_to: str | None
     current: Annotated[bool, Meta(description="whether it holds at `valid_at`")]
-    by: Annotated[StatementOrigin, Meta(description="`client`: it was stated; `rules`: found in a message")]
+    by: Annotated[StatementOrigin, Meta(description="`client`: it was stated; `rules`, `model`: found in a message")]
     sources: list[Source]
 
 

@@ -125,16 +125,20 @@ class PastReads(SessionReads):
         return rows[0] if rows else None
 
     async def record_rows(
-        self, session_key: int, *, after: int = 0, limit: int, descending: bool = False
+        self, session_key: int, *, after: int = 0, limit: int, descending: bool = False, collection: str | None = None
     ) -> list[RecordRow]:
         """Return the records of a session in order of their last change, after the slot `after`, or down from it."""
-        rows = await self._records_as_of(session_key)
+        rows = await self._records_as_of(session_key, collection=collection)
         rows.sort(key=lambda row: row.slot, reverse=descending)
         page = [row for row in rows if not after or (row.slot < after if descending else row.slot > after)]
         return page if limit == NO_LIMIT else page[:limit]
 
-    async def _records_as_of(self, session_key: int, name: str | None = None) -> list[RecordRow]:
-        query = partial(records.find_past_records, horizon=self.horizon, session_key=session_key, name=name)
+    async def _records_as_of(
+        self, session_key: int, name: str | None = None, collection: str | None = None
+    ) -> list[RecordRow]:
+        query = partial(
+            records.find_past_records, horizon=self.horizon, session_key=session_key, name=name, collection=collection
+        )
         versions = await self.run_query(query, is_small=name is not None)
         return [*versions.unchanged, *await records.read_old_versions(self.log, session_key, versions.replaced)]
 

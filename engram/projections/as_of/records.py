@@ -25,7 +25,8 @@ SELECT name, created_at_ms, changed_slot, (
   SELECT max(r.log_index) FROM traces r JOIN timeline t ON t.session_key = r.session_key AND t.log_index = r.log_index
   WHERE r.session_key = ?1 AND r.subject = ?4 || name AND r.log_index BETWEEN begun_index AND ?3
 ) AS version FROM records
-WHERE session_key = ?1 AND session_key > 0 AND slot >= ?2 AND begun_index <= ?3 {condition} LIMIT ?5
+WHERE session_key = ?1 AND session_key > 0 AND slot >= ?2 AND begun_index <= ?3 AND collection = coalesce(?6, collection)
+{condition} LIMIT ?5
 """
 
 
@@ -48,20 +49,22 @@ class PastRecords(NamedTuple):
     replaced: Sequence[ReplacedRecord]
 
 
-def find_past_records(connection: Connection, horizon: int, session_key: int, name: str | None = None) -> PastRecords:
-    """Return the records of a session at the horizon; with `name`, only that one.
+def find_past_records(
+    connection: Connection, horizon: int, session_key: int, name: str | None = None, collection: str | None = None
+) -> PastRecords:
+    """Return the records of a session at the horizon; with `name` or `collection`, only those.
 
     Raises:
         InvalidError: Too many have changed since.
     """
     with snapshot(connection):
         if name is None:
-            unchanged = records(connection, horizon, session_key, limit=NO_LIMIT)
+            unchanged = records(connection, horizon, session_key, collection=collection, limit=NO_LIMIT)
         else:
             record_row = record(connection, horizon, session_key, name)
             unchanged = [] if record_row is None else [record_row]
-        query = _REPLACED.format(condition="" if name is None else "AND name = ?6")
-        values = (session_key, first_slot(horizon + 1), horizon, record_trace_subject(""), REPLACED_MAX + 1)
+        query = _REPLACED.format(condition="" if name is None else "AND name = ?7")
+        values = (session_key, first_slot(horizon + 1), horizon, record_trace_subject(""), REPLACED_MAX + 1, collection)
         rows = connection.execute(query, values if name is None else (*values, name)).fetchall()
     if len(rows) > REPLACED_MAX:
         raise InvalidError(

@@ -5,11 +5,11 @@ come from indexes that have dropped them. Not thread-safe: used on the event loo
 """
 
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
+from engram.projections.primary.rows import MessageRow, RecordRow
 from engram.util.lru import LRU
 
 BYTES_MAX: Final = 8 * 1024 * 1024
@@ -46,8 +46,8 @@ class ReadCache:
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
         self._messages: LRU[MessageLocation, MessageRow] = LRU(bytes_max)
         self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(bytes_max)
-        self._derived: LRU[tuple[int, Callable[..., Any]], tuple[int, Any]] = LRU(bytes_max)
-        """Values derived from all records of a session, with the log index of its last change."""
+        self._derived: LRU[Hashable, tuple[object, Any]] = LRU(bytes_max)
+        """Values derived from records, each with the version of these."""
         self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
@@ -71,21 +71,14 @@ class ReadCache:
         if all(message.embedding == "done" for message in conversation.recent):
             self._conversations.put(key, conversation, _size_bytes(conversation.recent))
 
-    def get_derived(self, session: SessionRow, derive: Callable[[Sequence[RecordRow]], DerivedT]) -> DerivedT | None:
-        """Return the cached result of `derive` for a session's records; None if there is none, or the session has changed."""
-        updated_index, derived = self._derived.get((session.session_key, derive)) or (0, None)
-        return derived if updated_index == session.updated_index else None
+    def get_derived(self, key: Hashable, version: object) -> Any:
+        """Return a value that was derived from records; None if there is none, or it is of another version of them."""
+        cached_version, derived = self._derived.get(key) or (None, None)
+        return derived if cached_version == version else None
 
-    def put_derived(
-        self,
-        session: SessionRow,
-        derive: Callable[[Sequence[RecordRow]], DerivedT],
-        derived: DerivedT,
-        rows: Sequence[RecordRow],
-    ) -> None:
-        """Cache the result of `derive` for `rows`."""
-        size_bytes = sum(MESSAGE_BYTES + len(row.value) for row in rows)
-        self._derived.put((session.session_key, derive), (session.updated_index, derived), size_bytes)
+    def put_derived(self, key: Hashable, version: object, derived: object, rows: Iterable[RecordRow]) -> None:
+        """Cache a value that was derived from `rows`."""
+        self._derived.put(key, (version, derived), sum((MESSAGE_BYTES + len(row.value) for row in rows), MESSAGE_BYTES))
 
     def get_extracts(
         self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]]

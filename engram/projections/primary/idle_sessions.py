@@ -6,11 +6,15 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.projections.primary.tables import ITEM_TABLES
+from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION
+from engram.projections.primary.tables import ITEM_TABLES, RECORDS
 from engram.session_ids import is_client_session
 
+_NOT_LEARNED: Final = f"AND collection NOT IN ('{NOTES_COLLECTION}', '{LEARNED_COLLECTION}')"
+"""That a model reads an old session is no use of it."""
 _LATEST_ITEM_TIMES: Final = ", ".join(
-    f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0), 0)"
+    f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0"
+    f" {_NOT_LEARNED if kept.table is RECORDS else ''}), 0)"
     for kept in ITEM_TABLES.values()
 )
 _LAST_WRITE_TIMES: Final = f"""

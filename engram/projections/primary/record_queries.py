@@ -50,12 +50,24 @@ def record(connection: Connection, horizon: int, session_key: int, name: str) ->
 
 
 def records(
-    connection: Connection, horizon: int, session_key: int, *, after: int = 0, limit: int, descending: bool = False
+    connection: Connection,
+    horizon: int,
+    session_key: int,
+    *,
+    after: int = 0,
+    limit: int,
+    descending: bool = False,
+    collection: str | None = None,
 ) -> list[RecordRow]:
-    """Return the records of a session in order of their last change, after the slot `after`, or down from it."""
+    """Return the records of a session in order of their last change, after the slot `after`, or down from it.
+
+    With `collection`, only those of that collection, which cannot be the documents.
+    """
     first, end = (0, after or first_slot(horizon + 1)) if descending else (after + 1, first_slot(horizon + 1))
-    query = f"{_SELECT_RECORDS} AND slot >= ? AND slot < ? ORDER BY slot {'DESC' if descending else 'ASC'} LIMIT ?"
-    return [_parse_record_row(row) for row in connection.execute(query, (session_key, first, end, limit)).fetchall()]
+    condition, values = ("", ()) if collection is None else ("AND collection = ? AND collection <> ''", (collection,))
+    query = f"{_SELECT_RECORDS} {condition} AND slot >= ? AND slot < ? ORDER BY slot {'DESC' if descending else 'ASC'} LIMIT ?"
+    rows = connection.execute(query, (session_key, *values, first, end, limit)).fetchall()
+    return [_parse_record_row(row) for row in rows]
 
 
 def record_changes(

@@ -170,6 +170,15 @@ class DocumentRow(NamedTuple):
     record: RecordRow
 
 
+class NoteRow(NamedTuple):
+    """The record of a note, with where it comes from."""
+
+    record: RecordRow
+    session: SessionRow
+    message: MessageRow
+    """Without its content."""
+
+
 class RecordChanges(NamedTuple):
     """The changes to a session's records since an earlier read."""
 

@@ -4,6 +4,8 @@ from typing import Final
 
 import msgspec
 
+from engram.chat_formats.parse import is_part_with_text
+from engram.chat_formats.render import restore_original
 from engram.chat_formats.sanitize import sanitize_message
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
@@ -37,3 +39,15 @@ def has_user_text(message: MessageRow) -> bool:
         return True
     content = sanitize_message(msgspec.json.decode(message.original)).get("content")
     return isinstance(content, list) and any(part.get("type") == "text" for part in content)
+
+
+def typed_text(message: MessageRow) -> str:
+    """Return what the user wrote in a message, without the attached documents and tool results that its text also has."""
+    original = None if message.original is None else restore_original(message.original, message.text)
+    content = original.get("content") if isinstance(original, dict) else None
+    if not isinstance(content, list):
+        return message.text
+    texts = (
+        part.get("text") for part in content if isinstance(part, dict) and is_part_with_text(part, part.get("text"))
+    )
+    return "\n".join(text for text in texts if isinstance(text, str))

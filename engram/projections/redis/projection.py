@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.rows import FactRow, RecordRow, SessionName, SessionRow, SummaryRow
+from engram.projections.primary.note_queries import NoteOwner
+from engram.projections.primary.rows import FactRow, NoteRow, RecordRow, SessionName, SessionRow, SummaryRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
@@ -73,10 +74,16 @@ class ShortTermMemory:
         return await self._primary.session(session_id, tenant)
 
     async def derive_from_records(
-        self, session: SessionRow, derive: Callable[[Sequence[RecordRow]], ResultT]
+        self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], ResultT]
     ) -> ResultT:
-        """Return the result of `derive` for all records of a session; Redis does not store records."""
-        return await self._primary.derive_from_records(session, derive)
+        """Return the result of `derive` for a session's records of one collection; Redis does not store records."""
+        return await self._primary.derive_from_records(session, collection, derive)
+
+    async def derive_from_notes(
+        self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], ResultT]
+    ) -> ResultT | None:
+        """Return the result of `derive` for the notes of an owner; None if there are none."""
+        return await self._primary.derive_from_notes(owner, derive)
 
     async def facts_by_session(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
         """Return the pinned facts of each session by its key: many at a time, which Redis is not asked for."""

@@ -43,6 +43,15 @@ KNOWLEDGE_TOKENS_MIN: Final = 60
 KNOWLEDGE_TOKENS_MAX: Final = 400
 """... and the maximum, about twenty lines: each costs time in every context, and the first ones match the question best."""
 
+PROFILE_SHARE: Final = 0.15
+"""Share of the budget for the profile, which later also gets what memories and conversation leave, ..."""
+
+PROFILE_TOKENS_MIN: Final = 60
+"""... the minimum, where a third of the budget allows it: three lines, ..."""
+
+PROFILE_TOKENS_MAX: Final = 600
+"""... and the maximum of both together: about thirty lines."""
+
 TASK_SHARE: Final = 1 / 4
 """Share of the budget that is reserved for the user's last message before facts are added, ..."""
 
@@ -115,12 +124,13 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     _fill_section(allocation, "summaries", allocation.remaining_tokens)
     _fill_section(allocation, "today", allocation.remaining_tokens)
     _extend_shortened_messages(allocation, max_tokens)
+    _fill_section(allocation, "profile", PROFILE_TOKENS_MAX - sum(allocation.section_costs.get("profile", {}).values()))
     _drop_incomplete_tool_groups(allocation)
     return allocation
 
 
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:
-    """Add instructions, the date, facts and knowledge, and leave tokens for the current task."""
+    """Add instructions, the date, facts, knowledge and the profile, and leave tokens for the current task."""
     _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
     task_cost = _task_cost(allocation, candidates.task)
     reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
@@ -130,6 +140,8 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
         allocation, "core", int((allocation.remaining_tokens - reserved_tokens) * facts_share), reserved_tokens
     )
     _fill_section(allocation, "knowledge", knowledge_token_budget(max_tokens), reserved_tokens)
+    profile_tokens = max(int(max_tokens * PROFILE_SHARE), min(PROFILE_TOKENS_MIN, max_tokens // 3))
+    _fill_section(allocation, "profile", min(profile_tokens, PROFILE_TOKENS_MAX), reserved_tokens)
 
 
 def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:

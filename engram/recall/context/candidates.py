@@ -26,7 +26,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     similarity_threshold: float | None
     """Hits below it, or without a vector, are left out; None: none are."""
     sections: Sequence[ListSection] = ()
-    """The list sections (date, facts, knowledge, instructions, summaries), in display order."""
+    """The list sections (date, facts, knowledge, profile, instructions, summaries), in display order."""
     reserve: Sequence[SearchHit] = ()
     """Hits after all of `hits`, best first: included where those do not fit. The response does not list them as left out."""
     unrelated: Sequence[SearchHit] = ()

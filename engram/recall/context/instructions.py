@@ -23,6 +23,7 @@ def drop_instruction_hits(result: SearchResult, instructions: Sequence[MessageRo
         for each in result.instruction_hits
         if each.is_instruction and (key := each.message[:2]) not in disputed
     }
+    texts_by_key |= active_texts
     return (
         [hit for hit in result.hits if texts_by_key.get(hit.message[:2], "") not in (None, hit.message.text)]
         if texts_by_key

@@ -50,8 +50,10 @@ DAY_MS: Final = 24 * 60 * 60 * 1000
 class KnowledgeReads(Protocol):
     """The part of the primary store that statements are read from."""
 
-    async def derive_from_records(self, session: SessionRow, derive: Callable[[Sequence[RecordRow]], T]) -> T:
-        """Return the result of calling `derive` with all records of a session."""
+    async def derive_from_records(
+        self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], T]
+    ) -> T:
+        """Return the result of calling `derive` with a session's records of one collection."""
 
 
 class KnowledgeLine(NamedTuple):
@@ -162,7 +164,7 @@ async def read_statements(
     about_user, in_session = [
         NO_STATEMENTS
         if row is None or not row.record_count
-        else await reads.derive_from_records(row, parse_statement_records)
+        else await reads.derive_from_records(row, COLLECTION, parse_statement_records)
         for row in (home, session)
     ]
     if session is None or not in_session.statements:

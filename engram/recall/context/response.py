@@ -248,8 +248,8 @@ def _build_response_sections(
     ]
 
 
-def add_excerpts(context: Context, packed: PackedContext) -> Context:
-    """Return the response with an excerpt of each piece, for `explain`."""
+def add_excerpts(context: Context, packed: PackedContext, characters_max: int | None = EXCERPT_CHARACTERS) -> Context:
+    """Return the response with an excerpt of each piece, for `explain`; with None, the whole text of those that are shown."""
     pieces: Mapping[SectionName, Sequence[ContextPiece]] = {
         **{section.name: section.rows for section in packed.sections},
         "memories": [hit.message for hit in packed.memories],
@@ -259,7 +259,7 @@ def add_excerpts(context: Context, packed: PackedContext) -> Context:
         msgspec.structs.replace(
             part,
             items=[
-                msgspec.structs.replace(item, excerpt=piece.text[:EXCERPT_CHARACTERS])
+                msgspec.structs.replace(item, excerpt=piece.text[:characters_max])
                 for item, piece in zip(part.items, pieces[part.name], strict=True)
             ],
         )

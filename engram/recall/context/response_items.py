@@ -42,6 +42,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     similarity: float | None = None
     left_out_tokens: int | None = None
     """Of a message that is shown shortened, which has `tokens` there; None: it is whole."""
+    message_id: Annotated[str, Meta(description="of a note: the message that it comes from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
 
 

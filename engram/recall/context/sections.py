@@ -1,6 +1,6 @@
 """List sections: the parts of a context besides memories and conversation. Each piece is shown whole or not at all. Pure.
 
-Each kind builds its `ListSection` in its own module: `facts`, `knowledge`, `instructions`. Those of summaries and of the date are simple and
+Each kind builds its `ListSection` in its own module: `facts`, `knowledge`, `profile`, `instructions`. Those of summaries and of the date are simple and
 are built here. To add a kind, build its section in `reader`, and give it a share of the budget in `budget_fill`.
 """
 
@@ -22,7 +22,7 @@ from engram.recall.context.render import (
 )
 from engram.recall.context.response_items import ContextPiece, Item
 
-SectionName = Literal["today", "core", "knowledge", "wishes", "summaries", "memories", "conversation"]
+SectionName = Literal["today", "core", "knowledge", "profile", "wishes", "summaries", "memories", "conversation"]
 
 
 class ListSection(msgspec.Struct, frozen=True, kw_only=True):

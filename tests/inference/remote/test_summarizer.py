@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from engram.inference.chat import ChatError
 from engram.inference.remote.summarizer import (
     MESSAGE_CHARACTERS_MAX,
     PROMPT,
@@ -11,7 +12,7 @@ from engram.inference.remote.summarizer import (
     SUMMARY_BYTES_MAX,
     OpenAISummarizer,
 )
-from engram.inference.summarizer import MockSummarizer, SummarizerError, TranscriptLine
+from engram.inference.summarizer import MockSummarizer, TranscriptLine
 from tests.fake_openai import FakeOpenAI, Fault, drips, hangs, is_malformed, refuses, resets, sends_html_page
 from tests.workers.memory import AT_MS, Clock
 
@@ -99,7 +100,7 @@ async def test_failures_have_our_own_error_messages(
 ) -> None:
     server.chat_faults.append(fault)
 
-    with pytest.raises(SummarizerError, match=words) as caught:
+    with pytest.raises(ChatError, match=words) as caught:
         await summarizer.summarize([TranscriptLine("user", None, SECRET, AT_MS)])
 
     assert caught.value.permanent is permanent
@@ -114,7 +115,7 @@ async def test_a_server_that_does_not_answer_in_time_has_failed(server: FakeOpen
     await summarizer.summarize(MESSAGES)
     server.chat_faults.append(fault)
 
-    with pytest.raises(SummarizerError, match=r"did not answer within 0\.2 s"):
+    with pytest.raises(ChatError, match=r"did not answer within 0\.2 s"):
         await summarizer.summarize(MESSAGES)
 
     await summarizer.close()
@@ -130,7 +131,7 @@ async def test_empty_and_overlong_answers_are_rejected(
 ) -> None:
     server.chat_reply = reply
 
-    with pytest.raises(SummarizerError, match=words):
+    with pytest.raises(ChatError, match=words):
         await summarizer.summarize(MESSAGES)
 
 
@@ -142,7 +143,7 @@ async def test_answer_with_only_reasoning_is_rejected(
 ) -> None:
     server.chat_reply = reply
 
-    with pytest.raises(SummarizerError, match="without a text"):
+    with pytest.raises(ChatError, match="without a text"):
         await summarizer.summarize(MESSAGES)
 
 
@@ -150,7 +151,7 @@ async def test_answer_with_only_reasoning_is_rejected(
 async def test_unfinished_summary_is_rejected(server: FakeOpenAI, summarizer: OpenAISummarizer, reason: str) -> None:
     server.chat_reply, server.finish_reason = "Ann moved to", reason
 
-    with pytest.raises(SummarizerError, match="did not finish") as caught:
+    with pytest.raises(ChatError, match="did not finish") as caught:
         await summarizer.summarize(MESSAGES)
 
     assert not caught.value.permanent
@@ -172,7 +173,7 @@ async def test_summary_of_a_truncated_prompt_is_rejected(
     assert await summarizer.summarize(messages) == text.strip()
 
     server.context_tokens = 4096
-    with pytest.raises(SummarizerError, match="read 4096 tokens") as caught:
+    with pytest.raises(ChatError, match="read 4096 tokens") as caught:
         await summarizer.summarize(messages)
 
     assert caught.value.read_share is not None
@@ -209,7 +210,7 @@ async def test_filtered_answer_is_reported_and_sets_no_token_limit(
     server: FakeOpenAI, summarizer: OpenAISummarizer
 ) -> None:
     server.finish_reason = "content_filter"
-    with pytest.raises(SummarizerError, match="content filter"):
+    with pytest.raises(ChatError, match="content filter"):
         await summarizer.summarize(MESSAGES)
     server.finish_reason = "stop"
 
@@ -227,7 +228,7 @@ async def timed_out(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
     """A summarizer whose only request has timed out, so that it sends a token limit."""
     summarizer = connect(server, deadline_s=1.0)
     server.chat_faults.append(hangs)
-    with pytest.raises(SummarizerError, match="did not answer"):
+    with pytest.raises(ChatError, match="did not answer"):
         await summarizer.summarize(MESSAGES)
     server.chats.clear()
     server.chat_faults.clear()
@@ -249,7 +250,7 @@ async def test_token_limit_grows_for_a_reasoning_model(server: FakeOpenAI, timed
 @pytest.mark.slow
 async def test_token_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.thinks_tokens = 20_000
-    with pytest.raises(SummarizerError, match="did not finish"):
+    with pytest.raises(ChatError, match="did not finish"):
         await timed_out.summarize(MESSAGES)
 
     assert await timed_out.summarize(MESSAGES) == "Ann moved to Oslo."

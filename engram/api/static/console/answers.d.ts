@@ -1,4 +1,11 @@
 // Made by tools/console_types.py from the OpenAPI document.
+export interface AnswerView {
+  answer: string;
+  supported: boolean;
+  citations: CitationView[];
+  usage: TokenUsageView;
+}
+
 export interface CandidateExplained {
   id: string;
   session_id: string;
@@ -41,6 +48,15 @@ export interface ChunkView {
   start: number;
   end: number;
   vector?: string;
+}
+
+export interface CitationView {
+  quote: string;
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  id: string;
+  session_id: string | null;
+  message_id: string | null;
+  timestamp: string;
 }
 
 export interface ClusterMember {
@@ -269,7 +285,7 @@ export interface EdgeView {
   valid_from: string;
   valid_to: string | null;
   current: boolean;
-  by: "client" | "rules";
+  by: "client" | "model" | "rules";
   sources: Source[];
 }
 
@@ -485,6 +501,7 @@ export interface Item {
   score?: number | null;
   similarity?: number | null;
   left_out_tokens?: number | null;
+  message_id?: string | null;
   excerpt?: string | null;
 }
 
@@ -555,9 +572,35 @@ export interface LastSaid {
   timestamp: string;
 }
 
+export interface LearningProgress {
+  notes: NoteView[];
+  pending_messages: number;
+  estimated_calls: number;
+  estimated_tokens: number;
+  waiting_for: string | null;
+}
+
+export interface LearningSettingsChange {
+  enabled?: boolean;
+  instructions?: string;
+  excluded_kinds?: ("diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work")[];
+}
+
+export interface LearningStatus {
+  model: string | null;
+  check: ModelCheckView | null;
+  enabled: boolean;
+  instructions: string;
+  excluded_kinds: ("diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work")[];
+  tokens_today: number;
+  tokens_per_day: number | null;
+  pending_messages: number | null;
+  waiting_for: string | null;
+}
+
 export interface LeftOut {
   id: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   index?: number | null;
@@ -622,6 +665,12 @@ export interface MessageView {
 
 export interface MessagesDone {
   messages: MessageDone[];
+}
+
+export interface ModelCheckView {
+  status: "failed" | "off" | "passed" | "pending";
+  points: number | null;
+  points_max: number;
 }
 
 export interface MoveView {
@@ -724,6 +773,33 @@ export interface NewUserStatements {
   statements: NewStatement[];
 }
 
+export interface NoteCorrection {
+  text?: string;
+  kind?: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
+  replaces?: string | null;
+}
+
+export interface NoteList {
+  notes: NoteView[];
+  next_cursor: string | null;
+}
+
+export interface NoteView {
+  id: string;
+  text: string;
+  kind: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
+  quote: string;
+  session_id: string;
+  message_id: string;
+  timestamp: string;
+  index: number;
+  replaces: ReplacedNote[];
+  replaced_by: string | null;
+  by: "client" | "model";
+  model: string;
+  trusted: boolean;
+}
+
 export interface OpProblem {
   code: string;
   detail: string;
@@ -774,7 +850,7 @@ export interface OwnersQuery {
 }
 
 export interface Part {
-  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  name: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   items: Item[];
 }
@@ -804,6 +880,12 @@ export interface PutOp {
   namespace: string[];
   key: string;
   if_index?: number | null;
+}
+
+export interface Question {
+  question: string;
+  max_tokens?: number;
+  now?: string | null;
 }
 
 export interface Quotas {
@@ -864,6 +946,11 @@ export interface RelatedView {
   valid_from: string;
   valid_to: string | null;
   current: boolean;
+}
+
+export interface ReplacedNote {
+  id: string;
+  text: string;
 }
 
 export interface Rotation {
@@ -930,6 +1017,13 @@ export interface SessionMade {
   last?: LastSaid | null;
 }
 
+export interface SessionQuestion {
+  question: string;
+  max_tokens?: number;
+  now?: string | null;
+  scope?: "agent" | "session" | "user";
+}
+
 export interface SessionView {
   session_id: string;
   agent_id: string | null;
@@ -953,7 +1047,7 @@ export interface SharedKnowledgeView {
 }
 
 export interface Shown {
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
   session_id: string;
   index: number;
@@ -1018,6 +1112,11 @@ export interface TenantView {
   keys: number;
   limits: Quotas;
   deleted: boolean;
+}
+
+export interface TokenUsageView {
+  input_tokens: number;
+  output_tokens: number;
 }
 
 export interface TouchOp {

@@ -1,0 +1,107 @@
+"""Answers a question from memory: the only read that calls a model. It stores nothing but the tokens that it has used."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from engram.api.http.responses import Reply, json_reply
+from engram.api.http.times import parse_time, parse_utc_offset
+from engram.api.request_context import RequestContext
+from engram.api.route import WRITE_PROBLEMS, Route
+from engram.api.schemas.learning import AnswerView, CitationView, Question, SessionQuestion, TokenUsageView
+from engram.errors import ForbiddenError
+from engram.inference.chat import TokenUsage
+from engram.learning import answers
+from engram.learning.answers import CitedAnswer, MemoryLine
+from engram.limits import check_text
+from engram.recall.context.reader import ContextOwner, ContextRequest, Scope
+from engram.recall.context.render import format_date, format_weekday_and_date
+from engram.recall.context.response_items import Item
+from engram.recall.context.sections import SectionName
+
+_SOURCES: Final = {
+    "core": "pinned fact",
+    "knowledge": "true now",
+    "profile": "note about the user",
+    "summaries": "summary",
+}
+"""What the model is told of lines that nobody has said."""
+
+_question_decoder = msgspec.json.Decoder(Question)
+_session_question_decoder = msgspec.json.Decoder(SessionQuestion)
+
+
+async def answer_for_user(context: RequestContext) -> Reply:
+    """Answer a question from the memory of a user, with checked citations."""
+    question = await context.read_body(_question_decoder)
+    return await _answer(context, question, ContextOwner(context.path_params[0]), "user")
+
+
+async def answer_for_session(context: RequestContext) -> Reply:
+    """Answer a question from the memory of a session, with checked citations."""
+    question = await context.read_body(_session_question_decoder)
+    return await _answer(context, question, context.path_params[0], question.scope)
+
+
+async def _answer(context: RequestContext, question: Question, target: str | ContextOwner, scope: Scope) -> Reply:
+    if not context.access.has_right("write"):
+        raise ForbiddenError("the key lacks the right 'write', which an answer needs besides 'read': it spends tokens")
+    check_text("question", question.question)
+    now_ms = await context.memory.now_ms() if question.now is None else parse_time("now", question.now)
+    utc_offset_min = None if question.now is None else parse_utc_offset(question.now)
+    await context.memory.learning.require_worker()
+    memory = await context.memory.context(
+        ContextRequest(
+            target, question.max_tokens, query=question.question, now_ms=now_ms, utc_offset_min=utc_offset_min, scope=scope,
+            with_texts=True,
+        )
+    )  # fmt: skip
+    context.release_slots()
+    items = [(section.name, item) for section in memory.sections for item in section.items if item.excerpt]
+    lines = [_build_line(section, item, utc_offset_min or 0) for section, item in items]
+    answer, usage = CitedAnswer(""), TokenUsage()
+    if lines:
+        request = answers.build_request(question.question, lines, format_weekday_and_date(now_ms, utc_offset_min or 0))
+        answer = await asyncio.to_thread(
+            answers.validate_answer, await context.memory.learning.ask_model(request, usage), lines
+        )
+    view = AnswerView(
+        answer=answer.answer,
+        supported=bool(answer.citations),
+        citations=[_view_citation(citation.quote, *items[citation.line - 1]) for citation in answer.citations],
+        usage=TokenUsageView(input_tokens=usage.input, output_tokens=usage.output),
+    )
+    return json_reply(view, log_index=memory.index)
+
+
+def _build_line(section: SectionName, item: Item, utc_offset_min: int) -> MemoryLine:
+    day = format_date(parse_time("timestamp", item.timestamp), utc_offset_min)
+    return MemoryLine(day, _SOURCES.get(section) or item.name or item.role or section, item.excerpt or "")
+
+
+def _view_citation(quote: str, section: SectionName, item: Item) -> CitationView:
+    return CitationView(
+        quote=quote,
+        section=section,
+        id=item.id,
+        session_id=item.session_id or None,
+        message_id=item.message_id if item.role is None else item.id,
+        timestamp=item.timestamp,
+    )
+
+
+_PROBLEMS: Final = ("no_model", "learning_off", "nodes_too_old", "budget_spent", "model_failed", *WRITE_PROBLEMS)
+_EXAMPLE: Final = {"question": "Where does the user live?"}
+
+ROUTES: Sequence[Route] = (
+    Route(
+        "POST", "/users/{user_id}/answer", answer_for_user, needs="read", tag="learning", request=[Question], response=AnswerView,
+        also_reads=True, problems=_PROBLEMS, example=_EXAMPLE,
+    ),
+    Route(
+        "POST", "/sessions/{session_id}/answer", answer_for_session, needs="read", tag="learning", request=[SessionQuestion],
+        response=AnswerView, also_reads=True, problems=["session_not_found", *_PROBLEMS], example=_EXAMPLE,
+    ),
+)  # fmt: skip

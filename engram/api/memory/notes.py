@@ -1,0 +1,101 @@
+"""The notes of one tenant: read, corrected and forgotten."""
+
+from collections.abc import Sequence
+from typing import TypedDict
+
+import msgspec
+
+from engram import commands
+from engram.api.memory.writes import MemoryWriter
+from engram.commands import RecordDraft
+from engram.errors import ConflictError, InvalidError, NotFoundError
+from engram.events import NOTES_COLLECTION
+from engram.learning.notes import NO_NOTES, Note, NoteKind, NoteSet, StoredNote, parse_note_rows
+from engram.learning.state import ReadMarker, build_marker_draft
+from engram.projections.primary.note_queries import NoteOwner
+from engram.projections.primary.rows import SessionRow
+from engram.projections.state_machine.state import Outcome
+from engram.recorder import Receipt
+
+
+class NoteChanges(TypedDict, total=False):
+    """The fields of a note that a client can correct."""
+
+    text: str
+    kind: NoteKind
+    replaces: str | None
+
+
+class TenantNotes(MemoryWriter):
+    """Reads and edits notes. A message with an edited note is never read again, so the model cannot undo the edit."""
+
+    async def of_user(self, user_id: str) -> NoteSet:
+        """Return the notes in those sessions of a user that the caller sees."""
+        return await self._load(NoteOwner(self.tenant, user_id))
+
+    async def around_session(self, session: SessionRow) -> NoteSet:
+        """Return the notes of a session, with those of its user's other sessions, which can replace them."""
+        return await self._load(NoteOwner.of_session(session))
+
+    async def correct(self, notes: NoteSet, stored: StoredNote, changes: NoteChanges) -> Receipt:
+        """Change one of `notes`. A corrected text counts as the client's word, whatever model wrote the note.
+
+        Raises:
+            InvalidError: It is to replace a note that is not from an earlier message.
+            ConflictError, NotFoundError: The note was changed or deleted meanwhile, or the one to replace is unknown.
+        """
+        note = msgspec.structs.replace(stored.note, **changes)
+        if "text" in changes:
+            note = msgspec.structs.replace(note, by="client", trusted=True, relation="", object="")
+        if "replaces" in changes:
+            _check_link(notes, stored, note.replaces)
+            for earlier in notes.notes:  # a message that was read later has the link on its side
+                if earlier.note.replaces == stored.note_id and earlier.order < stored.order:
+                    await self._replace(earlier, msgspec.structs.replace(earlier.note, replaces=None))
+        return await self._replace(stored, note)
+
+    async def forget(self, stored: StoredNote) -> Receipt:
+        """Forget a note, with all its versions; its message stays. The first verdict is that on the note."""
+        return await self._record_edit(stored, [], [stored.record.name])
+
+    async def _load(self, owner: NoteOwner) -> NoteSet:
+        notes = await self._reads.derive_from_notes(owner, parse_note_rows) or NO_NOTES
+        return notes.filter(lambda stored: self._is_visible(stored.session)) if self._access.is_limited else notes
+
+    async def _replace(self, stored: StoredNote, note: Note) -> Receipt:
+        draft = RecordDraft(
+            stored.note_id, msgspec.json.encode(note).decode(), NOTES_COLLECTION, paths=(), message_id=stored.message.message_id,
+            source_index=stored.message.log_index, expected_index=stored.record.log_index,
+        )  # fmt: skip
+        receipt = await self._record_edit(stored, [draft], [])
+        if receipt.verdicts[0].outcome is Outcome.UNKNOWN:
+            raise NotFoundError("note", stored.note_id)
+        if receipt.verdicts[0].outcome is not Outcome.ACCEPTED:
+            raise ConflictError(f"note {stored.note_id!r} was changed meanwhile: read it again", code="note_changed")
+        return receipt
+
+    async def _record_edit(
+        self, stored: StoredNote, drafts: Sequence[RecordDraft], deleted_names: Sequence[str]
+    ) -> Receipt:
+        tenant, session_id = self.tenant, stored.session.session_id
+        drafts = [*drafts, build_marker_draft(stored.message, ReadMarker(edited=True), None)]
+        return await self._write(
+            lambda at_ms: [
+                *commands.delete_records(
+                    tenant=tenant, session_id=session_id, names=dict.fromkeys(deleted_names), at_ms=at_ms
+                ),
+                *commands.put_records(tenant=tenant, session_id=session_id, drafts=drafts, at_ms=at_ms),
+            ]
+        )
+
+
+def _check_link(notes: NoteSet, stored: StoredNote, replaced_id: str | None) -> None:
+    if replaced_id is None:
+        return
+    replaced = notes.by_id.get(replaced_id)
+    if replaced is None:
+        raise NotFoundError("note", replaced_id)
+    if replaced.order >= stored.order:
+        raise InvalidError(
+            f"replaces is {replaced_id!r}; it takes a note from an earlier message than {stored.note_id!r}"
+        )
