@@ -25,6 +25,7 @@ from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.knowledge import AsyncKnowledge
+from engram_client.asynchronous.learning import AsyncLearning, AsyncNotes
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
@@ -45,6 +46,7 @@ from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
 from engram_client.synchronous.knowledge import Knowledge
+from engram_client.synchronous.learning import Learning, Notes
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.user import User
@@ -56,6 +58,8 @@ __all__ = [
     "AsyncEngram",
     "AsyncEvents",
     "AsyncKnowledge",
+    "AsyncLearning",
+    "AsyncNotes",
     "AsyncPages",
     "AsyncSession",
     "AsyncUser",
@@ -68,9 +72,11 @@ __all__ = [
     "Filter",
     "InvalidError",
     "Knowledge",
+    "Learning",
     "NewMessage",
     "NewStatement",
     "NotFoundError",
+    "Notes",
     "OutcomeUnknownError",
     "Page",
     "Pages",

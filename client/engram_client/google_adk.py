@@ -4,6 +4,7 @@ The tools `load_memory` and `preload_memory` search all sessions between the use
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Any, Final
@@ -83,7 +84,7 @@ class EngramMemoryService(BaseMemoryService):
         await _add_ignoring_conflicts(await self._resolve_session(app_name, user_id, None), pieces)
 
     async def search_memory(self, *, app_name: str, user_id: str, query: str) -> SearchMemoryResponse:
-        """Return the messages between the user and this app that match a query best, best first."""
+        """Return what the node's model has noted from the messages between the user and this app, then the best matches among them."""
         if not query.strip():
             return SearchMemoryResponse()
         context = await self._client.context(
@@ -96,16 +97,21 @@ class EngramMemoryService(BaseMemoryService):
         )
         items = [item for section in context.sections if section.name == "memories" for item in section.items]
         items.sort(key=lambda item: item.score or 0, reverse=True)
-        return SearchMemoryResponse(memories=[await self._to_memory_entry(item) for item in items])
+        notes = [item for section in context.sections if section.name == "profile" for item in section.items]
+        if notes:  # a profile is of all the user's apps, which ADK keeps apart
+            session_ids = {each.session_id async for each in self._client.sessions(user_id=user_id, agent_id=app_name)}
+            notes = [item for item in notes if item.session_id in session_ids]
+        return SearchMemoryResponse(memories=[await self._to_memory_entry(item) for item in (*notes, *items)])
 
     async def delete_memory(self, *, app_name: str, user_id: str, memory_id: str | None = None) -> None:
-        """Erase a message that `search_memory` found, if it is of this user and app; adding its session again does not restore it."""
+        """Erase a message or a note that `search_memory` found, if it is of this user and app; adding its session again does not restore it."""
         session_id, _, message_id = (memory_id or "").partition("/")
         if not message_id:
             return
         session = self._client.session(unquote(session_id))
-        if await _is_owned_by(session, app_name, user_id):
-            await session.forget(message_id)
+        if await _is_owned_by(session, app_name, user_id) and not await session.forget(message_id):
+            with suppress(NotFoundError):  # older nodes have no notes
+                await session.notes.forget(message_id)
 
     async def _resolve_session(self, app_name: str, user_id: str, session_id: str | None) -> AsyncSession:
         """Return the engram session for an ADK session, whose id is unique only within one user and app.
@@ -122,7 +128,8 @@ class EngramMemoryService(BaseMemoryService):
 
     async def _to_memory_entry(self, item: Item) -> MemoryEntry:
         text = item.excerpt or ""
-        if item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS:
+        is_message = item.role is not None
+        if is_message and (item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS):
             text = (await self._client.session(item.session_id).message(item.id)).content
         return MemoryEntry(
             id=f"{quote(item.session_id, safe='')}/{item.id}",

@@ -40,8 +40,8 @@ _RETRYABLE_STATUSES: Final = frozenset({408, 429, 502, 503, 504})
 _OUTCOME_UNKNOWN_STATUSES: Final = frozenset({502, 504})
 """Statuses after which the outcome is unknown: the node may have processed the request."""
 
-_PERMANENT_CODES: Final = frozenset({"not_clustered"})
-"""Codes of 503 responses that are permanent, so that a retry is useless."""
+_PERMANENT_CODES: Final = frozenset({"not_clustered", "model_failed"})
+"""Codes that are not retried in spite of their status: a retry is useless, or costs tokens."""
 
 _IGNORE_RETRY_AFTER_CODES: Final = frozenset({"no_leader", "not_ready"})
 """Codes for which `Retry-After` is ignored: it has whole seconds, and these states usually end sooner."""

@@ -15,6 +15,7 @@ from engram_client.asynchronous.backup_export import stream_download, upload_exp
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.graph import AsyncSharedGraph
+from engram_client.asynchronous.learning import AsyncLearning
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
@@ -115,6 +116,7 @@ class AsyncEngram:
                 "sees_own_writes": sees_own_writes, "verify": verify,
             }  # fmt: skip
         self.admin = AsyncAdmin(self._transport)
+        self.learning = AsyncLearning(self._transport)
         self.shared = AsyncSharedGraph(self._transport)
 
     @classmethod
@@ -219,12 +221,14 @@ class AsyncEngram:
         similarity_threshold: float | None = None,
         now: datetime | None = None,
         today: bool | None = None,
+        profile: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
         `today` says whether it begins with the weekday and date; by default it does if `now` is given without `as_of`.
+        `profile=False` leaves out what a model has noted about the user.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -232,7 +236,7 @@ class AsyncEngram:
         params: dict[str, QueryValue] = {
             "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None,
+            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
         }  # fmt: skip
         return await self._transport.request(build_owner_context_call(build_owner(user_id, agent_id), params))
 

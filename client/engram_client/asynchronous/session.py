@@ -11,6 +11,7 @@ from engram_client import routes
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.graph import SESSION_GRAPH_ROUTES, AsyncGraph
 from engram_client.asynchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, AsyncKnowledge
+from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.call import (
@@ -33,6 +34,7 @@ from engram_client.message_batches import MessageInput, PreparedMessage, batch_m
 from engram_client.owner_queries import Owner, build_owner_context_call, build_owner_search_call
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.wire import (
+    AnswerView,
     Consolidation,
     Context,
     DifferenceView,
@@ -43,6 +45,7 @@ from engram_client.wire import (
     Filter,
     Format,
     HitView,
+    LearningProgress,
     MessageList,
     MessagesDone,
     MessageView,
@@ -92,6 +95,8 @@ class AsyncSession:
         )
         self.graph = AsyncGraph(transport, SESSION_GRAPH_ROUTES, self.session_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
+        self.notes = AsyncNotes(transport, SESSION_NOTE_ROUTES, self.session_id, self._owner_ids)
+        """What a model has noted from the messages of this session."""
 
     async def add(
         self,
@@ -295,6 +300,7 @@ class AsyncSession:
         similarity_threshold: float | None = None,
         now: datetime | None = None,
         today: bool | None = None,
+        profile: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
@@ -302,12 +308,12 @@ class AsyncSession:
 
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
-        by default it does if `now` is given without `as_of`.
+        by default it does if `now` is given without `as_of`. `profile=False` leaves out what a model has noted about the user.
         """
         params: dict[str, QueryValue] = {
             "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None,
+            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
         }  # fmt: skip
         call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, "scope": scope})
         try:
@@ -324,6 +330,41 @@ class AsyncSession:
             index=0,
             system="" if format == "anthropic" else None,
             messages=None if format == "text" else [],
+        )
+
+    async def learn(self, *, wait: int = 30, again: bool = False, after: int | None = None) -> LearningProgress:
+        """Have the node's model read the unread messages of this session now. The arguments are those of a user's `learn`.
+
+        Raises:
+            ConflictError: The node has no model (`no_model`), or the tenant or the session has opted out (`learning_off`).
+            NotFoundError: There is no such session.
+        """
+        return await self._transport.request(
+            build_learn_call(
+                routes.LEARN_SESSION, self.session_id, self._owner_ids, wait=wait, again=again, after=after
+            )
+        )
+
+    async def answer(
+        self, question: str, *, scope: Scope = "session", max_tokens: int = 4000, now: datetime | None = None
+    ) -> AnswerView:
+        """Have the node's model answer from the memory in `scope`. Other arguments and errors are those of a user's `answer`.
+
+        Raises:
+            NotFoundError: There is no such session. With `scope="user"` and a `user_id`, the user's memory answers instead.
+        """
+        fields = {"question": question, "max_tokens": max_tokens}
+        call = build_answer_call(
+            routes.ANSWER_FOR_SESSION, self.session_id, self._owner_ids, {**fields, "scope": scope}, now
+        )
+        try:
+            return await self._transport.request(call)
+        except NotFoundError as error:
+            _reraise_unless_session_missing(error)
+            if scope != "user" or "user_id" not in self._owner_ids:
+                raise
+        return await self._transport.request(
+            build_answer_call(routes.ANSWER_FOR_USER, self._owner_ids["user_id"], {}, fields, now)
         )
 
     def summaries(self, *, order: Order = "asc", as_of: AsOf = None) -> AsyncPages[SummaryView]:

@@ -1,16 +1,18 @@
 """A user: facts and knowledge for all sessions of that user, and the deletion of everything."""
 
 from collections.abc import AsyncGenerator
+from datetime import datetime
 
 from engram_client import routes
 from engram_client.asynchronous.backup_export import stream_download
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.knowledge import USER_KNOWLEDGE_ROUTES, AsyncKnowledge
+from engram_client.asynchronous.learning import USER_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader
 from engram_client.identifiers import new_id
 from engram_client.responses import read_fact_id, was_deleted
-from engram_client.wire import FactList, FactView, UserGone, UserView
+from engram_client.wire import AnswerView, FactList, FactView, LearningProgress, UserGone, UserView
 
 _read_facts = make_json_reader(FactList)
 _read_deleted_user = make_json_reader(UserGone)
@@ -25,6 +27,8 @@ class AsyncUser:
         self._transport = transport
         self.knowledge = AsyncKnowledge(transport, USER_KNOWLEDGE_ROUTES, self.user_id)
         """What is known of the user, in all sessions."""
+        self.notes = AsyncNotes(transport, USER_NOTE_ROUTES, self.user_id, {})
+        """What a model has noted about the user, in all sessions."""
 
     async def view(self) -> UserView:
         """Return the counts of what is stored for the user.
@@ -66,6 +70,34 @@ class AsyncUser:
             route=routes.LIST_USER_FACTS, read_response=_read_facts, path_params=[self.user_id], query={"as_of": as_of}
         )
         return (await self._transport.request(call)).facts
+
+    async def learn(self, *, wait: int = 30, again: bool = False, after: int | None = None) -> LearningProgress:
+        """Have the node's model read the user's unread messages now, also old and imported ones; repeat while some are pending.
+
+        It returns after `wait` seconds at most (0 to 50; 0 only counts), whatever the client's timeout. `again` also reads messages
+        that were read with another model or other settings. The result has the notes recorded meanwhile, or after the log index `after`.
+
+        Raises:
+            ConflictError: The node has no model (`no_model`), or the tenant has turned it off (`learning_off`).
+            NotFoundError: Nothing is stored for the user.
+        """
+        return await self._transport.request(
+            build_learn_call(routes.LEARN_USER, self.user_id, {}, wait=wait, again=again, after=after)
+        )
+
+    async def answer(self, question: str, *, max_tokens: int = 4000, now: datetime | None = None) -> AnswerView:
+        """Have the node's model answer from a context of `max_tokens`. Rely on the answer only if it is `supported`.
+
+        It waits up to three minutes, whatever the client's timeout, and asks the model once. `now` is what "last week" is relative to.
+
+        Raises:
+            ConflictError: The node has no model (`no_model`), or the tenant has turned it off (`learning_off`).
+            DeniedError: The day's tokens are used (`budget_spent`).
+            UnavailableError: The model gave no usable answer (`model_failed`).
+            OutcomeUnknownError: No response came; tokens may have been spent.
+        """
+        fields = {"question": question, "max_tokens": max_tokens}
+        return await self._transport.request(build_answer_call(routes.ANSWER_FOR_USER, self.user_id, {}, fields, now))
 
     def export(self, *, after: int = 0) -> AsyncGenerator[bytes]:
         """Yield all data of the user as JSON lines, oldest first."""

@@ -30,6 +30,7 @@ from engram_client.synchronous.backup_export import stream_download, upload_expo
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
 from engram_client.synchronous.graph import SharedGraph
+from engram_client.synchronous.learning import Learning
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
@@ -116,6 +117,7 @@ class Engram:
                 "sees_own_writes": sees_own_writes, "verify": verify,
             }  # fmt: skip
         self.admin = Admin(self._transport)
+        self.learning = Learning(self._transport)
         self.shared = SharedGraph(self._transport)
 
     @classmethod
@@ -216,12 +218,14 @@ class Engram:
         similarity_threshold: float | None = None,
         now: datetime | None = None,
         today: bool | None = None,
+        profile: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
         `today` says whether it begins with the weekday and date; by default it does if `now` is given without `as_of`.
+        `profile=False` leaves out what a model has noted about the user.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -229,7 +233,7 @@ class Engram:
         params: dict[str, QueryValue] = {
             "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None,
+            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
         }  # fmt: skip
         return self._transport.request(build_owner_context_call(build_owner(user_id, agent_id), params))
 

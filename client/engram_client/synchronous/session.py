@@ -31,9 +31,11 @@ from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
 from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, Knowledge
+from engram_client.synchronous.learning import SESSION_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (
+    AnswerView,
     Consolidation,
     Context,
     DifferenceView,
@@ -44,6 +46,7 @@ from engram_client.wire import (
     Filter,
     Format,
     HitView,
+    LearningProgress,
     MessageList,
     MessagesDone,
     MessageView,
@@ -93,6 +96,8 @@ class Session:
         )
         self.graph = Graph(transport, SESSION_GRAPH_ROUTES, self.session_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
+        self.notes = Notes(transport, SESSION_NOTE_ROUTES, self.session_id, self._owner_ids)
+        """What a model has noted from the messages of this session."""
 
     def add(
         self,
@@ -294,6 +299,7 @@ class Session:
         similarity_threshold: float | None = None,
         now: datetime | None = None,
         today: bool | None = None,
+        profile: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
@@ -301,12 +307,12 @@ class Session:
 
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
-        by default it does if `now` is given without `as_of`.
+        by default it does if `now` is given without `as_of`. `profile=False` leaves out what a model has noted about the user.
         """
         params: dict[str, QueryValue] = {
             "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None,
+            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
         }  # fmt: skip
         call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, "scope": scope})
         try:
@@ -323,6 +329,41 @@ class Session:
             index=0,
             system="" if format == "anthropic" else None,
             messages=None if format == "text" else [],
+        )
+
+    def learn(self, *, wait: int = 30, again: bool = False, after: int | None = None) -> LearningProgress:
+        """Have the node's model read the unread messages of this session now. The arguments are those of a user's `learn`.
+
+        Raises:
+            ConflictError: The node has no model (`no_model`), or the tenant or the session has opted out (`learning_off`).
+            NotFoundError: There is no such session.
+        """
+        return self._transport.request(
+            build_learn_call(
+                routes.LEARN_SESSION, self.session_id, self._owner_ids, wait=wait, again=again, after=after
+            )
+        )
+
+    def answer(
+        self, question: str, *, scope: Scope = "session", max_tokens: int = 4000, now: datetime | None = None
+    ) -> AnswerView:
+        """Have the node's model answer from the memory in `scope`. Other arguments and errors are those of a user's `answer`.
+
+        Raises:
+            NotFoundError: There is no such session. With `scope="user"` and a `user_id`, the user's memory answers instead.
+        """
+        fields = {"question": question, "max_tokens": max_tokens}
+        call = build_answer_call(
+            routes.ANSWER_FOR_SESSION, self.session_id, self._owner_ids, {**fields, "scope": scope}, now
+        )
+        try:
+            return self._transport.request(call)
+        except NotFoundError as error:
+            _reraise_unless_session_missing(error)
+            if scope != "user" or "user_id" not in self._owner_ids:
+                raise
+        return self._transport.request(
+            build_answer_call(routes.ANSWER_FOR_USER, self._owner_ids["user_id"], {}, fields, now)
         )
 
     def summaries(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[SummaryView]:
