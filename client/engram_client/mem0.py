@@ -1,6 +1,7 @@
 """mem0's classes on a node: in a program for mem0 1.x or 2.x, `from engram_client.mem0 import Memory` replaces `from mem0 import Memory`.
 
-Messages are stored word for word, as by mem0 with `infer=False`. Nothing of mem0 is needed. docs/mem0.md says what differs.
+On a node with a chat model, `add` extracts facts; on others, messages are stored word for word, as by mem0 with `infer=False`.
+Nothing of mem0 is needed. docs/mem0.md says what differs.
 """
 
 import warnings

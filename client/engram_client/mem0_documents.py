@@ -14,10 +14,12 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 from uuid import NAMESPACE_OID, uuid5
 
+import msgspec
+
 from engram_client.clock import unix_ms
 from engram_client.identifiers import is_generated_id
 from engram_client.long_texts import document_texts
-from engram_client.wire import DocumentHitView, DocumentView
+from engram_client.wire import DocumentHitView, DocumentView, NoteView
 
 Payload = Mapping[str, Any]
 Mem0Item = dict[str, Any]
@@ -29,7 +31,12 @@ PIECE_FIELD: Final = "text_piece"
 """In the metadata of a piece of a long text: its number, from 1."""
 TOP_LEVEL_FIELDS: Final = (*OWNER_FIELDS, "actor_id", "role", "expiration_date")
 """Fields that stand beside the metadata of a memory, where it has them."""
-RESERVED_FIELDS: Final = frozenset({*TOP_LEVEL_FIELDS, "data", "hash", "created_at", "updated_at"})
+SESSION_FIELD: Final = "engram_session"
+"""Of a message that was passed to the node's model: the session that has it, under the document's key."""
+CORRECTIONS_FIELD: Final = "engram_corrections"
+"""Of such a message: the updated texts of its notes, so that searches find them."""
+LEARNING_FIELDS: Final = (SESSION_FIELD, CORRECTIONS_FIELD)
+RESERVED_FIELDS: Final = frozenset({*TOP_LEVEL_FIELDS, *LEARNING_FIELDS, "data", "hash", "created_at", "updated_at"})
 
 NO_USER_LABEL: Final = "%"
 """Namespace of memories without a user: a user's has `%` only before two digits."""
@@ -47,6 +54,29 @@ class MemoryLocation(NamedTuple):
     label: str
     """Namespace of its user."""
     key: str
+    """Of its document; for a note, a dot and the note's id follow."""
+
+
+def split_key(key: str) -> tuple[str, str]:
+    """Return the key of a memory's document, and the id of its note, which is empty if the memory is the document itself."""
+    document_key, _, note_id = key.partition(".")
+    return document_key, note_id
+
+
+def derive_session_id(collection: str, fields: Payload) -> str:
+    """Return the session for the messages of these owners. It is a hash, because a node keeps the ids of erased sessions."""
+    owners = [collection, *(fields.get(name) for name in (*OWNER_FIELDS, APP_ID_FIELD))]
+    return f"mem0-{hashlib.sha256(repr(owners).encode()).hexdigest()[:32]}"
+
+
+def view_note_as_document(message: DocumentHitView, note: NoteView) -> DocumentHitView:
+    """Return a note as a copy of its message's document."""
+    value = {**message.value, "data": note.text, "hash": _hash_text(note.text)}
+    return msgspec.structs.replace(message, key=f"{message.key}.{note.id}", value=value)
+
+
+def _hash_text(text: str) -> str:
+    return hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
 
 
 def check_owners(**ids: object) -> dict[str, str]:
@@ -95,11 +125,12 @@ def format_memory_id(location: MemoryLocation) -> str:
 def parse_memory_id(memory_id: object) -> MemoryLocation | None:
     """Return the location that a memory id encodes; None if the id is malformed."""
     text = str(memory_id)
-    key, label = text[:ID_LENGTH], text[ID_LENGTH + 1 :]
-    if not is_generated_id(key):
+    key_length = 2 * ID_LENGTH + 1 if text[ID_LENGTH:].startswith(".") else ID_LENGTH
+    key, label = text[:key_length], text[key_length + 1 :]
+    if not all(map(is_generated_id, key.split("."))):
         return None
     if not label:
-        return MemoryLocation(NO_USER_LABEL, key) if len(text) == ID_LENGTH else None
+        return MemoryLocation(NO_USER_LABEL, key) if len(text) == key_length else None
     try:
         return MemoryLocation(urlsafe_b64decode(label + "=" * (-len(label) % 4)).decode(), key)
     except ValueError:
@@ -138,8 +169,9 @@ def _split_payload(payload: Payload) -> Iterator[Payload]:
 
 
 def deduplication_key(payload: Payload) -> str:
-    """Return the key by which duplicates are recognized: text, owners and speaker."""
-    return repr([payload.get(name) for name in ("data", PIECE_FIELD, *OWNER_FIELDS, APP_ID_FIELD, "actor_id")])
+    """Return the key by which duplicates are recognized: text, owners and speaker. A message for the model repeats no plain memory."""
+    parts = [payload.get(name) for name in ("data", PIECE_FIELD, *OWNER_FIELDS, APP_ID_FIELD, "actor_id")]
+    return repr([*parts, SESSION_FIELD] if SESSION_FIELD in payload else parts)
 
 
 def derive_document_key(payload: Payload, attempt: int) -> str:
@@ -172,7 +204,7 @@ def _parse_message(message: object) -> Payload | None:
 def stamp_payload(payload: Payload) -> Payload:
     """Return a payload with the hash of its text and its timestamps."""
     now = datetime.fromtimestamp(unix_ms() / 1000, UTC).isoformat()
-    digest = hashlib.md5(str(payload["data"]).encode(), usedforsecurity=False).hexdigest()
+    digest = _hash_text(str(payload["data"]))
     return {**payload, "hash": digest, "created_at": payload.get("created_at") or now, "updated_at": now}
 
 
@@ -184,7 +216,11 @@ def clean_metadata(metadata: Payload | None) -> Payload:
     """
     if not isinstance(metadata, Mapping | None):
         raise ValueError(f"metadata is {metadata!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
-    return {name: value for name, value in (metadata or {}).items() if name not in {*OWNER_FIELDS, "actor_id", "data"}}
+    return {
+        name: value
+        for name, value in (metadata or {}).items()
+        if name not in {*OWNER_FIELDS, *LEARNING_FIELDS, "actor_id", "data"}
+    }
 
 
 def normalize_timestamp(timestamp: object) -> str:
@@ -254,7 +290,7 @@ def to_platform_item(item: Mem0Item) -> Mem0Item:
     return {**item, "categories": categories if isinstance(categories, list) else [categories], **app}
 
 
-def build_history_entry(memory_id: str, before: DocumentView | None, after: DocumentView) -> Mem0Item:
+def build_history_entry(memory_id: str, before: DocumentView | None, after: DocumentView | DocumentHitView) -> Mem0Item:
     """Return an entry of a memory's history."""
     return {
         "id": str(uuid5(NAMESPACE_OID, f"{memory_id} {after.index}")),

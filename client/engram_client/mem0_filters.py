@@ -15,6 +15,7 @@ from engram_client.document_batches import field_path
 from engram_client.mem0_documents import (
     APP_ID_FIELD,
     OWNER_FIELDS,
+    SESSION_FIELD,
     MemoryLocation,
     Payload,
     check_owner_id,
@@ -56,6 +57,10 @@ class FilterCondition(NamedTuple):
     """A filter for the node that holds for at least the same memories; None: it has to return all."""
     comparisons: int = 0
     """Number of comparisons in `prefilter`."""
+
+
+_MAY_HAVE_NOTES: Final = FilterCondition(lambda _: False, {"ne": {field_path(SESSION_FIELD): None}}, 1)
+"""Widens the prefilter of a condition on the text: the node sees a message's text, and not those of its notes."""
 
 
 class MemoryFilter:
@@ -139,11 +144,10 @@ class MemoryFilter:
             self.metadata_fields.add(name)
             return in_metadata
         matches = built_in.matches
+        either = _any_of([in_metadata, built_in, *([] if name == "timestamp" else [_MAY_HAVE_NOTES])])
         if name == "keywords":
-            return _any_of([in_metadata, built_in])
-        return _any_of([in_metadata, built_in])._replace(
-            matches=lambda hit: in_metadata.matches(hit) if name in hit.value else matches(hit)
-        )
+            return either
+        return either._replace(matches=lambda hit: in_metadata.matches(hit) if name in hit.value else matches(hit))
 
 
 def _has_owner(filters: Payload, owners: Sequence[str]) -> bool:

@@ -5,15 +5,21 @@ from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
+import msgspec
+
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.documents import AsyncDocuments
+from engram_client.asynchronous.mem0_notes import AsyncMem0Learner, AsyncMem0Notes, Purpose, erase_messages
 from engram_client.document_batches import BATCH_OPS_MAX, OFFSET_MAX, SEARCH_LIMIT_MAX, check_results, field_path
-from engram_client.errors import ConflictError, DeniedError
+from engram_client.errors import ConflictError, DeniedError, InvalidError, NotFoundError, RequestError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import fit_query
 from engram_client.mem0_documents import (
     APP_ID_FIELD,
+    CORRECTIONS_FIELD,
+    LEARNING_FIELDS,
     OWNER_FIELDS,
+    SESSION_FIELD,
     UNSET,
     Mem0Item,
     MemoryLocation,
@@ -25,6 +31,7 @@ from engram_client.mem0_documents import (
     clean_metadata,
     deduplication_key,
     derive_document_key,
+    derive_session_id,
     encode_user_label,
     format_memory_id,
     merge_owner_filters,
@@ -33,8 +40,10 @@ from engram_client.mem0_documents import (
     normalize_timestamp,
     parse_memory_id,
     resolve_limit,
+    split_key,
     stamp_payload,
     to_mem0_item,
+    view_note_as_document,
 )
 from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
 from engram_client.question_ranking import EXTRA_HITS, has_enough_statements, rank_statements_first
@@ -50,6 +59,9 @@ LOOKUP_HITS = 5
 
 class AsyncMem0Store:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
+
+    learn_wait_s = 20
+    """How long `add` waits for the node's model: 0 to 50 seconds."""
 
     def __init__(
         self,
@@ -69,6 +81,7 @@ class AsyncMem0Store:
         self._owns_client = owns_client
         self._is_platform = is_platform
         self._has_graph = has_graph
+        self._learner = AsyncMem0Learner(client)
 
     async def __aenter__(self) -> Self:
         return self
@@ -97,10 +110,10 @@ class AsyncMem0Store:
         memory_type: str | None = None,
         prompt: str | None = None,  # noqa: ARG002 - mem0's programs give it
     ) -> Mem0Item:
-        """Store messages word for word, each as a memory; those of the system are left out.
+        """Store messages, except those of the system. `timestamp` is when they were said, in seconds since 1970.
 
-        No facts are extracted, and `prompt` has no effect. With `infer` a text that these owners have already stays one memory.
-        `timestamp` is when it was said, in seconds since 1970.
+        With `infer`, the memories are the notes of the node's model, if it has one. Else each message is a memory, word for word;
+        with `infer` a text that these owners have already stays one. `prompt` has no effect.
         """
         is_app_only = (
             self._is_platform and clean_metadata(metadata).get(APP_ID_FIELD) and user_id is agent_id is run_id is None
@@ -116,18 +129,12 @@ class AsyncMem0Store:
         payloads = build_payloads(messages, common_fields)
         label, user = encode_user_label(owners.get("user_id")), owners.get("user_id")
         documents = self.client.documents(self._collection, label, user_id=user)
+        if infer and payloads and await self._learner.is_available():
+            learned = await self._add_for_model(documents, payloads, common_fields.get("created_at"))
+            return self._wrap_results([_build_add_result(label, key, "ADD", payload) for key, payload in learned])
         stored = await (_add_deduplicated if infer else _add_all)(documents, payloads)
         return self._wrap_results(
-            [
-                {
-                    "id": format_memory_id(MemoryLocation(label, key)),
-                    "memory": payload["data"],
-                    "event": event,
-                    "actor_id": payload.get("actor_id"),
-                    "role": payload["role"],
-                }
-                for (key, event), payload in zip(stored, payloads, strict=True)
-            ]
+            [_build_add_result(label, *each, payload) for each, payload in zip(stored, payloads, strict=True)]
         )
 
     async def search(
@@ -155,7 +162,7 @@ class AsyncMem0Store:
         check_limits(top_k, threshold)
         where = await self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
         hits: list[DocumentHitView] = []
-        async for page in self._search_pages(where, top_k + EXTRA_HITS, question):
+        async for page in self._search_pages(where, top_k + EXTRA_HITS, "search", question):
             above_threshold = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
             hits += above_threshold
             if len(above_threshold) < len(page) or has_enough_statements(question, hits, "data", top_k):
@@ -177,11 +184,11 @@ class AsyncMem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k)
         where = await self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        return self._wrap_results([to_mem0_item(hit) for hit in await self._fetch_latest(where, top_k)])
+        return self._wrap_results([to_mem0_item(hit) for hit in await self._fetch_latest(where, top_k, "list")])
 
     async def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
-        document = await self._get_document(parse_memory_id(memory_id))
+        document = await self._get_memory(parse_memory_id(memory_id))
         return None if document is None else to_mem0_item(document, None)
 
     async def update(
@@ -208,6 +215,8 @@ class AsyncMem0Store:
         if expiration_date is not UNSET:
             changes["expiration_date"] = normalize_expiration_date(expiration_date)
         location = parse_memory_id(memory_id)
+        if location is not None and split_key(location.key)[1]:
+            changes = await self._update_note(location, memory_id, changes)
         while not await self._try_update(location, memory_id, changes):
             pass
         return {"message": "Memory updated successfully!"}
@@ -219,9 +228,13 @@ class AsyncMem0Store:
             ValueError: There is no such memory.
         """
         location = parse_memory_id(memory_id)
-        if location is None or await self._get_document(location) is None:
+        memory = await self._get_memory(location)
+        if location is None or memory is None:
             raise _not_found_error(memory_id)
-        await self._documents_client_for(location).delete(location.key)
+        if SESSION_FIELD in memory.value:
+            await self._erase_hits([memory, *await self._find_repeats(location)])
+        else:
+            await self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
 
     async def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Mem0Item:
@@ -240,7 +253,7 @@ class AsyncMem0Store:
             ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
         where = await self._build_filter(filters, show_expired=True, deletes=True)
-        while hits := await self._fetch_latest(where, BATCH_OPS_MAX):
+        while hits := await self._fetch_latest(where, BATCH_OPS_MAX, "delete"):
             await self._erase_hits(hits)
         return {"message": "Memories deleted successfully!"}
 
@@ -252,6 +265,9 @@ class AsyncMem0Store:
     async def history(self, memory_id: str) -> list[Mem0Item]:
         """Return the versions of a memory, oldest first, as far back as the node keeps them; none once it is deleted."""
         location = parse_memory_id(memory_id)
+        if location is not None and split_key(location.key)[1]:
+            note = await self._get_memory(location)
+            return [] if note is None else [build_history_entry(memory_id, None, note)]
         version = await self._get_document(location)
         changes: list[Mem0Item] = []
         while version is not None and location is not None:
@@ -268,7 +284,65 @@ class AsyncMem0Store:
         return self.client.documents(self._collection, location.label)
 
     async def _get_document(self, location: MemoryLocation | None) -> DocumentView | None:
-        return None if location is None else await self._documents_client_for(location).get(location.key)
+        """Return the document of a memory; for a note, that of its message."""
+        return None if location is None else await self._documents_client_for(location).get(split_key(location.key)[0])
+
+    async def _get_memory(self, location: MemoryLocation | None) -> DocumentHitView | None:
+        """Return a document, or a note in the form of one."""
+        document = await self._get_document(location)
+        if document is None or location is None:
+            return None
+        hit, note_id = msgspec.convert(document, DocumentHitView, from_attributes=True), split_key(location.key)[1]
+        if not note_id:
+            return hit
+        notes = await AsyncMem0Notes(self.client).of_message(hit.key, hit.value)
+        return next((view_note_as_document(hit, note) for note in notes if note.id == note_id), None)
+
+    async def _add_for_model(
+        self, documents: AsyncDocuments, payloads: Sequence[Payload], timestamp: str | None
+    ) -> list[tuple[str, Payload]]:
+        """Store messages and have the model read them; return the keys and payloads of the resulting memories.
+
+        Repeats are kept: "yes", or an earlier address, can say something new.
+        """
+        plain = {new_id(): payload for payload in payloads}
+        session_id = derive_session_id(self._collection, payloads[0])
+        linked: dict[str, Payload] = {key: {**payload, SESSION_FIELD: session_id} for key, payload in plain.items()}
+        # Documents first: deletions find messages through them.
+        check_results(await documents.batch([_build_put(*each) for each in linked.items()]))
+        try:
+            return await self._learner.learn(linked, timestamp=timestamp, wait_s=self.learn_wait_s)
+        except RequestError:  # sessions have stricter limits than documents, and a key may have no access to them
+            check_results(await documents.batch([_build_put(*each) for each in plain.items()]))
+            return list(plain.items())
+
+    async def _update_note(self, location: MemoryLocation, memory_id: str, changes: Payload) -> dict[str, Any]:
+        """Correct the text of a note, if `changes` has one; return the changes for the document of its message."""
+        memory = await self._get_memory(location)
+        if memory is None:
+            raise _not_found_error(memory_id)
+        remaining = dict(changes)
+        if "data" in remaining:
+            key, note_id = split_key(location.key)
+            try:
+                await self.client.session(memory.value[SESSION_FIELD]).notes.correct(
+                    note_id, text=remaining.pop("data")
+                )
+            except (InvalidError, NotFoundError) as error:
+                raise ValueError(error.detail) from error
+            notes = await AsyncMem0Notes(self.client).of_message(key, memory.value)
+            remaining[CORRECTIONS_FIELD] = "\n".join(note.text for note in notes if note.by == "client")
+        return remaining
+
+    async def _find_repeats(self, location: MemoryLocation) -> list[DocumentHitView]:
+        """Return the messages without notes that repeat the message of a memory: searches would show them in its place."""
+        message = await self._get_document(location)
+        if message is None:
+            return []
+        where = {"eq": {name: message.value[name] for name in ("hash", SESSION_FIELD)}}
+        hits = (await self._documents_client_for(location).search(filter=where, top_k=BATCH_OPS_MAX)).results
+        notes = AsyncMem0Notes(self.client)
+        return [hit for hit in hits if not await notes.of_message(hit.key, hit.value)]
 
     async def _try_update(self, location: MemoryLocation | None, memory_id: str, changes: Payload) -> bool:
         """Update a memory; return False if someone else changed it concurrently."""
@@ -276,10 +350,12 @@ class AsyncMem0Store:
         if document is None or location is None:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
+        if "data" in changes and SESSION_FIELD in payload:  # a message cannot change, so this becomes a plain memory
+            await erase_messages(self.client.session(payload[SESSION_FIELD]), [document.key])
+            payload = {name: value for name, value in payload.items() if name not in LEARNING_FIELDS}
+        index = [*INDEXED_FIELDS, CORRECTIONS_FIELD] if CORRECTIONS_FIELD in payload else INDEXED_FIELDS
         try:
-            await self._documents_client_for(location).put(
-                location.key, payload, index=INDEXED_FIELDS, if_index=document.index
-            )
+            await self._documents_client_for(location).put(document.key, payload, index=index, if_index=document.index)
         except ConflictError as error:
             if error.code != "document_changed":
                 raise
@@ -301,24 +377,26 @@ class AsyncMem0Store:
                 )
         return where
 
-    async def _fetch_latest(self, where: MemoryFilter, limit: int) -> list[DocumentHitView]:
+    async def _fetch_latest(self, where: MemoryFilter, limit: int, purpose: Purpose) -> list[DocumentHitView]:
         hits: list[DocumentHitView] = []
-        async for page in self._search_pages(where, max(limit, 1)):
+        async for page in self._search_pages(where, max(limit, 1), purpose):
             hits += page
             if len(hits) >= limit:
                 break
         return hits[:limit]
 
     async def _search_pages(
-        self, where: MemoryFilter, first_size: int, query: str | None = None
+        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None = None
     ) -> AsyncIterator[list[DocumentHitView]]:
         """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
         seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
+        notes = AsyncMem0Notes(self.client)
         offset, size = 0, min(first_size, SEARCH_LIMIT_MAX)
         while offset <= OFFSET_MAX:
             hits = (await documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
-            yield [hit for hit in hits if (*hit.namespace, hit.key) not in seen and where.matches(hit)]
+            memories = await notes.expand([hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose)
+            yield [memory for memory in memories if where.matches(memory)]
             if len(hits) < size:
                 return
             seen.update((*hit.namespace, hit.key) for hit in hits)
@@ -326,7 +404,8 @@ class AsyncMem0Store:
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
     async def _erase_hits(self, hits: Sequence[DocumentHitView]) -> None:
-        deletions = [{"delete": {"namespace": hit.namespace, "key": hit.key}} for hit in hits]
+        finished = await AsyncMem0Notes(self.client).erase(hits)
+        deletions = [{"delete": {"namespace": hit.namespace, "key": split_key(hit.key)[0]}} for hit in finished]
         check_results(await self.client.documents().batch(deletions))
 
 
@@ -406,6 +485,16 @@ async def _find_duplicates_by_hash(
             for hit in (await documents.search(filter=where, top_k=SEARCH_LIMIT_MAX)).results
         }
     return existing
+
+
+def _build_add_result(label: str, key: str, event: str, payload: Payload) -> Mem0Item:
+    return {
+        "id": format_memory_id(MemoryLocation(label, key)),
+        "memory": payload["data"],
+        "event": event,
+        "actor_id": payload.get("actor_id"),
+        "role": payload["role"],
+    }
 
 
 def _build_put(key: str, payload: Payload, if_index: int | None = None) -> Payload:

@@ -6,13 +6,18 @@ from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
+import msgspec
+
 from engram_client.document_batches import BATCH_OPS_MAX, OFFSET_MAX, SEARCH_LIMIT_MAX, check_results, field_path
-from engram_client.errors import ConflictError, DeniedError
+from engram_client.errors import ConflictError, DeniedError, InvalidError, NotFoundError, RequestError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import fit_query
 from engram_client.mem0_documents import (
     APP_ID_FIELD,
+    CORRECTIONS_FIELD,
+    LEARNING_FIELDS,
     OWNER_FIELDS,
+    SESSION_FIELD,
     UNSET,
     Mem0Item,
     MemoryLocation,
@@ -24,6 +29,7 @@ from engram_client.mem0_documents import (
     clean_metadata,
     deduplication_key,
     derive_document_key,
+    derive_session_id,
     encode_user_label,
     format_memory_id,
     merge_owner_filters,
@@ -32,13 +38,16 @@ from engram_client.mem0_documents import (
     normalize_timestamp,
     parse_memory_id,
     resolve_limit,
+    split_key,
     stamp_payload,
     to_mem0_item,
+    view_note_as_document,
 )
 from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
 from engram_client.question_ranking import EXTRA_HITS, has_enough_statements, rank_statements_first
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
+from engram_client.synchronous.mem0_notes import Mem0Learner, Mem0Notes, Purpose, erase_messages
 from engram_client.wire import DocumentHitView, DocumentView
 
 INDEXED_FIELDS = ["data"]
@@ -51,6 +60,9 @@ LOOKUP_HITS = 5
 
 class Mem0Store:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
+
+    learn_wait_s = 20
+    """How long `add` waits for the node's model: 0 to 50 seconds."""
 
     def __init__(
         self,
@@ -70,6 +82,7 @@ class Mem0Store:
         self._owns_client = owns_client
         self._is_platform = is_platform
         self._has_graph = has_graph
+        self._learner = Mem0Learner(client)
 
     def __enter__(self) -> Self:
         return self
@@ -96,10 +109,10 @@ class Mem0Store:
         memory_type: str | None = None,
         prompt: str | None = None,  # noqa: ARG002 - mem0's programs give it
     ) -> Mem0Item:
-        """Store messages word for word, each as a memory; those of the system are left out.
+        """Store messages, except those of the system. `timestamp` is when they were said, in seconds since 1970.
 
-        No facts are extracted, and `prompt` has no effect. With `infer` a text that these owners have already stays one memory.
-        `timestamp` is when it was said, in seconds since 1970.
+        With `infer`, the memories are the notes of the node's model, if it has one. Else each message is a memory, word for word;
+        with `infer` a text that these owners have already stays one. `prompt` has no effect.
         """
         is_app_only = (
             self._is_platform and clean_metadata(metadata).get(APP_ID_FIELD) and user_id is agent_id is run_id is None
@@ -115,18 +128,12 @@ class Mem0Store:
         payloads = build_payloads(messages, common_fields)
         label, user = encode_user_label(owners.get("user_id")), owners.get("user_id")
         documents = self.client.documents(self._collection, label, user_id=user)
+        if infer and payloads and self._learner.is_available():
+            learned = self._add_for_model(documents, payloads, common_fields.get("created_at"))
+            return self._wrap_results([_build_add_result(label, key, "ADD", payload) for key, payload in learned])
         stored = (_add_deduplicated if infer else _add_all)(documents, payloads)
         return self._wrap_results(
-            [
-                {
-                    "id": format_memory_id(MemoryLocation(label, key)),
-                    "memory": payload["data"],
-                    "event": event,
-                    "actor_id": payload.get("actor_id"),
-                    "role": payload["role"],
-                }
-                for (key, event), payload in zip(stored, payloads, strict=True)
-            ]
+            [_build_add_result(label, *each, payload) for each, payload in zip(stored, payloads, strict=True)]
         )
 
     def search(
@@ -154,7 +161,7 @@ class Mem0Store:
         check_limits(top_k, threshold)
         where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
         hits: list[DocumentHitView] = []
-        for page in self._search_pages(where, top_k + EXTRA_HITS, question):
+        for page in self._search_pages(where, top_k + EXTRA_HITS, "search", question):
             above_threshold = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
             hits += above_threshold
             if len(above_threshold) < len(page) or has_enough_statements(question, hits, "data", top_k):
@@ -176,11 +183,11 @@ class Mem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k)
         where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        return self._wrap_results([to_mem0_item(hit) for hit in self._fetch_latest(where, top_k)])
+        return self._wrap_results([to_mem0_item(hit) for hit in self._fetch_latest(where, top_k, "list")])
 
     def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
-        document = self._get_document(parse_memory_id(memory_id))
+        document = self._get_memory(parse_memory_id(memory_id))
         return None if document is None else to_mem0_item(document, None)
 
     def update(
@@ -207,6 +214,8 @@ class Mem0Store:
         if expiration_date is not UNSET:
             changes["expiration_date"] = normalize_expiration_date(expiration_date)
         location = parse_memory_id(memory_id)
+        if location is not None and split_key(location.key)[1]:
+            changes = self._update_note(location, memory_id, changes)
         while not self._try_update(location, memory_id, changes):
             pass
         return {"message": "Memory updated successfully!"}
@@ -218,9 +227,13 @@ class Mem0Store:
             ValueError: There is no such memory.
         """
         location = parse_memory_id(memory_id)
-        if location is None or self._get_document(location) is None:
+        memory = self._get_memory(location)
+        if location is None or memory is None:
             raise _not_found_error(memory_id)
-        self._documents_client_for(location).delete(location.key)
+        if SESSION_FIELD in memory.value:
+            self._erase_hits([memory, *self._find_repeats(location)])
+        else:
+            self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
 
     def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Mem0Item:
@@ -239,7 +252,7 @@ class Mem0Store:
             ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
         where = self._build_filter(filters, show_expired=True, deletes=True)
-        while hits := self._fetch_latest(where, BATCH_OPS_MAX):
+        while hits := self._fetch_latest(where, BATCH_OPS_MAX, "delete"):
             self._erase_hits(hits)
         return {"message": "Memories deleted successfully!"}
 
@@ -251,6 +264,9 @@ class Mem0Store:
     def history(self, memory_id: str) -> list[Mem0Item]:
         """Return the versions of a memory, oldest first, as far back as the node keeps them; none once it is deleted."""
         location = parse_memory_id(memory_id)
+        if location is not None and split_key(location.key)[1]:
+            note = self._get_memory(location)
+            return [] if note is None else [build_history_entry(memory_id, None, note)]
         version = self._get_document(location)
         changes: list[Mem0Item] = []
         while version is not None and location is not None:
@@ -267,7 +283,63 @@ class Mem0Store:
         return self.client.documents(self._collection, location.label)
 
     def _get_document(self, location: MemoryLocation | None) -> DocumentView | None:
-        return None if location is None else self._documents_client_for(location).get(location.key)
+        """Return the document of a memory; for a note, that of its message."""
+        return None if location is None else self._documents_client_for(location).get(split_key(location.key)[0])
+
+    def _get_memory(self, location: MemoryLocation | None) -> DocumentHitView | None:
+        """Return a document, or a note in the form of one."""
+        document = self._get_document(location)
+        if document is None or location is None:
+            return None
+        hit, note_id = msgspec.convert(document, DocumentHitView, from_attributes=True), split_key(location.key)[1]
+        if not note_id:
+            return hit
+        notes = Mem0Notes(self.client).of_message(hit.key, hit.value)
+        return next((view_note_as_document(hit, note) for note in notes if note.id == note_id), None)
+
+    def _add_for_model(
+        self, documents: Documents, payloads: Sequence[Payload], timestamp: str | None
+    ) -> list[tuple[str, Payload]]:
+        """Store messages and have the model read them; return the keys and payloads of the resulting memories.
+
+        Repeats are kept: "yes", or an earlier address, can say something new.
+        """
+        plain = {new_id(): payload for payload in payloads}
+        session_id = derive_session_id(self._collection, payloads[0])
+        linked: dict[str, Payload] = {key: {**payload, SESSION_FIELD: session_id} for key, payload in plain.items()}
+        # Documents first: deletions find messages through them.
+        check_results(documents.batch([_build_put(*each) for each in linked.items()]))
+        try:
+            return self._learner.learn(linked, timestamp=timestamp, wait_s=self.learn_wait_s)
+        except RequestError:  # sessions have stricter limits than documents, and a key may have no access to them
+            check_results(documents.batch([_build_put(*each) for each in plain.items()]))
+            return list(plain.items())
+
+    def _update_note(self, location: MemoryLocation, memory_id: str, changes: Payload) -> dict[str, Any]:
+        """Correct the text of a note, if `changes` has one; return the changes for the document of its message."""
+        memory = self._get_memory(location)
+        if memory is None:
+            raise _not_found_error(memory_id)
+        remaining = dict(changes)
+        if "data" in remaining:
+            key, note_id = split_key(location.key)
+            try:
+                self.client.session(memory.value[SESSION_FIELD]).notes.correct(note_id, text=remaining.pop("data"))
+            except (InvalidError, NotFoundError) as error:
+                raise ValueError(error.detail) from error
+            notes = Mem0Notes(self.client).of_message(key, memory.value)
+            remaining[CORRECTIONS_FIELD] = "\n".join(note.text for note in notes if note.by == "client")
+        return remaining
+
+    def _find_repeats(self, location: MemoryLocation) -> list[DocumentHitView]:
+        """Return the messages without notes that repeat the message of a memory: searches would show them in its place."""
+        message = self._get_document(location)
+        if message is None:
+            return []
+        where = {"eq": {name: message.value[name] for name in ("hash", SESSION_FIELD)}}
+        hits = (self._documents_client_for(location).search(filter=where, top_k=BATCH_OPS_MAX)).results
+        notes = Mem0Notes(self.client)
+        return [hit for hit in hits if not notes.of_message(hit.key, hit.value)]
 
     def _try_update(self, location: MemoryLocation | None, memory_id: str, changes: Payload) -> bool:
         """Update a memory; return False if someone else changed it concurrently."""
@@ -275,10 +347,12 @@ class Mem0Store:
         if document is None or location is None:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
+        if "data" in changes and SESSION_FIELD in payload:  # a message cannot change, so this becomes a plain memory
+            erase_messages(self.client.session(payload[SESSION_FIELD]), [document.key])
+            payload = {name: value for name, value in payload.items() if name not in LEARNING_FIELDS}
+        index = [*INDEXED_FIELDS, CORRECTIONS_FIELD] if CORRECTIONS_FIELD in payload else INDEXED_FIELDS
         try:
-            self._documents_client_for(location).put(
-                location.key, payload, index=INDEXED_FIELDS, if_index=document.index
-            )
+            self._documents_client_for(location).put(document.key, payload, index=index, if_index=document.index)
         except ConflictError as error:
             if error.code != "document_changed":
                 raise
@@ -300,24 +374,26 @@ class Mem0Store:
                 )
         return where
 
-    def _fetch_latest(self, where: MemoryFilter, limit: int) -> list[DocumentHitView]:
+    def _fetch_latest(self, where: MemoryFilter, limit: int, purpose: Purpose) -> list[DocumentHitView]:
         hits: list[DocumentHitView] = []
-        for page in self._search_pages(where, max(limit, 1)):
+        for page in self._search_pages(where, max(limit, 1), purpose):
             hits += page
             if len(hits) >= limit:
                 break
         return hits[:limit]
 
     def _search_pages(
-        self, where: MemoryFilter, first_size: int, query: str | None = None
+        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None = None
     ) -> Iterator[list[DocumentHitView]]:
         """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
         seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
+        notes = Mem0Notes(self.client)
         offset, size = 0, min(first_size, SEARCH_LIMIT_MAX)
         while offset <= OFFSET_MAX:
             hits = (documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
-            yield [hit for hit in hits if (*hit.namespace, hit.key) not in seen and where.matches(hit)]
+            memories = notes.expand([hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose)
+            yield [memory for memory in memories if where.matches(memory)]
             if len(hits) < size:
                 return
             seen.update((*hit.namespace, hit.key) for hit in hits)
@@ -325,7 +401,8 @@ class Mem0Store:
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
     def _erase_hits(self, hits: Sequence[DocumentHitView]) -> None:
-        deletions = [{"delete": {"namespace": hit.namespace, "key": hit.key}} for hit in hits]
+        finished = Mem0Notes(self.client).erase(hits)
+        deletions = [{"delete": {"namespace": hit.namespace, "key": split_key(hit.key)[0]}} for hit in finished]
         check_results(self.client.documents().batch(deletions))
 
 
@@ -401,6 +478,16 @@ def _find_duplicates_by_hash(documents: Documents, payloads: Sequence[Payload]) 
             for hit in (documents.search(filter=where, top_k=SEARCH_LIMIT_MAX)).results
         }
     return existing
+
+
+def _build_add_result(label: str, key: str, event: str, payload: Payload) -> Mem0Item:
+    return {
+        "id": format_memory_id(MemoryLocation(label, key)),
+        "memory": payload["data"],
+        "event": event,
+        "actor_id": payload.get("actor_id"),
+        "role": payload["role"],
+    }
 
 
 def _build_put(key: str, payload: Payload, if_index: int | None = None) -> Payload:

@@ -73,7 +73,7 @@ class Mem0Platform:
         raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
 
     def add(self, messages: Any, options: Mem0Options | None = None, **kwargs: Any) -> Mem0Item:
-        """Store messages word for word, each as a memory; those of the system are left out."""
+        """Store messages, and return the memories that they give; those of the system are left out."""
         arguments = _merge_arguments(options, kwargs)
         fields = {**(arguments.get("filters") or {}), **arguments}
         owners: dict[str, Any] = {name: fields.get(name) for name in OWNER_FIELDS}
