@@ -222,6 +222,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     add_import_export_commands(commands)
     _add_cluster_command(commands)
     _add_log_command(commands)
+    _add_learn_command(commands)
     _add_reembed_command(commands)
     rebuild = commands.add_parser("rebuild", help="drop read models and build them again from the log")
     rebuild.add_argument(
@@ -333,6 +334,34 @@ def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
         metavar="PORT",
         default=0,
         help="with --serve: port to listen on; default: any free one",
+    )
+
+
+def _add_learn_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    learn = commands.add_parser(
+        "learn",
+        parents=[_build_connection_options()],
+        help="have the chat model write notes from existing messages, or check it; can be interrupted and resumed",
+    )
+    learn.add_argument("--tenant", metavar="NAME", help="with an operator's key: the tenant to act on")
+    learn.add_argument("--user", dest="user_id", metavar="ID", help="only the sessions of this user")
+    learn.add_argument(
+        "--since", metavar="TIME", help="only sessions whose latest message is from this RFC 3339 time or later"
+    )
+    learn.add_argument(
+        "--again",
+        dest="rereads",
+        action="store_true",
+        help="also messages that were read with another model or other settings, or were given up",
+    )
+    learn.add_argument(
+        "--dry-run", dest="is_dry_run", action="store_true", help="only print what it would cost; calls no model"
+    )
+    learn.add_argument(
+        "--check",
+        dest="is_check",
+        action="store_true",
+        help="only test the model in the settings on built-in cases; needs no node",
     )
 
 

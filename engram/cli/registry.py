@@ -111,6 +111,19 @@ def _run_key(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     return key.run(config, convert_to_options(arguments, key.KeyOptions), sys.stdout, ProgressReporter())
 
 
+def _run_learn(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
+    from engram.cli.commands import learn
+
+    options = convert_to_options(arguments, learn.LearnOptions)
+    if not arguments.is_check:
+        return learn.run(config, options, sys.stdout, ProgressReporter())
+    if options != learn.LearnOptions() or arguments.tenant or arguments.key_file:
+        raise ConfigError("--check takes no other option: it tests the model in the settings, without a node")
+    from engram.cli.commands import learn_check
+
+    return learn_check.run(config, sys.stdout, ProgressReporter())
+
+
 def _run_log_show(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import log_show
 
@@ -168,6 +181,7 @@ COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], CommandCoroutine]]
     "export": _run_export,
     "import": _run_import,
     "key": _run_key,
+    "learn": _run_learn,
     "log": _run_log_show,
     "rebuild": _run_rebuild,
     "replay": _run_replay,
