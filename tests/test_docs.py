@@ -119,7 +119,7 @@ class TestRoutes:
     def test_documented_routes_match_the_api(self) -> None:
         documented = {
             f"{method} {path}"
-            for method, path in re.findall(r"\b(GET|POST|PUT|DELETE) (/[^\s`?|]*)", (DOCS / "api.md").read_text())
+            for method, path in re.findall(r"\b(GET|POST|PUT|PATCH|DELETE) (/[^\s`?|]*)", (DOCS / "api.md").read_text())
         }
 
         assert {route_shape(route) for route in documented} == {

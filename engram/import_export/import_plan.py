@@ -133,7 +133,7 @@ def depends_on_unrecorded_message(session: SessionState | None, events: Sequence
     if session is None:
         return False
     return any(
-        (isinstance(event, MessageEmbedded) and event.message_id in session.new_messages)
+        (isinstance(event, MessageEmbedded | RecordPut) and event.message_id in session.new_messages)
         or (isinstance(event, MessagesSummarized) and not session.new_messages.keys().isdisjoint(event.message_ids))
         for event in events
     )

@@ -102,7 +102,7 @@ _EXAMPLE_TURNS: Final[Sequence[ChatMessage]] = [
     )
 ]
 
-PROMPT_TOKENS: Final = 880
+PROMPT_TOKENS: Final = 820
 """Of the rules and examples, which every request has. A test counts them."""
 
 KNOWN_NOTE_TOKENS: Final = 13

@@ -392,8 +392,8 @@ class TestRedis:
 
 class TestWhatThisVersionCannotDo:
     def test_unused_settings_are_validated_and_cause_a_warning(self) -> None:
-        assert Config.from_env({"KNOWLEDGE_MAX_WORKERS": "4"}).warnings == (
-            "KNOWLEDGE_MAX_WORKERS is set, but nothing in this version uses it yet",
+        assert Config.from_env({"KNOWLEDGE_CHANNEL_SIZE": "4"}).warnings == (
+            "KNOWLEDGE_CHANNEL_SIZE is set, but nothing in this version uses it yet",
         )
 
     def test_knowledge_is_found_by_rules_or_not_at_all(self) -> None:
@@ -401,7 +401,7 @@ class TestWhatThisVersionCannotDo:
             Config.from_env({"KNOWLEDGE_EXTRACTOR": choice}).finds_knowledge for choice in ("rules", "mock", "off")
         ] == [True, True, False]
         (warning,) = Config.from_env({"KNOWLEDGE_EXTRACTOR": "openai"}).warnings
-        assert "only by rules" in warning
+        assert "nothing is learned" in warning
         assert "did you mean rules?" in problems({"KNOWLEDGE_EXTRACTOR": "rule"})[0]
 
 
@@ -736,3 +736,14 @@ def test_variables_of_libraries_are_exported_from_the_file(tmp_path: Path, monke
     Config.from_env(process, tmp_path / ".env")
 
     assert process == {"HF_HOME": "/models", "HF_TOKEN": "of-process", "AWS_REGION": "eu-west-1", "OTHER": ""}
+
+
+def test_own_server_for_learning_gets_no_other_key_and_leaves_the_embedder() -> None:
+    settings = {"KNOWLEDGE_EXTRACTOR": "openai", "KNOWLEDGE_BASE_URL": "http://localhost:11434/v1"}
+
+    alone, beside = Config.from_env(settings), Config.from_env({**settings, "OPENAI_API_KEY": "sk-1"})
+
+    assert (alone.embedder, alone.learning.model, alone.warnings) == ("builtin", "gpt-4o-mini", ())
+    assert beside.learning.api_key is None
+    assert Config.from_env({"KNOWLEDGE_EXTRACTOR": "openai", "OPENAI_API_KEY": "sk-1"}).learning.api_key == "sk-1"
+    assert Config.from_env({"OPENAI_API_KEY": "sk-1"}).learning is None

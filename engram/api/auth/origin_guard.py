@@ -34,7 +34,7 @@ PRIVATE_NETWORK_HEADER: Final = "Access-Control-Request-Private-Network"
 PREFLIGHT_MAX_AGE_S: Final = 600
 """How long a browser may cache the response to a preflight."""
 
-ALLOWED_METHODS: Final = "GET, HEAD, POST, PUT, DELETE"
+ALLOWED_METHODS: Final = "GET, HEAD, POST, PUT, PATCH, DELETE"
 EXPOSED_HEADERS: Final = "Engram-Index, Engram-Message-Id, Engram-Fact-Id, Engram-Deleted, Engram-Leader, Location, Retry-After, X-Request-ID"
 
 WARNINGS_MAX: Final = 20

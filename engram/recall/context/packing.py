@@ -4,7 +4,7 @@ Pure. Facts, summaries and memories are included unchanged, or left out with a r
 needs to continue: the user's last message and the newest message are always included; if they do not fit, they are shortened, with a note
 of how much is missing. Pieces are added in order of value:
 
-1. core facts, the session's own and then the newest first, with tokens reserved for the user's last message;
+1. core facts, the session's own and then the newest first, knowledge and the profile, with tokens reserved for the user's last message;
 2. that message, and the last exchange of the conversation;
 3. memories, in a share of what is left, so that a long conversation cannot push them all out;
 4. the rest of the conversation, from the newest back;

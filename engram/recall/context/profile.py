@@ -129,6 +129,7 @@ class Profile:
 
     def _build_layout(self, utc_offset_min: int, count_tokens: Callable[[str], int]) -> _Layout:
         total_tokens = 0
+        seen_texts: set[str] = set()  # two agents can have noted the same
 
         def take(notes: Sequence[StoredNote], tokens_max: int) -> Iterator[ProfileLine]:
             nonlocal total_tokens
@@ -136,8 +137,10 @@ class Profile:
                 if total_tokens >= tokens_max:
                     return
                 line = self._build_line(stored, utc_offset_min, count_tokens)
-                total_tokens += PREFIX_TOKENS + line.tokens
-                yield line
+                if line.text not in seen_texts:
+                    seen_texts.add(line.text)
+                    total_tokens += PREFIX_TOKENS + line.tokens
+                    yield line
 
         critical = list(take(interleave(self._groups, CRITICAL_KINDS), PROFILE_TOKENS_MAX))
         others = [
