@@ -22,9 +22,10 @@ TRUNCATION_MARK: Final = " […]"
 TRUNCATION_NOTE: Final = "(What ends with […] is longer: its id, given as id, reads it whole.)"
 
 SECTIONS: Final = {
-    "Core memories:": "core", "Standing wishes:": "wishes", "Memories:": "memories", "Conversation:": "conversation"
+    "Core memories:": "core", "Standing wishes:": "wishes", "Memories:": "memories", "Conversation:": "conversation",
+    "About the user:": "profile",
 }  # fmt: skip
-"""The headings of those sections of a context that list pinned facts or messages, and their names."""
+"""The headings of those sections of a context that list pinned facts, notes or messages, and their names."""
 
 GAP_LINE: Final = "[… messages left out …]"
 INDENT: Final = "    "
@@ -36,7 +37,7 @@ _ITEM_START: Final = re.compile(r"(?:- |  )?(?:\[\d{4}-\d\d-\d\d(?:, (\d+ times)
 _WORD: Final = re.compile(r"\w{3,}")
 _ID_WITH_OFFSET: Final = re.compile(r"(.*)\+(\d+)", re.DOTALL)
 _LINE_PREFIX: Final = re.compile(
-    r"\A[-\s]*(?:\[[^\]]*\]\s*)?(?:\d{4}-\d\d-\d\d\s+)?(?:(?:user|assistant|system|tool|pinned): )?"
+    r"\A[-\s]*(?:\[[^\]]*\]\s*)?(?:\d{4}-\d\d-\d\d\s+)?(?:(?:user|assistant|system|tool|pinned|noted): )?"
 )
 """What stands before the text of a memory, here and in contexts."""
 

@@ -41,7 +41,7 @@ from engram_client.mcp.knowledge import (
 )
 from engram_client.mcp.ranking import rank_hits_and_facts
 from engram_client.mcp.storage import MemoryStorage
-from engram_client.wire import Context, EdgeView, MessageView
+from engram_client.wire import Context, EdgeView, MessageView, NoteView
 
 EMPTY_MEMORY_TEXT: Final = "Nothing is remembered yet."
 
@@ -51,6 +51,8 @@ ID_BYTES: Final = 5
 """Random bytes in a memory's id, written in hexadecimal. Few, because models have to repeat it, and a session has some thousands."""
 
 PINNED: Final = "pinned"
+NOTED: Final = "noted"
+"""In place of the speaker of a note, which the node's chat model wrote."""
 
 NOTE_TOKENS: Final = 25
 """Tokens of a context that are reserved for the note about what was left out."""
@@ -61,6 +63,7 @@ PREFIX_BYTES_PER_TOKEN: Final = 1.5
 LOAD_ATTEMPTS: Final = 3
 
 LISTED_FACTS_MAX: Final = 100
+LISTED_NOTES_MAX: Final = 50
 
 UNLIMITED_TOKENS: Final = 1_000_000
 
@@ -73,12 +76,14 @@ _STATEMENT_ID: Final = re.compile(rf"\[?{USER_SCOPE}/(m[0-9a-f]{{{2 * ID_BYTES}}
 
 
 class MemoryRecord(NamedTuple):
-    """A memory, or a pinned fact."""
+    """A memory, a pinned fact, a statement or a note."""
 
     location: MemoryLocation
     timestamp: str
     speaker: str
     text: str
+    source: MemoryLocation | None = None
+    """Of a note: its message."""
 
 
 class MemoryTools:
@@ -114,6 +119,7 @@ class MemoryTools:
         if before is not None:
             raise InvalidError("before continues a list of the newest memories: leave out query, or before")
         facts = [
+            *await self._fetch_notes(time_range),
             *await self._fetch_pinned_facts(time_range),
             *await self._fetch_statements(time_range, related_to=query),
         ]
@@ -142,12 +148,18 @@ class MemoryTools:
         )
 
     async def remember(self, text: str, replaces: str | None, at: datetime | None) -> str:
-        """Store a text. What it replaces is erased afterwards, so that a failure loses nothing; in place of a fact it is pinned."""
+        """Store a text. What it replaces is erased afterwards, so that a failure loses nothing; in place of a fact it is pinned.
+
+        In place of a note it becomes the text of that note.
+        """
         if clean_optional(text) is None:
             raise InvalidError("text is blank; it takes what to remember")
         old = None if replaces is None else await self._find_by_id_or_text(replaces)
         if old is not None and old.speaker == PINNED:
             return await self._replace_pinned_fact(text, old.location)
+        if old is not None and old.speaker == NOTED:
+            await (await self._get_session(old.location.session_id)).notes.correct(old.location.memory_id, text=text)
+            return f"Corrected [{self._format_id(old.location)}]."
         session = await self._get_session()
         async with self._remember_lock:
             if duplicate := await self._find_same_day_duplicate(text, at or local_now()):
@@ -196,7 +208,7 @@ class MemoryTools:
         )
 
     async def forget(self, reference: str) -> str:
-        """Erase a memory, a pinned fact or a statement."""
+        """Erase a memory, a pinned fact, a statement or a note."""
         try:
             record = await self._find_by_id_or_text(reference)
         except NotFoundError:
@@ -208,6 +220,8 @@ class MemoryTools:
             )  # one with an empty period is in no list
         else:
             is_erased = await self._erase(record)
+            if is_erased and record.source is not None:
+                return f"The note is erased. The message that it came from stays: [{self._format_id(record.source)}]."
         return "Erased for good." if is_erased else "Nothing was erased: there is no memory with this id."
 
     async def list_pinned_facts(self) -> str:
@@ -278,6 +292,10 @@ class MemoryTools:
         lines = [*map(self._format_line, facts[-LISTED_FACTS_MAX:])]
         if len(facts) > LISTED_FACTS_MAX:
             lines.insert(0, f"({len(facts) - LISTED_FACTS_MAX} older facts are pinned: a query finds them.)")
+        notes = [] if before else await self._fetch_notes(time_range)
+        if len(notes) > LISTED_NOTES_MAX:
+            lines.append(f"({len(notes) - LISTED_NOTES_MAX} older notes are not shown: a query finds them.)")
+        lines += map(self._format_line, notes[-LISTED_NOTES_MAX:])
         listed_count, note, oldest = 0, "", ""
         async for message in self._messages_older_than(before):
             if not time_range.contains(message.timestamp):
@@ -319,6 +337,17 @@ class MemoryTools:
             if time_range.contains(item.timestamp) and (location := MemoryLocation(item.session_id, item.id))
         ]
 
+    async def _fetch_notes(self, time_range: TimeRange = ALL_TIME) -> list[MemoryRecord]:
+        """Return the current notes about the user, oldest first, without those of a model that failed its check."""
+        client = await self._storage.get_client()
+        try:
+            notes = await client.user(self._storage.user_id).notes.list().all()
+        except NotFoundError:  # older nodes have no notes
+            return []
+        return [
+            _record_from_note(note) for note in reversed(notes) if note.trusted and time_range.contains(note.timestamp)
+        ]
+
     async def _get_user_knowledge(self) -> AsyncKnowledge:
         client = await self._storage.get_client()
         return client.user(self._storage.user_id).knowledge
@@ -346,7 +375,7 @@ class MemoryTools:
         return f"Nothing {what}, of {total} memories. {hint}".rstrip() if total else EMPTY_MEMORY_TEXT
 
     async def _get_by_location(self, location: MemoryLocation) -> MemoryRecord:
-        """Return the memory, pinned fact or statement at a location.
+        """Return the memory, pinned fact, statement or note at a location.
 
         Raises:
             NotFoundError: There is none.
@@ -359,7 +388,13 @@ class MemoryTools:
         for fact in await session.facts():
             if fact.id == location.memory_id:
                 return MemoryRecord(location, fact.pinned_at, PINNED, fact.fact)
-        return _record_from_message(session.session_id, await session.message(location.memory_id))
+        try:
+            return _record_from_message(session.session_id, await session.message(location.memory_id))
+        except NotFoundError:
+            for note in await self._fetch_notes():
+                if note.location == location:
+                    return note
+            raise
 
     async def _find_by_id_or_text(self, reference: str) -> MemoryRecord:
         """Return the memory that a model names by its id, or by its text.
@@ -384,6 +419,7 @@ class MemoryTools:
         if not text:
             return []
         candidates = [
+            *await self._fetch_notes(),
             *await self._fetch_pinned_facts(),
             *await self._fetch_statements(related_to=text),
             *await self._search_messages(text, SAME_TEXTS_MAX),
@@ -421,12 +457,14 @@ class MemoryTools:
         return "; the old one is erased" if await self._erase(old) else "; the old one was gone already"
 
     async def _erase(self, record: MemoryRecord) -> bool:
-        """Erase a memory, a fact or a statement, and return whether it was still there."""
+        """Erase a memory, a fact, a statement or a note, and return whether it was still there."""
         if record.location.session_id == USER_SCOPE:
             knowledge = await self._get_user_knowledge()
             edge = find_edge_by_statement(record.location.memory_id, await knowledge.history())
             return edge is not None and await knowledge.forget(edge)
         session = await self._get_session(record.location.session_id)
+        if record.speaker == NOTED:
+            return await session.notes.forget(record.location.memory_id)
         return await (session.unpin if record.speaker == PINNED else session.forget)(record.location.memory_id)
 
     def _format_id(self, location: MemoryLocation) -> str:
@@ -440,6 +478,11 @@ class MemoryTools:
 
 def _record_from_message(session_id: str, message: MessageView) -> MemoryRecord:
     return MemoryRecord(MemoryLocation(session_id, message.id), message.timestamp, message.role, message.content)
+
+
+def _record_from_note(note: NoteView) -> MemoryRecord:
+    source = MemoryLocation(note.session_id, note.message_id)
+    return MemoryRecord(MemoryLocation(note.session_id, note.id), note.timestamp, NOTED, note.text, source)
 
 
 def _record_from_edge(edge: EdgeView) -> MemoryRecord:
