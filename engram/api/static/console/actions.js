@@ -83,6 +83,50 @@ export function renderForgetButton(paths, text) {
 }
 
 /**
+ * Return a button that opens a form for the text and the kind of a note, at the end of the note's row.
+ *
+ * @param {string[]} path
+ * @param {import("./answers.d.ts").NoteView} note
+ * @param {Record<string, string>} kindLabels
+ */
+export function renderCorrectButton(path, note, kindLabels) {
+  const attributes = { class: "quiet correct", title: "Correct this", "aria-label": `Correct this: ${note.text}` };
+  const button = h("button", { ...attributes, onclick: openForm }, icon("edit"));
+  function openForm() {
+    const text = h("input", { "aria-label": "Text of the note", value: note.text, maxlength: 300, required: true });
+    const options = Object.entries(kindLabels).map(([value, label]) =>
+      h("option", { value, selected: value === note.kind }, label)
+    );
+    const kind = h("select", { "aria-label": "Kind of the note" }, options);
+    const status = h("span", {});
+    function close() {
+      form.remove();
+      button.hidden = false;
+      button.focus();
+    }
+    async function onsubmit(/** @type {SubmitEvent} */ event) {
+      event.preventDefault();
+      // An unchanged text is not sent: the node would take it for the client's word, and trust it.
+      const body = { text: text.value === note.text ? undefined : text.value, kind: kind.value };
+      if (!body.text && body.kind === note.kind) return close();
+      try {
+        await request(path, { method: "PATCH", body });
+        reloadScreen();
+      } catch (error) {
+        setChildren(status, [renderError(error)]);
+      }
+    }
+    const onkeydown = (/** @type {KeyboardEvent} */ event) => event.key === "Escape" && close();
+    const buttons = [h("button", {}, "Save"), h("button", { type: "button", onclick: close }, "Cancel")];
+    const form = h("form", { class: "pin", onsubmit, onkeydown }, text, kind, buttons, status);
+    button.closest("li")?.append(form);
+    button.hidden = true;
+    text.focus();
+  }
+  return h("span", { class: "act may-write" }, button);
+}
+
+/**
  * Return a form that pins a new fact.
  *
  * @param {string[]} owner The path of a user, or of a conversation.

@@ -22,6 +22,7 @@ export function recallToQuery({ query, index, now, parameters, session_id: sessi
     at: index,
     now,
     today: options.today,
+    profile: options.profile,
     budget: options.max_tokens,
     format: options.format,
     top: options.long_term_top_k,

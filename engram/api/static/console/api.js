@@ -106,6 +106,16 @@ export async function request(path, { parameters, method = "GET", body, signal }
 }
 
 /**
+ * Return null for a 403 error, and rethrow any other.
+ *
+ * @param {unknown} error
+ */
+export function ignoreForbidden(error) {
+  if (error instanceof ApiError && error.status === 403) return null;
+  throw error;
+}
+
+/**
  * Yield server-sent events as they arrive, each with the id from which a new stream can resume.
  *
  * EventSource is not used, because it cannot send the tenant header.

@@ -141,10 +141,13 @@ function renderSection(context, { name, heading, pieces }) {
  * @param {string} full
  */
 function renderPiece(context, { section, item, text }, short, full) {
-  const isMessage = section === "memories" || section === "conversation";
+  const isMessage = section === "memories" || section === "conversation" || section === "profile";
   const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
   const candidate = section === "memories" ? findCandidate(context, item) : undefined;
-  const source = linkTo(["sessions", item.session_id], { m: isMessage ? item.id : null, at: item.index });
+  const source = linkTo(
+    ["sessions", item.session_id],
+    item.message_id ? { m: item.message_id } : { m: isMessage ? item.id : null, at: item.index },
+  );
   return h(
     "details",
     { class: "piece", name: "piece" },

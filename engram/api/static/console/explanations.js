@@ -73,6 +73,13 @@ export function explainItem(context, section, item, position, count) {
       };
     case "knowledge":
       return { short: "true now", full: `True since ${formatDate(item.timestamp)}. What was true before is left out.` };
+    case "profile":
+      return {
+        short: "noted about the user",
+        full: `A model noted it from a message of ${
+          formatDate(item.timestamp)
+        }. The profile needs no match with the question.`,
+      };
     case "wishes":
       return {
         short: "a standing wish",

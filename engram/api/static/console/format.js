@@ -5,6 +5,7 @@ export const SECTION_LABELS = {
   today: "date",
   core: "facts",
   knowledge: "knowledge",
+  profile: "profile",
   wishes: "wishes",
   summaries: "summaries",
   memories: "memories",

@@ -19,8 +19,8 @@ export async function renderKnowledgePanel(session, message, signal) {
   const id = session.session_id;
   const parameters = { as_of: message?.index, scope: session.user_id ? "user" : null, explain: true };
   const context = /** @type {Context} */ (await request(["sessions", id, "context"], { parameters, signal }));
-  const facts = context.sections.filter(({ name }) => name === "core" || name === "knowledge")
-    .flatMap(({ name, items }) => items.map((item) => ({ ...item, isStated: name === "knowledge" })))
+  const facts = context.sections.filter(({ name }) => ["core", "knowledge", "profile"].includes(name))
+    .flatMap(({ name, items }) => items.map((item) => ({ ...item, section: name })))
     .sort((a, b) => b.index - a.index);
   return [
     h("h2", {}, message ? `Known on ${formatDayAndTime(message.timestamp)}` : "Known now"),
@@ -51,14 +51,18 @@ export function formatDayAndTime(time) {
 
 /**
  * @param {SessionView} session
- * @param {Item & { isStated: boolean }} fact Without a session it is the user's.
+ * @param {Item & { section: string }} fact Without a session it is the user's.
  * @param {boolean} isNow
  */
-function renderFactRow(session, { id, session_id: sessionId, excerpt, index, timestamp, isStated }, isNow) {
+function renderFactRow(session, fact, isNow) {
+  const { id, session_id: sessionId, message_id: message, excerpt, index, timestamp, section } = fact;
+  const [isStated, isNote] = [section === "knowledge", section === "profile"];
   const isOwn = sessionId === session.session_id;
   const owner = sessionId ? ["sessions", sessionId] : ["users", session.user_id ?? ""];
   const since = formatDate(timestamp);
-  const source = isOwn
+  const source = isNote
+    ? h("a", { href: linkTo(owner, { m: message }) }, `noted from a message of ${since}`)
+    : isOwn
     ? `learned here, ${since}`
     : sessionId
     ? h("a", { href: linkTo(owner, { at: index }) }, `${since}, in another conversation`)
@@ -70,7 +74,7 @@ function renderFactRow(session, { id, session_id: sessionId, excerpt, index, tim
     { class: isOwn ? "own" : null },
     icon("fact"),
     h("span", {}, userText(text), h("small", {}, source)),
-    isNow && !isStated ? renderForgetButton([[...owner, "core-memory", id]], text) : "",
+    isNow && !isStated ? renderForgetButton([[...owner, isNote ? "notes" : "core-memory", id]], text) : "",
   );
 }
 

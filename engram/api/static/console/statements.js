@@ -90,7 +90,7 @@ function renderStatement(owner, edge, previous, tense, isNow) {
         formatDate(tense === "until" ? edge.valid_to ?? "" : edge.valid_from)
       }`,
       renderSourceQuote(edge),
-      edge.by === "rules" ? ". Found by rules, not told to the model" : "",
+      { client: "", rules: ". Found by rules, not told to the model", model: ". From a note in the profile" }[edge.by],
     ),
     previous.length
       ? h(
@@ -110,14 +110,18 @@ function renderPreviousValue(edge) {
   return h("li", {}, userText(edge.to), h("small", {}, span, renderSourceQuote(edge)));
 }
 
-/**
- * Return the source quote of a statement, as a link to its message.
- *
- * @param {EdgeView} edge
- */
+/** @param {EdgeView} edge */
 function renderSourceQuote({ sources }) {
   const source = sources.find((candidate) => candidate.quote && candidate.session_id);
-  if (!source) return "";
+  return source ? renderQuoteLink(source) : "";
+}
+
+/**
+ * Return the source quote of a statement or a note, as a link to its message.
+ *
+ * @param {{ session_id: string | null, message_id: string | null, quote: string }} source
+ */
+export function renderQuoteLink(source) {
   const href = linkTo(["sessions", source.session_id ?? ""], { m: source.message_id });
   return [", from ", h("a", { href }, "“", userText(truncate(source.quote, 140)), "”")];
 }
