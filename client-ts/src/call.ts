@@ -34,6 +34,10 @@ export interface ApiCall extends CallOptions {
   owner?: OwnerIds;
   /** The ids of the items that the call writes. */
   writtenIds?: readonly string[];
+  /** How long a healthy node may work before it responds. It is added to the client's timeout, and to that of each attempt. */
+  workMs?: number;
+  /** Each attempt that reaches the model is paid for, so there is no retry after one that may have. */
+  spendsTokens?: boolean;
 }
 
 /** Length of a percent-encoded query. Nodes accept request lines of up to 8 190 bytes, which contain ids, too. */

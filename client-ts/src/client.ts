@@ -8,6 +8,7 @@ import { Events } from "./events.ts";
 import { Transport } from "./transport.ts";
 import { SharedGraph } from "./graph.ts";
 import { newId } from "./identifiers.ts";
+import { Learning } from "./learning.ts";
 import { Pages } from "./pagination.ts";
 import {
   buildContextCall,
@@ -56,6 +57,8 @@ export interface EngramOptions {
 export class Engram {
   /** The combined knowledge of all sessions whose visibility is `Shared`. */
   readonly shared: SharedGraph;
+  /** The state and settings of the chat model that writes notes. */
+  readonly learning: Learning;
   #transport: Transport;
 
   constructor(options?: EngramOptions);
@@ -74,6 +77,7 @@ export class Engram {
       log: options.log ?? ((line) => console.warn(line)),
     });
     this.shared = new SharedGraph(this.#transport);
+    this.learning = new Learning(this.#transport);
   }
 
   /** Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist. */

@@ -20,6 +20,7 @@ export * from "./errors.ts";
 export { Events } from "./events.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
+export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";
 export { type Page, Pages } from "./pagination.ts";
 export type { ContextOptions, ModelContext, OwnerIds, Scope, SearchOptions } from "./search_context.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";

@@ -77,7 +77,7 @@ export class RetryState {
 
   /** The idle timeout of the next attempt. */
   get idleTimeoutMs(): number {
-    return Math.max(1, Math.min(this.#timeoutMs - this.elapsedMs, this.#attemptTimeoutMs));
+    return Math.max(1, Math.min(this.#timeoutMs - this.elapsedMs, this.#attemptTimeoutMs + (this.#call.workMs ?? 0)));
   }
 
   /** Return the last error response of a node, or why it did not respond. */
@@ -89,6 +89,9 @@ export class RetryState {
   onNoResponse({ reason, wasSent, isRefused, isUntrusted }: NetworkFailure): number {
     if (isUntrusted && this.#nodes.urls.length === 1) { // waiting does not change that
       throw new StrangerError(`${this.node} shows a certificate that is not trusted: ${reason}`);
+    }
+    if (wasSent && this.#call.spendsTokens) {
+      throw new UnavailableError(`${this.node}: ${reason}; it is not asked again, since the model may have been called`);
     }
     this.isUnstarted &&= isRefused;
     const failure = this.isUnstarted ? `nothing listens there; ${START_HINT}` : reason;
@@ -114,6 +117,7 @@ export class RetryState {
     const { status, statusText, headers } = buffered.response;
     const error = errorFromResponse(buffered, this.node, hadKey);
     if (!RETRYABLE_STATUSES.has(status) || PERMANENT_CODES.has(error.code)) throw error;
+    if (this.#call.spendsTokens && OUTCOME_UNKNOWN_STATUSES.has(status)) throw error;
     this.#failuresByNode.set(this.node, `${status} ${parseProblem(buffered.text)?.detail ?? statusText}`);
     this.#lastError = error;
     if (!IGNORE_RETRY_AFTER_CODES.has(error.code)) {

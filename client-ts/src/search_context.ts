@@ -40,6 +40,8 @@ export interface ContextOptions extends CallOptions {
   explain?: boolean;
   /** False: without the node's reranker. */
   rerank?: boolean;
+  /** False: without what a model has noted about the user. */
+  profile?: boolean;
 }
 
 export const SEARCH_OPTIONS: readonly string[] = [
@@ -68,6 +70,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
     as_of: true,
     explain: true,
     rerank: true,
+    profile: true,
   }),
   "query",
   ...READ_OPTIONS,
@@ -102,8 +105,10 @@ export function buildContextCall(
   options: ContextOptions & OwnerIds & { scope?: Scope },
 ): ApiCall {
   checkType("query", query, "string", "number");
+  checkType("profile", options.profile, "boolean");
   const { signal, timeoutMs, ...rest } = options;
-  return { route, pathParams, query: { query: truncateQuery(query), ...rest }, signal, timeoutMs };
+  const profile = options.profile === false ? false : undefined; // older nodes do not know the parameter
+  return { route, pathParams, query: { query: truncateQuery(query), ...rest, profile }, signal, timeoutMs };
 }
 
 /** Adapt a context for model APIs, which reject null as a system prompt. */

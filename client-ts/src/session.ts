@@ -26,6 +26,16 @@ import { EngramError, InvalidError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 import { Graph, SESSION_GRAPH_ROUTES } from "./graph.ts";
 import { Knowledge, SESSION_KNOWLEDGE_ROUTES } from "./knowledge.ts";
+import {
+  ANSWER_OPTIONS,
+  type AnswerOptions,
+  buildAnswerCall,
+  buildLearnCall,
+  LEARN_OPTIONS,
+  type LearnOptions,
+  Notes,
+  SESSION_NOTE_ROUTES,
+} from "./learning.ts";
 import { defaultIfSessionMissing, Pages } from "./pagination.ts";
 import {
   buildContextCall,
@@ -89,6 +99,8 @@ export class Session {
   /** What is known in this session alone; what is known of its user is `engram.user(id).knowledge`. */
   readonly knowledge: Knowledge;
   readonly graph: Graph;
+  /** What a model has noted from the messages of this session. */
+  readonly notes: Notes;
   #transport: Transport;
   #owner: wire.Owner;
   #ownerIds: OwnerIds;
@@ -101,6 +113,7 @@ export class Session {
     this.#ownerIds = pickOwnerIds(owner);
     this.knowledge = new Knowledge(transport, SESSION_KNOWLEDGE_ROUTES, this.id, this.#buildOwnerClaim(), this.#ownerIds);
     this.graph = new Graph(transport, SESSION_GRAPH_ROUTES, [this.id], this.#ownerIds);
+    this.notes = new Notes(transport, SESSION_NOTE_ROUTES, this.id, this.#ownerIds);
   }
 
   /** Add a message. It is durable, and is found by searches, when this resolves. */
@@ -297,6 +310,30 @@ export class Session {
     }
     const system = options.format === "anthropic" ? "" : null;
     return { context: "", tokens: 0, max_tokens: options.max_tokens ?? 8000, sections: [], omitted: [], index: 0, system };
+  }
+
+  /** Have the model read the session's unread messages now. Repeat it while `pending_messages` is not 0. */
+  async learn(options: LearnOptions = {}): Promise<wire.LearningProgress> {
+    options = checkOptions("session.learn", options, LEARN_OPTIONS);
+    const call = { ...buildLearnCall(routes.LEARN_SESSION, this.id, options), owner: this.#ownerIds };
+    const nothing = { notes: [], pending_messages: 0, estimated_calls: 0, estimated_tokens: 0, waiting_for: null };
+    return await this.#transport.request<wire.LearningProgress>(call).catch((error) => defaultIfSessionMissing(error, nothing));
+  }
+
+  /**
+   * Have the model answer from the session's memory, with checked citations. `scope`: memories may also come from all sessions of
+   * its agent or user. It is not retried once the model may have been called.
+   */
+  async answer(question: string, options: AnswerOptions & { scope?: Scope } = {}): Promise<wire.AnswerView> {
+    options = checkOptions("session.answer", options, ["scope", ...ANSWER_OPTIONS]);
+    const call = { ...buildAnswerCall(routes.ANSWER_FOR_SESSION, this.id, question, options), owner: this.#ownerIds };
+    const answer = await this.#transport.request<wire.AnswerView>(call).catch((error) => defaultIfSessionMissing(error, null));
+    if (answer) return answer;
+    const userId = this.#getScopeOwner(options.scope)?.user_id;
+    if (!userId) return { answer: "", supported: false, citations: [], usage: { input_tokens: 0, output_tokens: 0 } };
+    return await this.#transport.request(
+      buildAnswerCall(routes.ANSWER_FOR_USER, userId, question, { ...options, scope: undefined }),
+    );
   }
 
   /** The summaries of the older part of a long conversation. */

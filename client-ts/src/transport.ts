@@ -97,7 +97,7 @@ export class Transport {
     const [method, path, isWrite] = call.route;
     const target = buildRequestTarget(call);
     const body = call.body === undefined || typeof call.body === "string" ? call.body : JSON.stringify(call.body);
-    const timeoutMs = call.timeoutMs ?? this.#settings.timeoutMs;
+    const timeoutMs = call.timeoutMs ?? this.#settings.timeoutMs + (call.workMs ?? 0);
     const retry = new RetryState(call, this.#nodes, timeoutMs, body?.length ?? 0);
     for (let hasWarned = false;;) {
       const { node } = retry;

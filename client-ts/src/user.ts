@@ -6,6 +6,16 @@ import { DeniedError, UnavailableError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 import { isUuid, newId } from "./identifiers.ts";
 import { Knowledge, USER_KNOWLEDGE_ROUTES } from "./knowledge.ts";
+import {
+  ANSWER_OPTIONS,
+  type AnswerOptions,
+  buildAnswerCall,
+  buildLearnCall,
+  LEARN_OPTIONS,
+  type LearnOptions,
+  Notes,
+  USER_NOTE_ROUTES,
+} from "./learning.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 
@@ -25,12 +35,15 @@ export class User {
   readonly id: string;
   /** What is true of the user, in all sessions. */
   readonly knowledge: Knowledge;
+  /** What a model has noted about the user, in all sessions. */
+  readonly notes: Notes;
   #transport: Transport;
 
   constructor(transport: Transport, id: string) {
     this.id = checkIdentifier("user_id", id);
     this.#transport = transport;
     this.knowledge = new Knowledge(transport, USER_KNOWLEDGE_ROUTES, this.id);
+    this.notes = new Notes(transport, USER_NOTE_ROUTES, this.id);
   }
 
   /** Return how much is stored for the user. */
@@ -58,6 +71,18 @@ export class User {
     const { as_of, ...rest } = options;
     const call = { ...rest, route: routes.LIST_USER_FACTS, pathParams: [this.id], query: { as_of } };
     return (await this.#transport.request<wire.FactList>(call)).facts;
+  }
+
+  /** Have the model read the user's unread messages now, the oldest session first. Repeat it while `pending_messages` is not 0. */
+  async learn(options: LearnOptions = {}): Promise<wire.LearningProgress> {
+    options = checkOptions("user.learn", options, LEARN_OPTIONS);
+    return await this.#transport.request(buildLearnCall(routes.LEARN_USER, this.id, options));
+  }
+
+  /** Have the model answer from the user's memory, with checked citations. It is not retried once the model may have been called. */
+  async answer(question: string, options: AnswerOptions = {}): Promise<wire.AnswerView> {
+    options = checkOptions("user.answer", options, ANSWER_OPTIONS);
+    return await this.#transport.request(buildAnswerCall(routes.ANSWER_FOR_USER, this.id, question, options));
   }
 
   /**

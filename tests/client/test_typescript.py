@@ -14,6 +14,7 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 from asyncio.subprocess import PIPE, Process
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
@@ -23,11 +24,15 @@ import pytest
 
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 CLIENT = PROJECT / "client-ts"
 
 KILLS = int(os.environ.get("KILLS", "1"))
+
+SLOW_MODEL_S = 3.5
+"""Longer than the client waits for a node of a cluster in other calls."""
 
 PAGES = ["README.md", "client-ts/README.md", "docs/typescript.md"]
 
@@ -107,6 +112,24 @@ def test_its_own_tests_pass_with_the_package(runtime: str, package: Path, node: 
     tests = sorted((CLIENT / "test").glob("*.test.mjs"))
 
     run(program, *arguments, *tests, environ=environ)
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_its_tests_of_learning_pass_with_a_model(runtime: str, package: Path, tmp_path: Path) -> None:
+    program, arguments, _ = RUNTIMES[runtime]
+
+    def misbehave(prompt: str) -> int | None:
+        if "slowly" in prompt:
+            threading.Event().wait(SLOW_MODEL_S)
+        return 500 if "breakdown" in prompt else None
+
+    with FakeNoteTaker() as model:
+        model.override = misbehave
+        with ServerProcess(tmp_path, find_free_port(), model.environment | {"KNOWLEDGE_DELAY_S": "3600"}) as node:
+            environ = {"ENGRAM_URL": node.url, "ENGRAM_JS": str(package.parent / "package")}
+
+            run(program, *arguments, CLIENT / "test" / "with_model" / "learning.test.mjs", environ=environ)
 
 
 @needs_node
