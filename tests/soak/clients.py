@@ -5,11 +5,13 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
+import msgspec
+
 from benchmarks.measurement.http_connection import HttpResponse, build_request
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.cluster.http_requests import format_response
 from tests.projection_drill.expectations import ExpectedMessage, ExpectedSession
-from tests.soak import readings, sessions
+from tests.soak import notes, readings, sessions
 from tests.soak.readings import ReadCheck
 from tests.soak.sessions import PastState, Session
 from tests.soak.stream import WriteNotifier
@@ -34,6 +36,8 @@ WRITE_WEIGHTS = {
     "again": 4,
     "hang-up": 2,
     "half": 1,
+    "correct note": 2,
+    "delete note": 2,
 }
 WRITE_SHARE = 0.4
 
@@ -119,6 +123,8 @@ class Client:
             await self._delete(session, self._rng.choice(list(expected.messages)))
         elif what == "again" and expected.messages:
             await self._resend(session, self._rng.choice(list(expected.messages)))
+        elif what in {"correct note", "delete note"} and session.notes:
+            await self._edit_note(session, what)
         else:
             await self._append(session, what)
         session.past.append(PastState(expected.log_index, tuple(expected.messages)))
@@ -143,7 +149,36 @@ class Client:
         sentences = self._rng.randint(*LONG_SENTENCES) if is_long else 1
         text = "\n".join(self._generator.text() for _ in range(sentences))
         role = "assistant" if (len(session.expected.messages) + number) % 2 else "user"
-        return message_id, ExpectedMessage(role, f"{text} {session.unique_word(message_id)}")
+        can_have_note = role == "user" and not is_long  # the model reads only the beginning of a long message
+        end = notes.plan_note(session, message_id, self._rng) if can_have_note else session.unique_word(message_id)
+        return message_id, ExpectedMessage(role, f"{text} {end}")
+
+    async def _edit_note(self, session: Session, what: str) -> None:
+        """Have the model read the session, check that all notes are there, and correct or delete one."""
+        progress = await self._write(session, "learn", "POST", session.path("/learn?after=0"))
+        recorded = msgspec.json.decode(progress.body)
+        if recorded["pending_messages"]:  # the leader has changed, or the machine is busy
+            return
+        session.read_ids = set(session.expected.messages)
+        problem = notes.check_notes([session], {"notes": recorded["notes"], "next_cursor": None})
+        self._tally.record_check("a message that was read has its note", problem)
+        if problem is not None:
+            return
+        note = self._rng.choice(recorded["notes"])
+        owner_path = self._rng.choice((session.path(), f"/users/{self.user_id}"))
+        path, message_id = f"{owner_path}/notes/{note['id']}", note["message_id"]
+        if what == "delete note":
+            await self._write(session, what, "DELETE", path)
+            del session.notes[message_id]
+        else:
+            self._count += 1
+            text = f"Correction {self._count} of {session.unique_word(message_id)}"
+            await self._write(session, what, "PATCH", path, {"text": text})
+            session.notes[message_id] = text
+        await self._check_user_notes(session)
+
+    async def _check_user_notes(self, session: Session) -> None:
+        await self._run_read_check(session, readings.build_user_notes_check(self.user_id, self._sessions))
 
     async def _pin(self, session: Session) -> None:
         self._count += 1
@@ -166,8 +201,10 @@ class Client:
         self._journal.notify_forgotten(session.expected.session_id, [message_id])
         await self._write(session, "delete", "DELETE", session.path(f"/messages/{message_id}"))
         del session.expected.messages[message_id]
+        session.notes.pop(message_id, None)
         self._forgotten.append(session.unique_word(message_id))
         await self._search_for_forgotten(session)
+        await self._check_user_notes(session)
 
     async def _forget(self, session: Session) -> None:
         """Delete a whole session."""
@@ -183,6 +220,7 @@ class Client:
         )
         if self._sessions:
             await self._search_for_forgotten(self._sessions[0])
+            await self._check_user_notes(self._sessions[0])
 
     async def _search_for_forgotten(self, session: Session) -> None:
         """Search all of the user's sessions for the word of a deleted message."""

@@ -11,11 +11,12 @@ import msgspec
 from benchmarks.measurement.http_connection import HttpResponse
 from tests.cluster.http_requests import format_response
 from tests.projection_drill.expectations import check_facts, check_hits, check_page, format_tail
-from tests.soak import sessions
+from tests.soak import notes, sessions
 from tests.soak.sessions import Session
 
 BUDGETS = (200, 500, 1000, 4000, 16000)
 PAGE_MAX = 200
+NOTES_PROMISE = "notes are those of the user's messages, each once"
 
 
 class ReadCheck(NamedTuple):
@@ -143,6 +144,18 @@ def build_history_check(session: Session, _rng: random.Random, _question: str) -
     return ReadCheck("history", "events are in order", session.path("/history?order=desc"), judge)
 
 
+def build_session_notes_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
+    """List the notes of a session."""
+    judge = partial(_check_json, partial(notes.check_notes, [session]))
+    return ReadCheck("notes", NOTES_PROMISE, session.path(f"/notes?history=true&limit={PAGE_MAX}"), judge)
+
+
+def build_user_notes_check(user_id: str, owned: Collection[Session]) -> ReadCheck:
+    """List the notes of a user."""
+    judge = partial(_check_json, partial(notes.check_notes, owned))
+    return ReadCheck("notes", NOTES_PROMISE, f"/users/{user_id}/notes?history=true&limit={PAGE_MAX}", judge)
+
+
 def build_session_list_check(user_id: str, session_ids: Collection[str]) -> ReadCheck:
     """List the sessions of a user."""
     judge = partial(_check_json, partial(sessions.check_session_list, session_ids))
@@ -180,6 +193,7 @@ READ_WEIGHTS: Mapping[ReadCheckBuilder, float] = {
     build_as_of_check: 4,
     build_export_check: 1,
     build_history_check: 2,
+    build_session_notes_check: 4,
 }
 """The relative frequency of each kind of read."""
 

@@ -13,7 +13,7 @@ import random
 import signal
 import sys
 import tempfile
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,6 +22,7 @@ import uvloop
 from rich.console import Console
 
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess, find_free_port, log_tail
 from tests.soak import report
 from tests.soak.clients import Client
@@ -67,8 +68,19 @@ class SoakResult:
 
 
 @asynccontextmanager
-async def _serving(folder: Path, options: SoakOptions) -> AsyncIterator[Sequence[ServerProcess]]:
-    environ = {"ENGRAM_FRONTS": str(options.fronts)}
+async def _serving_model() -> AsyncIterator[Mapping[str, str]]:
+    """Run the scripted model, and yield the settings of a node that learns with it for any length of time."""
+    model = FakeNoteTaker()
+    model.override = lambda _: model.requests.clear()  # hours of them would fill the memory
+    with model:
+        yield {**model.environment, "KNOWLEDGE_TOKENS_PER_DAY": str(10**12)}
+
+
+@asynccontextmanager
+async def _serving(
+    folder: Path, options: SoakOptions, learning: Mapping[str, str]
+) -> AsyncIterator[Sequence[ServerProcess]]:
+    environ = {"ENGRAM_FRONTS": str(options.fronts), **learning}
     if options.nodes > 1:
         plan = ClusterOptions(size=options.nodes, heartbeat_ms=100, election_ms=300, environ=environ)
         async with Cluster.running(folder, plan) as cluster:
@@ -87,7 +99,7 @@ async def run(options: SoakOptions, folder: Path, log: Callable[[str], None]) ->
     outcome = SoakResult(SoakCounters(log))
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
-    async with _serving(folder, options) as servers:
+    async with _serving_model() as learning, _serving(folder, options, learning) as servers:
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, stopping.set)
         outcome.nodes = [NodeMonitor(f"node {number}", server) for number, server in enumerate(servers, 1)]

@@ -30,6 +30,10 @@ class Session:
     """The session is deleted when it has this many messages, which keeps the node's data bounded."""
     first_index: int = 0
     past: deque[PastState] = field(default_factory=lambda: deque(maxlen=4))
+    notes: dict[str, str] = field(default_factory=dict)
+    """The text of the note that a message has or will get, by the message's id."""
+    read_ids: set[str] = field(default_factory=set)
+    """The messages that the model is known to have read."""
 
     def path(self, rest: str = "") -> str:
         """Return the path of the session, or of something below it."""

@@ -3,7 +3,7 @@
 import msgspec
 
 from tests.projection_drill.expectations import ExpectedMessage, ExpectedSession
-from tests.soak import sessions
+from tests.soak import notes, sessions
 from tests.soak.sessions import PastState, Session
 
 
@@ -64,3 +64,20 @@ def test_counts_lists_and_the_order_of_events_are_compared() -> None:
     assert sessions.check_session_list(["a"], {"sessions": []}) is not None
     assert sessions.check_history({"events": [{"index": 3, "position": 0}, {"index": 2, "position": 1}]}) is None
     assert sessions.check_history({"events": [{"index": 2, "position": 0}, {"index": 2, "position": 1}]}) is not None
+
+
+def test_a_stray_altered_doubled_or_missing_note_is_detected() -> None:
+    tracked_session = session("m1", "m2")
+    tracked_session.notes, tracked_session.read_ids = {"m1": "read", "m2": "not read yet"}, {"m1"}
+    note = {"session_id": "s-1", "message_id": "m1", "text": "read"}
+
+    def check(*listed: dict[str, str]) -> str | None:
+        return notes.check_notes([tracked_session], {"notes": listed, "next_cursor": None})
+
+    assert check(note) is None
+    assert check(note, note | {"message_id": "m2", "text": "not read yet"}) is None
+    assert check() is not None
+    assert check(note, note) is not None
+    assert check(note | {"text": "altered"}) is not None
+    assert check(note, note | {"message_id": "deleted"}) is not None
+    assert check(note, note | {"session_id": "of another user"}) is not None

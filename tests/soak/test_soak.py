@@ -17,4 +17,5 @@ async def test_a_node_keeps_its_promises_for_half_a_minute(tmp_path: Path) -> No
     assert outcome.problems() == []
     assert outcome.tally.checked["a context keeps to its budget and has the last message"] > 0
     assert outcome.tally.checked["every message comes in the event stream"] > 0
+    assert outcome.tally.checked["a message that was read has its note"] > 0
     assert outcome.nodes[0].long_lived_processes()
