@@ -6,10 +6,13 @@ from tests.cluster.cluster_process import ClusterOptions
 from tests.cluster.context import DrillContext
 from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
+from tests.cluster.upgrade_learning import LearningClient
 from tests.cluster.workload import WorkloadOptions
+from tests.fake_note_taker import FakeNoteTaker
 
 RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
-"""The commit that the nodes initially run: 95d9928 or 81004bc. Their data and their clients must stay supported forever."""
+"""The commit that the nodes initially run: 95d9928, 81004bc or 8d94084. Their data and their clients must stay supported forever."""
+REVISIONS_WITHOUT_DOCUMENTS = ("95d9928", "81004bc")
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a slightly lagging node."""
 
@@ -20,17 +23,26 @@ WORKLOAD_OPTIONS = WorkloadOptions(pause_s=0.05, timeout_s=5.0)
 
 async def upgrade(context: DrillContext) -> None:
     """Upgrade all nodes. The first is rolled back for a while; the last misses writes and catches up from a snapshot."""
-    cluster, new_feature_client = context.cluster, NewFeatureClient()
+    with FakeNoteTaker() as model:
+        await _upgrade_nodes(context, LearningClient(model))
+
+
+async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient) -> None:
+    cluster = context.cluster
+    new_feature_client = NewFeatureClient(
+        release_has_documents=not RELEASED_REVISION.startswith(REVISIONS_WITHOUT_DOCUMENTS)
+    )
     first, second, last = context.rng.sample(sorted(cluster.ports), 3)
     async with DeletingClient(cluster.ports, context.rng) as deleting_client:
         await context.let_clients_write(1.0)
         for node_id, is_older in ((first, False), (first, True), (first, False), (second, False)):
-            await _restart_as_version(context, node_id, is_older=is_older)
-            await _rotate_leadership(context, new_feature_client)
-        await _restart_as_version(context, last, is_older=True, missed=new_feature_client)
-        await _rotate_leadership(context, new_feature_client)
-        await _restart_as_version(context, last, is_older=False)
-        await _rotate_leadership(context, new_feature_client)
+            await _restart_as_version(context, node_id, learning_client, is_older=is_older)
+            await _rotate_leadership(context, new_feature_client, learning_client)
+        await _restart_as_version(context, last, learning_client, is_older=True, missed=new_feature_client)
+        await _rotate_leadership(context, new_feature_client, learning_client)
+        await _restart_as_version(context, last, learning_client, is_older=False)
+        await _rotate_leadership(context, new_feature_client, learning_client)
+    await learning_client.check_learning(cluster)
     leader = await cluster.find_leader()
     for node_id in cluster.ports:
         await cluster.wait_caught_up(node_id, leader)
@@ -40,7 +52,12 @@ async def upgrade(context: DrillContext) -> None:
 
 
 async def _restart_as_version(
-    context: DrillContext, node_id: int, *, is_older: bool, missed: NewFeatureClient | None = None
+    context: DrillContext,
+    node_id: int,
+    learning_client: LearningClient,
+    *,
+    is_older: bool,
+    missed: NewFeatureClient | None = None,
 ) -> None:
     """Stop a node with SIGTERM and start it as the old or new version. The writes of `missed` reach it in a snapshot."""
     cluster = context.cluster
@@ -51,11 +68,13 @@ async def _restart_as_version(
         raise UnexpectedResponseError(f"node {node_id} ended with exit code {code} after SIGTERM")
     first_write_ms = await context.measure_first_write_ms(fault)
     (cluster.old_version_ids.add if is_older else cluster.old_version_ids.discard)(node_id)
+    cluster.settings[node_id] = {} if is_older else learning_client.model.environment
     await context.let_clients_write()
     if missed is not None:
         for _ in range(MISSED_SESSIONS):
             await missed.write(cluster)
         await cluster.post_to_leader("/cluster/snapshot", None)
+    learning_client.check_no_calls()
     await context.restart_nodes(node_id)
     await cluster.wait_complete(node_id)
     if missed is not None and not await cluster.metric(node_id, "engram_snapshot_install_total"):
@@ -63,7 +82,9 @@ async def _restart_as_version(
     context.end_fault(fault, first_write_ms)
 
 
-async def _rotate_leadership(context: DrillContext, new_feature_client: NewFeatureClient) -> None:
+async def _rotate_leadership(
+    context: DrillContext, new_feature_client: NewFeatureClient, learning_client: LearningClient
+) -> None:
     """Let a node of each version lead for a time."""
     cluster = context.cluster
     newer = set(cluster.ports) - cluster.old_version_ids
@@ -77,5 +98,7 @@ async def _rotate_leadership(context: DrillContext, new_feature_client: NewFeatu
         if leader in newer:
             await new_feature_client.write(cluster)
             await new_feature_client.change_documents(cluster)
+            if cluster.old_version_ids:
+                await learning_client.provoke_call(cluster)
         await context.let_clients_write(0.5)
         context.end_fault(fault, first_write_ms)

@@ -79,7 +79,8 @@ class DeletingClient:
 class NewFeatureClient:
     """Sends batches that use every feature the released version lacks, and deletes one message of each."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, release_has_documents: bool) -> None:
+        self._release_has_documents = release_has_documents
         self.sent: dict[str, list[dict[str, Any]]] = {}
         """The expected message fields of each session, as the API returns them."""
         self.document: Mapping[str, int] | None = None
@@ -93,11 +94,11 @@ class NewFeatureClient:
         silent = {"role": "assistant", "content": None, "tool_calls": [{"id": session_id}]}
         with_image = {"role": "user", "content": [{"type": "image_url", "image_url": {"url": "A" * PICTURE_BYTES}}]}
         path = session_path(session_id, "/messages")
-        await _send_to_new_leader(cluster, "POST", path, {"messages": drafts})
-        await _send_to_new_leader(cluster, "POST", path, long)
-        await _send_to_new_leader(cluster, "POST", path, {"id": "silent", **silent})
-        await _send_to_new_leader(cluster, "POST", path, {"id": "shown", **with_image})
-        await _send_to_new_leader(cluster, "DELETE", f"{path}/m1")
+        await send_to_new_leader(cluster, "POST", path, {"messages": drafts})
+        await send_to_new_leader(cluster, "POST", path, long)
+        await send_to_new_leader(cluster, "POST", path, {"id": "silent", **silent})
+        await send_to_new_leader(cluster, "POST", path, {"id": "shown", **with_image})
+        await send_to_new_leader(cluster, "DELETE", f"{path}/m1")
         for draft in drafts:
             del draft["timestamp"]  # it is given back in UTC; what was said of its zone is in the digests
         self.sent[session_id] = [
@@ -112,16 +113,17 @@ class NewFeatureClient:
         """Write a document and forget a user. Both must be refused while any node is too old to read them, then succeed."""
         value = {"sessions": len(self.sent)}
         forgotten = {"value": value, "user_id": "pioneer"}
+        is_too_new = bool(cluster.old_version_ids) and not self._release_has_documents
         for request in (
             ("PUT", DOCUMENT, {"value": value}),
             ("PUT", FORGOTTEN_DOCUMENT, forgotten),
             ("DELETE", "/users/pioneer", None),
         ):
-            await _send_to_new_leader(cluster, *request, is_too_new=bool(cluster.old_version_ids))
-        self.document = None if cluster.old_version_ids else value
+            await send_to_new_leader(cluster, *request, is_too_new=is_too_new)
+        self.document = None if is_too_new else value
 
 
-async def _send_to_new_leader(
+async def send_to_new_leader(
     cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False
 ) -> None:
     """Send a request to a new-version leader, transferring leadership if needed. With `is_too_new`, expect a refusal."""

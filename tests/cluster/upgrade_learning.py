@@ -1,0 +1,71 @@
+"""Learning in the upgrade drill: the new nodes have a model, which none may call until all members are new."""
+
+from tests.cluster.cluster_process import Cluster
+from tests.cluster.http_requests import UnexpectedResponseError, get_json, send_request
+from tests.cluster.upgrade_clients import LONG_TIMEOUT_OPTIONS, send_to_new_leader
+from tests.cluster.waiting import wait_until
+from tests.fake_note_taker import FakeNoteTaker
+
+LEARNED_S_MAX = 180.0
+"""The model first reads what the other clients have written, and a leader may pause for a minute after it was refused."""
+USER_PATH = "/users/learner"
+
+
+class LearningClient:
+    """Writes messages that are worth a note, and watches the model."""
+
+    def __init__(self, model: FakeNoteTaker) -> None:
+        self.model = model
+        self._expected_texts: list[str] = []
+
+    async def provoke_call(self, cluster: Cluster) -> None:
+        """Write a message and ask a new leader to read it; wait until it says that a member is too old."""
+        await self._write(cluster)
+
+        async def is_refused() -> bool:
+            self.check_no_calls()
+            port = cluster.ports[await cluster.find_leader()]
+            path, timeout_s = f"{USER_PATH}/learn?wait=1", LONG_TIMEOUT_OPTIONS.timeout_s
+            response = await send_request(port, "POST", path, timeout_s=timeout_s)
+            if response is not None and response.status == 404:  # an old node has won an election
+                await send_to_new_leader(cluster, "GET", "/learning")
+            return response is not None and b"has not confirmed that it can handle notes" in response.body
+
+        await wait_until(is_refused, "a new leader says why it does not learn", within_s=LEARNED_S_MAX)
+        self.check_no_calls()
+
+    def check_no_calls(self) -> None:
+        """Raise UnexpectedResponseError if the model was ever called."""
+        if self.model.requests:
+            raise UnexpectedResponseError(
+                f"the model was called {len(self.model.requests)} times while a member was old"
+            )
+
+    async def check_learning(self, cluster: Cluster) -> None:
+        """Check that a new message gets its note unasked, and the earlier ones on request; then turn learning off."""
+        await self._write(cluster)
+
+        async def has_newest_note() -> bool:
+            return self._expected_texts[-1] in await _list_note_texts(cluster.ports[await cluster.find_leader()])
+
+        async def have_all_notes() -> bool:
+            await send_to_new_leader(cluster, "POST", f"{USER_PATH}/learn?wait=10")
+            texts = [sorted(await _list_note_texts(port)) for port in cluster.ports.values()]
+            return all(each == sorted(self._expected_texts) for each in texts)
+
+        await wait_until(has_newest_note, "a new message has its note", within_s=LEARNED_S_MAX, every_s=0.2)
+        await wait_until(have_all_notes, "every node has each note once", within_s=LEARNED_S_MAX, every_s=0.2)
+        # The drill's last checks need a log that has come to rest.
+        await send_to_new_leader(cluster, "PATCH", "/learning", {"enabled": False})
+
+    async def _write(self, cluster: Cluster) -> None:
+        number = len(self._expected_texts)
+        words = f"I like the number {number}"
+        body = {"id": f"m{number}", "role": "user", "content": f"[likes] {words}", "session": {"user_id": "learner"}}
+        await send_to_new_leader(cluster, "POST", "/sessions/learner/messages", body)
+        self._expected_texts.append(f"Noted: {words}")
+
+
+async def _list_note_texts(port: int) -> list[str]:
+    page = await get_json(port, f"{USER_PATH}/notes?history=true&limit=200")
+    return [] if page is None else [note["text"] for note in page["notes"]]
