@@ -21,7 +21,7 @@ INPUTS: Final[Mapping[str, Sequence[str]]] = {
     "drills": (
         "engram/log", "engram/node", "engram/projections", "engram/disk", "engram/events", "Dockerfile", "docker-compose*.yml", "scripts",
         "requirements/runtime.txt", "tests/cluster", "tests/containers", "tests/deployment", "tests/drills", "tests/linearizability",
-        "tests/projection_drill", "tests/simulation", "tests/soak",
+        "tests/projection_drill", "tests/simulation", "tests/soak", "engram/workers/learning", "tests/test_learning_cluster.py",
     ),
     "frameworks": ("client", "examples", "tests/client", "tests/examples", "requirements/frameworks.txt", "requirements/peers.txt"),
     "client-ts": ("client-ts", "tests/client/behaviours.json", "tests/client/test_typescript.py", "requirements/typescript.txt"),

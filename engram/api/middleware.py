@@ -16,7 +16,7 @@ from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner
 from engram.api.query_params import AsOfQuery, ReadQuery
 from engram.api.request_context import QueryContext
 from engram.api.route import Route
-from engram.errors import NotFoundError
+from engram.errors import ForbiddenError, NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
 from engram.session_ids import namespace_session_id
 
@@ -68,6 +68,8 @@ def authorize(context: QueryContext[Any], chain: MiddlewareChain) -> None:
     if chain.writes and context.principal.has_key and context.is_on_follower:
         return  # the leader may know a key that is new, and decides
     context.authorize(chain.route.needs)
+    if chain.route.needs_read and not context.access.has_right("read"):
+        raise ForbiddenError(f"the key lacks the right 'read', which this route needs besides {chain.route.needs!r}")
     if context.principal is ANONYMOUS and context.node.authenticator.is_key_optional:
         context.node.metrics.http_keyless_total.labels(chain.route.path).inc()
 

@@ -25,8 +25,8 @@ KNOWN_NOTES_MAX: Final = 60
 IMPORTANT_NOTES_MAX: Final = 40
 """So many of the known notes are the most important ones. The others are the newest, as plans change soon after they are made."""
 
-NOTES_MAX: Final = 20
-"""Of one answer."""
+NOTES_MAX: Final = 40
+"""Of one answer. It stops a model that repeats itself; after an answer with so many, the batch is read in parts."""
 
 ANSWER_TOKENS_MAX: Final = 2000
 

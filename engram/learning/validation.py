@@ -61,6 +61,11 @@ class ValidatedAnswer(NamedTuple):
     notes: Sequence[ValidNote]
     dropped: Sequence[DropReason]
 
+    @property
+    def is_full(self) -> bool:
+        """Whether the answer has as many different notes as it may have, so that some may be missing."""
+        return len(self.notes) + sum(reason != "duplicate" for reason in self.dropped) >= NOTES_MAX
+
 
 def validate_answer(
     answer: str, batch: Batch, *, existing_texts: Iterable[str] = (), excluded_kinds: Collection[NoteKind] = ()

@@ -25,6 +25,9 @@ from engram.session_ids import is_client_session
 
 _logger = logging.getLogger(__name__)
 
+_SESSION_ENDING_KINDS = frozenset({ErasureKind.SESSION, ErasureKind.STALE})
+"""Erasures after which nothing else may name their session."""
+
 BATCH_ERASURES: int = 256
 """Erasures taken at a time: they share one rewriting of the log, which costs a flush."""
 
@@ -198,10 +201,12 @@ class Eraser:
             await self._erase_from_long_term(self._long_term, erasures)
         if erasures:
             await self._store.complete_erasures(erasures, log_only=False)
-            if not all(is_client_session(erasure.session_id) for erasure in erasures):
-                await (
-                    self._store.scrub_deleted_data()
-                )  # the labels of a namespace, which those rows had, can be the name of a user
+            # Those rows had the id of a session or the labels of a namespace, which can be the name of a user.
+            if any(
+                erasure.kind in _SESSION_ENDING_KINDS or not is_client_session(erasure.session_id)
+                for erasure in erasures
+            ):
+                await self._store.scrub_deleted_data()
         return len(erasures)
 
     async def _erase_from_long_term(self, long_term: LongTermStore, erasures: Sequence[Erasure]) -> None:

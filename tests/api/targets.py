@@ -9,6 +9,7 @@ IDS = {
     "namespace": "notes",
     "key": "k",
     "statement_id": "st1",
+    "note_id": "n1",
     "name": "acme",
     "asset": "engram.js",
 }

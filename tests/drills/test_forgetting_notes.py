@@ -119,14 +119,15 @@ def count_pending_erasures(node: Node) -> int:
 
 
 def find_traces(node: Node, markers: list[str]) -> dict[str, set[str]]:
-    """Return where the markers are once all erasures are complete: while the node runs, or after it has stopped.
-
-    A session's id is looked for only after the stop. Its erasure names it, and that row stays on disk until SQLite's next checkpoint.
-    """
+    """Return where the markers are once all erasures are complete: while the node runs, or after it has stopped."""
     wait_until(node, lambda: not count_pending_erasures(node))
     for marker in markers:
         node.wait_for_long_term(marker, is_present=False)
-    running = {marker: node.find_marker_locations(marker) for marker in markers if marker != DOOMED.session_id}
+    if (
+        DOOMED.session_id in markers
+    ):  # the erasures name the session, and are scrubbed from the file after they are complete
+        wait_until(node, lambda: not node.find_marker_locations(DOOMED.session_id))
+    running = {marker: node.find_marker_locations(marker) for marker in markers}
     node.server.stop()
     traces = {marker: running.get(marker, set()) | node.find_marker_locations(marker) for marker in markers}
     return {marker: locations for marker, locations in traces.items() if locations}

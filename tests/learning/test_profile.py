@@ -2,6 +2,8 @@
 
 import pytest
 
+from engram.projections.primary.note_queries import NoteOwner, notes_version
+
 pytestmark = pytest.mark.slow
 
 
@@ -97,3 +99,20 @@ async def test_context_as_of_an_earlier_index_has_the_notes_of_that_time(api):
     contexts = [await api.context(query=f"as_of={note['index'] + step}") for step in (-1, 0, 1)]
 
     assert [context.partition("] ")[2] for context in contexts] == ["", "Noted: in Oslo", "in Bergen"]
+
+
+async def test_check_for_changed_notes_does_not_read_those_of_other_users(api, node):
+    def count_steps(connection):
+        steps = []
+        connection.set_progress_handler(lambda: steps.append(1), 1)
+        notes_version(connection, NoteOwner("default", "ann"))
+        connection.set_progress_handler(None, 0)
+        return len(steps)
+
+    await api.say("a", "[diet] no meat")
+    await api.learn()
+    alone = await node.store.run_query(count_steps)
+    await api.say("b", *(f"[likes] taste {number}" for number in range(100)), user="bob")
+    await api.learn("bob")
+
+    assert await node.store.run_query(count_steps) < alone + 20

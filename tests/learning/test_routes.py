@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from engram.api.routes import ROUTES
+from tests.api.targets import target
 from tests.learning.conftest import start_other_node
 
 pytestmark = pytest.mark.slow
@@ -148,3 +150,15 @@ async def test_export_carries_notes_and_settings_but_no_spending(api, moved, tmp
 
         assert await other.context() == await api.context() != ""
         assert (status["instructions"], status["tokens_today"]) == ("Be brief.", 0)
+
+
+async def test_documented_examples_work(api, moved):
+    for route in ROUTES:
+        if route.needs_read:
+            assert await api.call(route.method, target(route.path, session_id="b", note_id=moved[1]), route.example)
+
+
+async def test_delete_says_whether_it_found_the_note(api, moved):
+    responses = [await api.http.delete(f"/users/ann/notes/{moved[0]}") for _ in range(2)]
+
+    assert [response.headers["Engram-Deleted"] for response in responses] == ["true", "false"]

@@ -119,6 +119,13 @@ async def test_message_that_the_model_fails_on_is_given_up_alone_and_can_be_read
     assert len(await api.learn(query="again=true")) == 3
 
 
+async def test_reading_again_ends_even_if_the_model_always_fails_on_a_message(api, model):
+    model.override = lambda prompt: 400 if "poison" in prompt else None
+    await api.say("s", "[diet] poison")
+
+    assert await api.learn(query="again=true") == []
+
+
 async def test_server_that_refuses_a_schema_is_asked_without_one(api, model):
     model.override = lambda _: 400 if "response_format" in model.requests[-1] else None
     for text in ("[diet] no meat", "[diet] no fish"):
@@ -204,3 +211,10 @@ async def test_learning_does_not_delay_the_expiry_of_a_session(api, node, clock)
     scan = await node.store.run_query(partial(find_idle_sessions, after=0, before_ms=NOW_MS + 1, limit=10))
 
     assert [session.session_id for session in scan.sessions] == ["s"]
+
+
+async def test_no_note_is_lost_when_a_batch_has_more_than_one_answer_takes(api):
+    await api.say("s", *(f"[likes] a{number} [likes] b{number} [likes] c{number}" for number in range(20)))
+    await api.learn()
+
+    assert len(await api.notes(query="limit=200")) == 60

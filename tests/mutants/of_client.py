@@ -91,8 +91,8 @@ MUTANTS = (
         "client-documents-written-over",
         "two who change a document at the same time lose one of the changes",
         f"{_PACKAGE}/asynchronous/mem0.py",
-        "index=INDEXED_FIELDS, if_index=document.index",
-        "index=INDEXED_FIELDS",
+        "index=index, if_index=document.index",
+        "index=index",
         (_MEM0,),
     ),
     Mutant(

@@ -8,12 +8,19 @@ import re
 
 import pytest
 
+from engram.learning.model_check import load_cases
 from engram.recall.text import instructions
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE
 from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
+    "engram.learning.model_check._matches": [
+        re.compile(pattern, re.IGNORECASE)
+        for case in load_cases()
+        for patterns in (*(expected.patterns for expected in case.expected), *case.allowed)
+        for pattern in patterns
+    ],
     "engram.knowledge.extraction._compile_rule": [],  # its patterns are in a table of the module
     "engram.recall.text.instructions.compile_patterns": [
         instructions.compile_patterns(language) for language in PHRASES_BY_LANGUAGE

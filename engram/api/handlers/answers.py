@@ -1,4 +1,7 @@
-"""Answers a question from memory: the only read that calls a model. It stores nothing but the tokens that it has used."""
+"""Answers a question from memory: the only read that calls a model. It stores nothing but the tokens that it has used.
+
+It needs the right `write`: a key that can only read must not be able to spend the tenant's tokens.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -11,7 +14,6 @@ from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.request_context import RequestContext
 from engram.api.route import WRITE_PROBLEMS, Route
 from engram.api.schemas.learning import AnswerView, CitationView, Question, SessionQuestion, TokenUsageView
-from engram.errors import ForbiddenError
 from engram.inference.chat import TokenUsage
 from engram.learning import answers
 from engram.learning.answers import CitedAnswer, MemoryLine
@@ -46,8 +48,6 @@ async def answer_for_session(context: RequestContext) -> Reply:
 
 
 async def _answer(context: RequestContext, question: Question, target: str | ContextOwner, scope: Scope) -> Reply:
-    if not context.access.has_right("write"):
-        raise ForbiddenError("the key lacks the right 'write', which an answer needs besides 'read': it spends tokens")
     check_text("question", question.question)
     now_ms = await context.memory.now_ms() if question.now is None else parse_time("now", question.now)
     utc_offset_min = None if question.now is None else parse_utc_offset(question.now)
@@ -97,11 +97,11 @@ _EXAMPLE: Final = {"question": "Where does the user live?"}
 
 ROUTES: Sequence[Route] = (
     Route(
-        "POST", "/users/{user_id}/answer", answer_for_user, needs="read", tag="learning", request=[Question], response=AnswerView,
-        also_reads=True, problems=_PROBLEMS, example=_EXAMPLE,
+        "POST", "/users/{user_id}/answer", answer_for_user, needs="write", tag="learning", request=[Question], response=AnswerView,
+        also_reads=True, needs_read=True, problems=_PROBLEMS, example=_EXAMPLE,
     ),
     Route(
-        "POST", "/sessions/{session_id}/answer", answer_for_session, needs="read", tag="learning", request=[SessionQuestion],
-        response=AnswerView, also_reads=True, problems=["session_not_found", *_PROBLEMS], example=_EXAMPLE,
+        "POST", "/sessions/{session_id}/answer", answer_for_session, needs="write", tag="learning", request=[SessionQuestion],
+        response=AnswerView, also_reads=True, needs_read=True, problems=["session_not_found", *_PROBLEMS], example=_EXAMPLE,
     ),
 )  # fmt: skip

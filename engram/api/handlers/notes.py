@@ -17,7 +17,7 @@ from engram.api.query_params import AsOfQuery, CursorParam, LimitParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.learning import NoteCorrection, NoteList, NoteView, ReplacedNote
-from engram.errors import ForbiddenError, InvalidError, NotFoundError
+from engram.errors import InvalidError, NotFoundError
 from engram.learning.notes import NO_NOTES, NoteKind, NoteSet, StoredNote
 from engram.limits import check_id, check_text
 
@@ -144,8 +144,6 @@ def _reply_with_page(context: QueryContext[NotesQuery], scope: NoteScope) -> Rep
 
 
 async def _read_changes(context: RequestContext) -> NoteChanges:
-    if not context.access.has_right("read"):
-        raise ForbiddenError("the key lacks the right 'read', which a correction needs besides 'write'")
     changes = cast("NoteChanges", msgspec.to_builtins(await context.read_body(_correction_decoder)))
     if not changes:
         raise InvalidError("the body changes nothing; it takes text, kind or replaces")
@@ -186,7 +184,7 @@ ROUTES: Sequence[Route] = (
     Route("GET", "/users/{user_id}/notes", list_user_notes, needs="read", tag="learning", response=NoteList, problems=_LIST_PROBLEMS),
     Route(
         "PATCH", "/users/{user_id}/notes/{note_id}", correct_user_note, needs="write", tag="learning", request=[NoteCorrection],
-        response=NoteView, also_reads=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
+        response=NoteView, also_reads=True, needs_read=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
     ),
     Route(
         "DELETE", "/users/{user_id}/notes/{note_id}", forget_user_note, needs="forget", tag="learning",
@@ -198,7 +196,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "PATCH", "/sessions/{session_id}/notes/{note_id}", correct_session_note, needs="write", tag="learning",
-        request=[NoteCorrection], response=NoteView, also_reads=True, owner_in_query=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
+        request=[NoteCorrection], response=NoteView, also_reads=True, needs_read=True, owner_in_query=True, problems=_CORRECT_PROBLEMS, example=_EXAMPLE,
     ),
     Route(
         "DELETE", "/sessions/{session_id}/notes/{note_id}", forget_session_note, needs="forget", tag="learning",

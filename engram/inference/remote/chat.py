@@ -34,6 +34,8 @@ LIMIT_SHARE_MIN: Final = 0.9
 CHARACTERS_PER_TOKEN: Final = 4
 """For servers that do not report their usage."""
 
+REPORTED_TOKENS_MAX: Final = 1_000_000
+
 COMPLETE_FINISH_REASONS: Final = frozenset({None, "", "stop", "stop_sequence", "end_turn", "eos", "eos_token"})
 """Finish reasons of complete answers. Any other leaves half an answer."""
 
@@ -208,8 +210,8 @@ class RemoteChat:
             raise
         response = _decode_response(body, self._service_name)
         reported = response.usage or _Usage()
-        usage.input += max(reported.prompt_tokens or 0, 0) or estimated_input
-        usage.output += max(reported.completion_tokens or 0, 0) or len(response.text) // CHARACTERS_PER_TOKEN
+        usage.input += _plausible_count(reported.prompt_tokens) or estimated_input
+        usage.output += _plausible_count(reported.completion_tokens) or len(response.text) // CHARACTERS_PER_TOKEN
         return response
 
     def _extend_deadline(self, text: str, deadline_s: float) -> None:
@@ -223,6 +225,11 @@ class RemoteChat:
 def estimate_min_tokens(text: str) -> int:
     """Return an approximate lower bound on the tokens of a text, for any tokenizer."""
     return len(_dense.findall(text)) // 2 + sum(1 for _ in _token.finditer(_dense.sub(" ", text)))
+
+
+def _plausible_count(tokens: int | None) -> int:
+    """Return a server's count, or 0 if it cannot be true: one absurd number must not use up a day's budget."""
+    return tokens if tokens is not None and 0 < tokens <= REPORTED_TOKENS_MAX else 0
 
 
 def _decode_response(body: bytes, service_name: str) -> _ChatResponse:

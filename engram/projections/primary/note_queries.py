@@ -14,7 +14,8 @@ from engram.projections.primary.schema import optional_owner_hash
 from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL
 from engram.projections.state_machine.state import ENTRY_BITS, PRESENT
 
-_IS_NOTE: Final = f"r.collection = '{NOTES_COLLECTION}' AND r.collection <> '' AND r.session_key > 0"
+_IS_NOTE: Final = f"r.collection = '{NOTES_COLLECTION}' AND r.collection <> ''"
+"""Blanked rows have no collection. With `session_key > 0`, SQLite would search by that range, and so through the notes of all users."""
 _HAS_NOTES: Final = f"SELECT 1 FROM records r WHERE {_IS_NOTE} LIMIT 1"
 _VERSION_OF_SESSION: Final = f"SELECT count(*), max(slot) FROM records r WHERE {_IS_NOTE} AND r.session_key = ?"
 _VERSION_OF_USER: Final = f"""

@@ -100,8 +100,8 @@ class Profile:
 
     def merge_instructions(self, found_by_rules: Sequence[MessageRow]) -> Sequence[MessageRow]:
         """Return the standing instructions, oldest first. Where the model has noted one of a message, its notes count instead."""
-        if not self._instruction_keys:
-            return found_by_rules
+        if not self._instruction_keys or not found_by_rules:
+            return found_by_rules or self._instructions
         others = [message for message in found_by_rules if message_key(message) not in self._instruction_keys]
         return sorted([*others, *self._instructions], key=attrgetter("when_ms", "log_index", "ordinal"))
 

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import random
+import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -16,6 +17,7 @@ from engram.learning.notes import NO_NOTES, Note, NoteSet, StoredNote, parse_not
 from engram.learning.prompt import (
     BATCH_CHARACTERS_MAX,
     BATCH_MESSAGES_MAX,
+    NOTES_MAX,
     PROMPT_VERSION,
     Batch,
     Turn,
@@ -37,11 +39,8 @@ from engram.workers.batch_retries import BatchSizer, RetryTracker
 from engram.workers.learning.checker import probe_model
 from engram.workers.learning.metered_model import MeteredModel
 
-ATTEMPTS_MAX: Final = 7
-"""At one batch while the model works for others. Each has half as many messages, so the last ones have one, which is then given up."""
-
-SINGLE_ATTEMPTS_MAX: Final = 3
-"""At a batch of one message."""
+ATTEMPTS_MAX: Final = 3
+"""Failures in a row, while the model works for others, after which a single message is given up. A longer batch is halved first."""
 
 _log = logging.getLogger(__name__)
 
@@ -109,7 +108,9 @@ class BatchReader:
                 return 0
             self._metrics.count_abandoned_work("learning")
             _log.warning("the model fails on a message, which stays without notes: %s", error)
-            batch, drafts, marker = batch._replace(outdated=()), [], ReadMarker()
+            # Without a version it is read again on request; but only once, or such a request would never end.
+            marker = ReadMarker(version=self.version(settings) if batch.unread[0].marker_index else "")
+            batch, drafts = batch._replace(outdated=()), []
         self.retries.reset(session.session_key)
         return batch.unread[-1].message.ordinal + 1 if await self._record(batch, drafts, marker) else 0
 
@@ -152,6 +153,8 @@ class BatchReader:
         validated = await asyncio.to_thread(
             validate_answer, answer, prompt, existing_texts=existing_texts, excluded_kinds=settings.excluded_kinds
         )
+        if validated.is_full and len(batch.unread) > 1:
+            raise ChatError(f"the model has more than {NOTES_MAX} notes for one answer", permanent=False, kind="cut")
         for reason in validated.dropped:
             self._metrics.learning_dropped_total.labels(reason).inc()
         stamp = partial(
@@ -179,7 +182,7 @@ class BatchReader:
         if error.read_share is not None:
             self._sizer.record_truncation(batch.messages, error.read_share)
         count = len(batch.unread)
-        attempts_max = SINGLE_ATTEMPTS_MAX if count == 1 else ATTEMPTS_MAX
+        attempts_max = ATTEMPTS_MAX if count == 1 else sys.maxsize
         return (
             self.retries.record_failure(batch.session.session_key, max(1, count // 2), attempts_max=attempts_max)
             is not None

@@ -162,6 +162,7 @@ class LearningWorker:
                         await self._scan()
                         self._start_batches(self._reader, tasks)
                     self._end_blocked_requests()
+                    self._drop_stale_pauses()
                     with suppress(TimeoutError):
                         async with asyncio.timeout(POLL_INTERVAL_S):
                             await self._woken.wait()
@@ -297,6 +298,11 @@ class LearningWorker:
     def _is_paused(self, tenant: str) -> bool:
         now_s = self._clock.monotonic_s()
         return any(key in self._pauses and self._pauses[key].until_s > now_s for key in (None, tenant))
+
+    def _drop_stale_pauses(self) -> None:
+        """Forget the pauses of tenants that had no work to try when these ended."""
+        oldest_s = self._clock.monotonic_s() - TENANT_PAUSE_S
+        self._pauses = {key: pause for key, pause in self._pauses.items() if key is None or pause.until_s > oldest_s}
 
     def _end_blocked_requests(self) -> None:
         for request in self._requests:

@@ -45,6 +45,9 @@ def test_no_route_is_open_by_mistake(route: Route) -> None:
     searches = route.path.endswith("/search")
     of_memory = "read" if searches else by_method.get(route.method, "write")
 
+    if (route.method, route.path) == ("PATCH", "/learning"):
+        of_memory = "tenant"
+
     assert route.needs == NEEDS_BY_PATH_PREFIX.get(route.path.split("/")[1], of_memory)
 
 
@@ -71,7 +74,9 @@ async def test_each_route_enforces_its_documented_rights(keyed: KeyedClient, rou
     assert await code(None) == "unauthenticated"
     for right in RIGHTS:
         has = {"operator": RIGHTS, "tenant": (*MEMORY, "tenant")}.get(right, [right])
-        is_enough = "any key" in description or any(f"`{each}`" in description for each in has)
+        is_enough = "any key" in description or (
+            {"read", route.needs} <= set(has) if route.needs_read else any(f"`{each}`" in description for each in has)
+        )
         assert (await code(keyed.keys[right]) not in REFUSED) == is_enough, right
 
 

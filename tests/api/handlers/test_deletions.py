@@ -36,7 +36,7 @@ def has_secret(node: Node) -> bool:
 
 @pytest.mark.parametrize(
     "route",
-    [each for each in DELETES if each.is_about_memory and each.response is None],
+    [each for each in DELETES if each.is_about_memory and each.response is None and each.tag != "learning"],
     ids=lambda route: route.operation_id,
 )
 async def test_a_delete_says_whether_it_found_something(http: ClientSession, route: Route) -> None:

@@ -19,6 +19,9 @@ from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 from tests.api.wire import exchange
 
+WITH_EXAMPLES = [route for route in ROUTES if route.example and not route.needs_read]
+"""Without those that need a note or a chat model: tests/learning tries their examples."""
+
 
 @pytest.fixture
 async def document(http: ClientSession) -> Any:
@@ -145,7 +148,7 @@ async def test_every_problem_code_is_described_where_it_can_happen(document: Any
 
 @pytest.mark.parametrize(
     "route",
-    [route for route in ROUTES if route.example and "{key_id}" not in route.path and route.path != "/console/login"],
+    [route for route in WITH_EXAMPLES if "{key_id}" not in route.path and route.path != "/console/login"],
     ids=lambda route: route.operation_id,
 )
 async def test_an_example_fits_its_schema_and_works(
@@ -187,7 +190,7 @@ async def test_responses_fit_their_schemas(
             target += "?user_id=ann" if target == "/context" else "?from=default&to=cats" if "/path" in target else ""
             bodies[route.method, route.path] = await (await http.get(target)).json()
 
-    assert len(bodies) == 48
+    assert len(bodies) == 51
     assert len(bodies["GET", "/sessions/{session_id}/summaries"]["summaries"]) == 1
     for (method, path), body in bodies.items():
         good = document["paths"][path][method.lower()]["responses"]["200"]["content"]["application/json"]["schema"]
@@ -244,7 +247,7 @@ async def test_the_page_needs_no_other_host(http: ClientSession) -> None:
 
 @pytest.mark.parametrize(
     "route",
-    [route for route in ROUTES if route.example and not route.path.startswith(("/keys", "/console"))],
+    [route for route in WITH_EXAMPLES if not route.path.startswith(("/keys", "/console"))],
     ids=lambda route: route.operation_id,
 )
 async def test_every_route_takes_json_in_utf_8_however_it_is_announced(
