@@ -24,7 +24,16 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from tests.mutants import of_access, of_client, of_consensus, of_history, of_nodes, of_projections, of_storage
+from tests.mutants import (
+    of_access,
+    of_client,
+    of_consensus,
+    of_history,
+    of_learning,
+    of_nodes,
+    of_projections,
+    of_storage,
+)
 from tests.mutants.mutant import Mutant, StaleMutantError, apply_mutation
 
 PROJECT = Path(__file__).parents[2]
@@ -34,6 +43,7 @@ MUTANTS: Sequence[Mutant] = (
     *of_nodes.MUTANTS,
     *of_projections.MUTANTS,
     *of_history.MUTANTS,
+    *of_learning.MUTANTS,
     *of_client.MUTANTS,
     *of_access.MUTANTS,
 )
