@@ -162,3 +162,12 @@ async def test_delete_says_whether_it_found_the_note(api, moved):
     responses = [await api.http.delete(f"/users/ann/notes/{moved[0]}") for _ in range(2)]
 
     assert [response.headers["Engram-Deleted"] for response in responses] == ["true", "false"]
+
+
+async def test_session_routes_refuse_another_owner(api, moved):
+    for route in ROUTES:
+        if route.tag == "learning" and route.path.startswith("/sessions"):
+            path = target(route.path, session_id="b", note_id=moved[1])
+            problem = await api.call(route.method, f"{path}?user_id=bob", route.example, status=409)
+
+            assert problem["code"] == "session_conflict"

@@ -102,6 +102,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "POST", "/sessions/{session_id}/answer", answer_for_session, needs="write", tag="learning", request=[SessionQuestion],
-        response=AnswerView, also_reads=True, needs_read=True, problems=["session_not_found", *_PROBLEMS], example=_EXAMPLE,
+        response=AnswerView, also_reads=True, needs_read=True, owner_in_query=True, problems=["session_not_found", *_PROBLEMS],
+        example=_EXAMPLE,
     ),
 )  # fmt: skip
