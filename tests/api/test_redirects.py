@@ -74,6 +74,15 @@ def test_all_non_get_routes_are_writes_except_search_and_cluster_init() -> None:
         "delete_user",
         "pin_user_fact",
         "unpin_user_fact",
+        "correct_user_note",
+        "correct_session_note",
+        "forget_user_note",
+        "forget_session_note",
+        "change_learning",
+        "learn_user",
+        "learn_session",
+        "answer_for_user",
+        "answer_for_session",
     }
 
 
