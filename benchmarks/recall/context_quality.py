@@ -97,6 +97,9 @@ class InMemorySessionStore(PrimaryStore):
         assert tenant == self.row.tenant
         return [] if agent_id or user_id else [self.row]
 
+    async def derive_from_notes(self, *_: object, **__: object) -> None:
+        return None
+
     async def facts_by_session(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
         assert not session_keys
         return {}

@@ -1191,7 +1191,7 @@ export interface Question {
   question: string;
   /** Of the context that the model reads. */
   max_tokens?: number;
-  /** What `last week` is relative to, in RFC 3339; else the clock. */
+  /** What `last week` is relative to; else the clock. */
   now?: string | null;
 }
 
@@ -1231,7 +1231,7 @@ export interface SessionQuestion {
   question: string;
   /** Of the context that the model reads. */
   max_tokens?: number;
-  /** What `last week` is relative to, in RFC 3339; else the clock. */
+  /** What `last week` is relative to; else the clock. */
   now?: string | null;
   /** Whose sessions memories come from. */
   scope?: "agent" | "session" | "user";

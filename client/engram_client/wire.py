@@ -1286,7 +1286,7 @@ class Question(Struct, frozen=True, kw_only=True, omit_defaults=True):
     max_tokens: int = 4000
     """Of the context that the model reads."""
     now: str | None = None
-    """What `last week` is relative to, in RFC 3339; else the clock."""
+    """What `last week` is relative to; else the clock."""
 
 
 class AnswerView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1330,7 +1330,7 @@ class SessionQuestion(Struct, frozen=True, kw_only=True, omit_defaults=True):
     max_tokens: int = 4000
     """Of the context that the model reads."""
     now: str | None = None
-    """What `last week` is relative to, in RFC 3339; else the clock."""
+    """What `last week` is relative to; else the clock."""
     scope: Scope = "session"
     """Whose sessions memories come from."""
 

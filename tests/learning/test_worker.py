@@ -11,6 +11,7 @@ from engram.learning.state import DAY_MS
 from engram.projections.primary.idle_sessions import find_idle_sessions
 from tests.api.node import NOW_MS
 from tests.deadlines import DEADLINE_S
+from tests.node.test_server import samples
 
 pytestmark = pytest.mark.slow
 
@@ -218,3 +219,26 @@ async def test_no_note_is_lost_when_a_batch_has_more_than_one_answer_takes(api):
     await api.learn()
 
     assert len(await api.notes(query="limit=200")) == 60
+
+
+async def test_metrics_count_calls_tokens_messages_and_notes(api):
+    await api.say("s", "[diet] no meat [mood] tired")
+    await api.learn()
+
+    counts = samples(await (await api.http.get("/metrics")).text())
+
+    names = ("calls", "messages", "notes", "dropped")
+    assert [counts[f"engram_learning_{name}_total"] for name in names] == [1, 1, 1, 1]
+    assert counts["engram_learning_tokens_total"] > 500
+
+
+async def test_tenants_share_no_notes_and_no_spending(api, model):
+    await api.call("PUT", "/tenants/acme")
+    await api.say("s", "[diet] no meat")
+    await api.learn()
+    api.headers = {"Engram-Tenant": "acme"}
+    await api.say("s", "[diet] no fish")
+
+    assert (await api.notes(), (await api.call("GET", "/learning"))["tokens_today"]) == ([], 0)
+    await api.learn()
+    assert (await api.texts(), "meat" in model.prompts[-1] + await api.context()) == (["no fish"], False)

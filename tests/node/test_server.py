@@ -131,7 +131,8 @@ async def test_every_documented_metric_changes(
         await asyncio.to_thread(server.kill)
 
     summaries = {name for name in documented() if "summar" in name or "consolidat" in name}  # test_summaries_node.py
-    for name in set(documented()) - PASSING - summaries:
+    learning = {name for name in documented() if "_learning_" in name}  # learning/test_worker.py
+    for name in set(documented()) - PASSING - summaries - learning:
         series = next(candidate for candidate in (name, f"{name}_count") if candidate in after)
         if name in CONSTANT:
             assert after[series] == 1.0, name

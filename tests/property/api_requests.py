@@ -102,6 +102,29 @@ KNOWLEDGE: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "get_conflicts": st.just(ApiRequest("get_conflicts")),
 }  # fmt: skip
 
+
+def _learning_cases(owner: str, names: st.SearchStrategy[str]) -> dict[str, st.SearchStrategy[ApiRequest]]:
+    """Return the routes of a user's or a session's notes. These nodes have no model: tests/learning compares tenants that have notes."""
+    return {
+        f"list_{owner}_notes": names.map(lambda name: ApiRequest(f"list_{owner}_notes", (name,))),
+        f"correct_{owner}_note": names.map(
+            lambda name: ApiRequest(f"correct_{owner}_note", (name, "n1"), body={"kind": "home"})
+        ),
+        f"forget_{owner}_note": names.map(lambda name: ApiRequest(f"forget_{owner}_note", (name, "n1"))),
+        f"learn_{owner}": names.map(lambda name: ApiRequest(f"learn_{owner}", (name,))),
+        f"answer_for_{owner}": names.map(
+            lambda name: ApiRequest(f"answer_for_{owner}", (name,), body={"question": "Who?"})
+        ),
+    }
+
+
+LEARNING: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    **_learning_cases("user", OWNER),
+    **_learning_cases("session", SESSION),
+    "get_learning": st.just(ApiRequest("get_learning")),
+    "change_learning": STATED.map(lambda text: ApiRequest("change_learning", body={"instructions": text})),
+}
+
 DOCUMENTS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "put_document": st.builds(
         lambda labels, item, text, owner: ApiRequest("put_document", (labels, item), body={"value": {"text": text}, "user_id": owner}),
@@ -137,6 +160,7 @@ USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
 
 CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **KNOWLEDGE,
+    **LEARNING,
     **DOCUMENTS,
     **USERS,
     "create_session": st.builds(

@@ -4,7 +4,8 @@ from typing import Annotated, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from engram.api.http.common_schemas import Id
+from engram.api.http.common_schemas import NOT_BLANK, Id
+from engram.api.schemas.filters import Rfc3339Time
 from engram.api.schemas.resources import Count, LogIndex
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind
 from engram.learning.state import INSTRUCTIONS_CHARACTERS_MAX
@@ -106,9 +107,11 @@ class LearningStatus(Struct, kw_only=True):
 class Question(Struct, kw_only=True, forbid_unknown_fields=True):
     """A question about a user's memory."""
 
-    question: Annotated[str, Meta(min_length=1, max_length=QUESTION_CHARACTERS_MAX)]
+    question: Annotated[
+        str, Meta(min_length=1, max_length=QUESTION_CHARACTERS_MAX, extra_json_schema={"pattern": NOT_BLANK})
+    ]
     max_tokens: Annotated[int, Meta(ge=1, le=100_000, description="of the context that the model reads")] = 4000
-    now: Annotated[str, Meta(description="what `last week` is relative to, in RFC 3339; else the clock")] | None = None
+    now: Annotated[Rfc3339Time, Meta(description="what `last week` is relative to; else the clock")] | None = None
 
 
 class SessionQuestion(Question, kw_only=True, forbid_unknown_fields=True):
