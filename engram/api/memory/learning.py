@@ -56,7 +56,7 @@ class TenantLearning(MemoryWriter):
         Raises:
             ConflictError: `nodes_too_old`.
         """
-        self._check_cluster_level(LEARNING_LEVEL, "change the settings of learning")
+        self._services.check_cluster_level(LEARNING_LEVEL, "change the settings of learning")
         drafts = [build_state_draft(settings)]
         return await self._write(
             lambda at_ms: commands.put_records(

@@ -19,15 +19,6 @@ class TenantRecords(MemoryWriter):
         row = await self._reads.record_row(session.session_key, record_name(collection, key))
         return None if row is None or row.is_expired(await self.now_ms()) else row
 
-    async def list(
-        self, session: SessionRow, *, after: int = 0, limit: int, descending: bool = False
-    ) -> Sequence[RecordRow]:
-        """Return the records of a session in order of their last change, after the slot `after`, or down from it.
-
-        Those that have expired are among them.
-        """
-        return await self._reads.record_rows(session.session_key, after=after, limit=limit, descending=descending)
-
     async def put(
         self,
         session_id: str,
@@ -40,7 +31,7 @@ class TenantRecords(MemoryWriter):
         The same entry forgets the records `deleted`, as `delete` does. The receipt has a verdict for each draft, then for each name:
         CONFLICT where another version was there than expected, and then nothing was written.
         """
-        self._check_cluster_level(RECORDS_LEVEL, "write documents")
+        self._services.check_cluster_level(RECORDS_LEVEL, "write documents")
         tenant, names = self.tenant, deleted or {}
         receipt, _ = await self._write_creating_session(
             session_id,
@@ -54,7 +45,7 @@ class TenantRecords(MemoryWriter):
 
     async def delete(self, session_id: str, names: Mapping[str, int | None]) -> Receipt:
         """Forget records by name, in one entry; the numbers are the versions that must be there, None: any."""
-        self._check_cluster_level(RECORDS_LEVEL, "write documents")
+        self._services.check_cluster_level(RECORDS_LEVEL, "write documents")
         await self._check_session_visible(session_id)
         return await self._write(
             lambda at_ms: commands.delete_records(tenant=self.tenant, session_id=session_id, names=names, at_ms=at_ms)

@@ -5,7 +5,7 @@ from typing import Final
 
 from engram.api.auth.rights import Access
 from engram.api.services import NodeServices
-from engram.errors import ConflictError, UnauthenticatedError
+from engram.errors import UnauthenticatedError
 from engram.events import KEYS_LEVEL, Event
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt, attribute_to_key
@@ -38,11 +38,4 @@ class ReplicatedWriter:
         return () if cluster is None else await cluster.find_lagging_members(log_index, timeout_s)
 
     def _check_cluster_version(self, level: int = KEYS_LEVEL) -> None:
-        cluster = self._services.cluster
-        outdated_nodes = () if cluster is None else cluster.find_members_below_level(level)
-        if outdated_nodes:
-            raise ConflictError(
-                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
-                "them connected, before you create, limit or delete keys and tenants",
-                code="nodes_too_old",
-            )
+        self._services.check_cluster_level(level, "create, limit or delete keys and tenants")

@@ -77,7 +77,7 @@ class TenantUsers(MemoryWriter):
 
     def check_cluster_version(self) -> None:
         """Raise ConflictError where a member of the cluster could not read what is recorded about users: `nodes_too_old`."""
-        self._check_cluster_level(RECORDS_LEVEL, "keep facts of a user or forget one")
+        self._services.check_cluster_level(RECORDS_LEVEL, "keep facts of a user or forget one")
 
     async def forget(self, user_id: str) -> ForgottenUser:
         """Forget a user: all sessions, and the keys for this user alone. Also where nothing is there, so that no import adds anything.

@@ -121,17 +121,6 @@ class MemoryWriter(MemoryReader):
             metadata=if_new.metadata,
         )
 
-    def _check_cluster_level(self, level: int, action: str) -> None:
-        """Raise ConflictError, `nodes_too_old`, where a member of the cluster could not read what `action` records."""
-        cluster = self._services.cluster
-        outdated_nodes = () if cluster is None else cluster.find_members_below_level(level)
-        if outdated_nodes:
-            raise ConflictError(
-                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
-                f"them connected, before you {action}",
-                code="nodes_too_old",
-            )
-
     async def _check_session_visible(self, session_id: str) -> None:
         """Raise NotFoundError where the key sees only some sessions, and not this one."""
         if self._access.is_limited and await self.session(session_id) is None:
