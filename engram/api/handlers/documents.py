@@ -122,8 +122,8 @@ async def list_namespaces(context: QueryContext[NamespacePageQuery]) -> Reply:
     selection = NamespaceFilter(
         _split_namespace(query.prefix), _split_namespace(query.suffix), query.max_depth, _expected_owner(query)
     )
-    namespaces = await context.memory.documents.list_namespaces(selection)
     end = start + query.limit
+    namespaces = await context.memory.documents.list_namespaces(selection, end + 1)
     next_cursor = encode_cursor(end, list_key) if len(namespaces) > end else None
     return json_reply(NamespaceList(namespaces=list(namespaces[start:end]), next_cursor=next_cursor))
 
@@ -199,7 +199,7 @@ async def _run_read_op(context: RequestContext, op: DocumentOp, budget: ReadBudg
         return OpResult(results=(await _run_search(documents, op.search, budget)).results)
     query = op.namespaces or NamespacesQuery()
     selection = NamespaceFilter(query.prefix, query.suffix, query.max_depth, _expected_owner(query))
-    page = list((await documents.list_namespaces(selection, budget))[query.offset : query.offset + query.limit])
+    page = list((await documents.list_namespaces(selection, query.offset + query.limit, budget))[query.offset :])
     budget.response_size.add(compact_encoder.encode(page).decode())
     return OpResult(namespaces=page)
 

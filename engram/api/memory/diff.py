@@ -19,6 +19,8 @@ class MemoryComparison(NamedTuple):
     after: AsOfServices
     is_visible: Callable[[SessionRow], bool] | None = None
     """Which sessions contexts may be made of; None: all."""
+    visible_user_id: str | None = None
+    """The user that all of these belong to, if there is one."""
 
     @classmethod
     def between(cls, as_of_reader: AsOfReader, tenant: str, from_index: int, to_index: int) -> "MemoryComparison":
@@ -54,5 +56,7 @@ class MemoryComparison(NamedTuple):
             NotFoundError: The session did not exist.
         """
         return await past.context_reader.read(
-            request._replace(now_ms=await past.at_ms()), self.tenant, is_visible=self.is_visible
+            request._replace(now_ms=await past.at_ms(), visible_user_id=self.visible_user_id),
+            self.tenant,
+            is_visible=self.is_visible,
         )

@@ -1,5 +1,6 @@
 """Documents of one tenant: JSON values under keys, in namespaces that the first write creates."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -9,15 +10,17 @@ import msgspec
 from engram.api.memory.namespace_claims import find_claim_conflict
 from engram.api.memory.records import TenantRecords
 from engram.api.memory.writes import WRITE_ATTEMPTS_MAX
-from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner, find_owner_mismatch, format_owner
+from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner, format_owner
 from engram.api.schemas.resources import SessionIfNew
 from engram.chat_formats.compare import is_same_json
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, ForbiddenError, OverloadedError
-from engram.events import record_name
+from engram.events import SessionRestriction, record_name
 from engram.projections.as_of.reads import PastReads
+from engram.projections.primary.namespaces import NamespaceScope
 from engram.projections.primary.owners import OwnerKind
 from engram.projections.primary.rows import RecordRow, SessionRow
+from engram.projections.primary.session_selection import LAST_ID
 from engram.projections.state_machine.state import Outcome
 from engram.recall.documents.read_budget import STEPS_MAX, ReadBudget
 from engram.recall.documents.search import DocumentSearchRequest, DocumentSearchResult
@@ -28,6 +31,9 @@ WILDCARD_LABEL: Final = "*"
 
 NAMESPACE_STEPS: Final = 10
 """What reading one namespace costs of a request's budget."""
+
+NAMESPACE_PAGE_ROWS: Final = 256
+"""Namespaces that a list reads at a time."""
 
 _PENDING_ERASURES_MAX: Final = 256
 
@@ -61,6 +67,10 @@ class NamespaceFilter(NamedTuple):
     max_depth: int | None = None
     owner: OwnerQuery = ANY_OWNER
 
+    def matches(self, labels: Labels) -> bool:
+        """Return whether a namespace has the prefix and the suffix."""
+        return _matches_prefix(labels, self.prefix) and _matches_prefix(labels[::-1], self.suffix[::-1])
+
 
 class TenantDocuments(TenantRecords):
     """Reads and writes documents."""
@@ -81,20 +91,33 @@ class TenantDocuments(TenantRecords):
         """Return documents of the namespaces that begin with `prefix`, and have no other owner; raises like `check_expected_owner`."""
         past = self._reads if isinstance(self._reads, PastReads) else None
         await self.check_expected_owner(prefix, owner)
-        scope = await self._namespaces_under(prefix, owner, request.budget)
-        return await self._services.searcher.documents.search(scope, request, past)
+        scope = self._build_scope(prefix, owner)
+        namespaces = [] if scope is None else await self._reads.namespaces(scope)
+        _charge_namespaces(request.budget, len(namespaces))
+        return await self._services.searcher.documents.search(namespaces, request, past)
 
-    async def list_namespaces(self, selection: NamespaceFilter, budget: ReadBudget | None = None) -> Sequence[Labels]:
-        """Return the namespaces that have documents, in order; cut to `max_depth` labels, each is returned once."""
-        fixed_prefix = list(_labels_before_wildcard(selection.prefix))
-        scope = await self._namespaces_under(fixed_prefix, selection.owner, budget)
-        namespaces = [parse_namespace_labels(session.session_id) or () for session in scope if session.record_count]
-        matching = {
-            labels[: selection.max_depth]
-            for labels in namespaces
-            if _matches_prefix(labels, selection.prefix) and _matches_prefix(labels[::-1], selection.suffix[::-1])
-        }
-        return sorted(matching)
+    async def list_namespaces(
+        self, selection: NamespaceFilter, limit: int, budget: ReadBudget | None = None
+    ) -> Sequence[Labels]:
+        """Return the first `limit` namespaces that have documents, in order; cut to `max_depth` labels, each is returned once."""
+        scope = self._build_scope(list(_labels_before_wildcard(selection.prefix)), selection.owner)
+        matching: list[Labels] = []
+        after, read_count = "", 0
+        while scope is not None and len(matching) < limit:
+            session_ids = await self._reads.namespace_ids(scope, after=after, limit=NAMESPACE_PAGE_ROWS)
+            read_count += len(session_ids)
+            for session_id in session_ids:
+                labels = parse_namespace_labels(session_id) or ()
+                after = max(after, session_id)
+                if after == session_id and selection.matches(labels):
+                    matching.append(labels[: selection.max_depth])
+                    if len(matching[-1]) == selection.max_depth:  # those below it would be cut to the same labels
+                        after = namespace_session_id(matching[-1]) + LAST_ID
+            if len(session_ids) < NAMESPACE_PAGE_ROWS:
+                break
+            await asyncio.sleep(0)  # small reads do not leave the event loop
+        _charge_namespaces(budget, read_count)
+        return matching[:limit]
 
     async def write(
         self,
@@ -213,15 +236,10 @@ class TenantDocuments(TenantRecords):
         namespace = (self.tenant, namespace_session_id(labels))
         return [erasure.log_index for erasure in erasures if (erasure.tenant, erasure.session_id) == namespace]
 
-    async def _namespaces_under(
-        self, prefix: Labels, owner: OwnerQuery, budget: ReadBudget | None
-    ) -> Sequence[SessionRow]:
-        sessions = await self.sessions(
-            agent_id=None, user_id=None, prefix=namespace_session_id(prefix), after=None, limit=-1, descending=False
-        )
-        if budget is not None:  # at most half: one search is not refused for the number of namespaces alone
-            budget.remaining_steps -= min(NAMESPACE_STEPS * len(sessions), STEPS_MAX // 2)
-        return [session for session in sessions if find_owner_mismatch(session, owner) is None]
+    def _build_scope(self, prefix: Labels, owner: OwnerQuery) -> NamespaceScope | None:
+        """Return the namespaces under `prefix` that the caller sees, and that have no other owner; None: there can be none."""
+        reach = SessionRestriction(session_prefix=namespace_session_id(prefix)).intersect(self._access.reach)
+        return None if reach is None else NamespaceScope(self.tenant, reach, owner.user_id, owner.agent_id)
 
     async def _load_existing(self, labels: Labels, puts: Sequence[DocumentPut]) -> Mapping[str, RecordRow]:
         """Return the documents that the puts replace. Expired ones are deleted first, so that they count as missing.
@@ -263,6 +281,11 @@ class TenantDocuments(TenantRecords):
                     f"{name} is {value!r}, and namespace {'.'.join(labels)} has {owner}: its first write sets the owner",
                     code="session_conflict",
                 )
+
+
+def _charge_namespaces(budget: ReadBudget | None, count: int) -> None:
+    if budget is not None:  # at most half: one search is not refused for the number of namespaces alone
+        budget.remaining_steps -= min(NAMESPACE_STEPS * count, STEPS_MAX // 2)
 
 
 def _expires_earlier(draft: RecordDraft, existing: RecordRow, now_ms: int) -> bool:

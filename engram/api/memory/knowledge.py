@@ -105,7 +105,7 @@ class TenantKnowledge(TenantRecords):
         statements: list[SourcedStatement] = []
         speakers: dict[str, str] = {}
         left_out = 0
-        for session in filter(self._is_visible, await self._services.reads.shared_sessions(self.tenant)):
+        for session in await self._services.reads.shared_sessions(self.tenant, self._access.reach):
             remaining_messages -= session.message_count + session.record_count
             if remaining_messages < 0 and speakers:
                 left_out += 1

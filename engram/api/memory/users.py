@@ -8,7 +8,7 @@ from engram.api.memory.replicated_writes import REPLICATION_WAIT_S
 from engram.api.memory.writes import MemoryWriter
 from engram.errors import ForbiddenError, NotFoundError
 from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
-from engram.projections.primary import deleted_sessions, users
+from engram.projections.primary import deleted_sessions, keyring, users
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.users import USER_HASH_MIN, ListedUser
 from engram.projections.state_machine.erasures import ErasureKind
@@ -105,11 +105,8 @@ class TenantUsers(MemoryWriter):
             ],
         )
         receipt = await self._record([event])
-        key_ids = [
-            key.key_id
-            for key in self._services.authenticator.keyring.keys.values()
-            if key.tenant == self.tenant and key.revoked_index == receipt.log_index
-        ]
+        keys = await self._services.reads.run_query(partial(keyring.find_user_keys, tenant=self.tenant, digest=digest))
+        key_ids = [key.key_id for key in keys.values() if key.revoked_index == receipt.log_index]
         if key_ids and self._services.cluster is not None:
             await self._services.cluster.find_lagging_members(receipt.log_index, REPLICATION_WAIT_S)
         return ForgottenUser(receipt.log_index, await self._deleted_session_ids(sessions, receipt), sorted(key_ids))

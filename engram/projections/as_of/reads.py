@@ -26,7 +26,7 @@ WHERE session_key = ?1 AND ordinal >= ?2 AND ordinal < ?3 AND (vectors_index > ?
 _UNRESOLVED_IN_SESSION: Final = """
 SELECT ordinal, message_id, slot FROM messages INDEXED BY messages_revised
 WHERE session_key = ?1 AND ordinal < ?2 AND vectors_index > ?3 AND vectors_index > slot >> 20
-UNION ALL SELECT ordinal, message_id, slot FROM messages INDEXED BY messages_abandoned
+UNION ALL SELECT ordinal, message_id, slot FROM messages INDEXED BY messages_abandoned_by_session
 WHERE session_key = ?1 AND ordinal < ?2 AND vectors_index <= ?3 AND embedding = 2
 ORDER BY ordinal
 """

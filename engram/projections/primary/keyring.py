@@ -14,9 +14,10 @@ from msgspec.structs import astuple
 
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
-from engram.events import TENANT_DEFAULT, TenantLimits
+from engram.events import TENANT_DEFAULT, TenantLimits, user_digest
 from engram.projections.state_machine.key_state import NO_LIMITS, ApiKey, Tenant, TenantUsage
 from engram.projections.state_machine.state import BatchState
+from engram.session_ids import INTERNAL_ID_MARK
 
 KEYS_INDEX_UNKNOWN: Final = -1
 """`keys_index` of a new file, before its first key: the log may have some. In a file that replaces one without keys
@@ -31,7 +32,7 @@ _TENANT_COLUMNS: Final = ", ".join(
 )
 _TENANTS: Final = f"SELECT {_TENANT_COLUMNS} FROM tenants"  # noqa: S608
 _WRITE_TENANT: Final = f"INSERT OR REPLACE INTO tenants VALUES (?,?,?,?,{','.join('?' * len(_LIMITS))})"  # noqa: S608
-_WRITE_KEY: Final = f"INSERT OR REPLACE INTO keys VALUES ({', '.join('?' for _ in ApiKey._fields)})"  # noqa: S608
+_WRITE_KEY: Final = f"INSERT OR REPLACE INTO keys VALUES ({'?, ' * len(ApiKey._fields)}?)"  # noqa: S608
 _USAGE: Final = """
 WITH wanted (tenant) AS (VALUES (?)) SELECT tenant, sessions, messages, text_bytes FROM wanted CROSS JOIN holdings USING (tenant)
 """
@@ -131,6 +132,12 @@ def find_tenant_keys(connection: Connection, tenant: str) -> dict[str, ApiKey]:
     }
 
 
+def find_user_keys(connection: Connection, tenant: str, digest: bytes) -> dict[str, ApiKey]:
+    """Return the keys that are restricted to the user with this digest, or were until the user was forgotten."""
+    query = f"SELECT {_COLUMNS} FROM keys WHERE tenant = ? AND user_digest = ?"  # noqa: S608
+    return {row[0]: _parse_key_row(row) for row in connection.execute(query, (tenant, digest))}
+
+
 def find_tenants_with_data(connection: Connection, tenants: Iterable[str]) -> set[str]:
     """Return those of some tenants that have sessions, or text that waits to be erased from the log."""
     erasing = {tenant for (tenant,) in connection.execute("SELECT tenant FROM erasures WHERE log_is_clean = 0")}
@@ -153,15 +160,22 @@ def write_changes(connection: Connection, batch: BatchState) -> None:
     """Write what a batch did to keys and tenants, in the caller's transaction."""
     if not (batch.keys.changed_keys or batch.keys.changed_tenants):
         return
-    connection.executemany(
-        _WRITE_KEY,
-        [key._replace(rights=" ".join(key.rights)) for key in batch.keys.changed_keys.values()],  # type: ignore[arg-type]
-    )
+    connection.executemany(_WRITE_KEY, [_build_key_row(key) for key in batch.keys.changed_keys.values()])
     tenants = batch.keys.changed_tenants.values()
     connection.executemany(
         _WRITE_TENANT, [(*tenant[:3], tenant.deleted_index, *astuple(tenant.limits)) for tenant in tenants]
     )
     connection.execute("UPDATE state SET keys_index = ?", (batch.log_index,))
+
+
+def _build_key_row(key: ApiKey) -> tuple[object, ...]:
+    if key.user_id is None:
+        digest = None
+    elif key.user_id.startswith(INTERNAL_ID_MARK):  # the placeholder of a forgotten user
+        digest = bytes.fromhex(key.user_id.removeprefix(INTERNAL_ID_MARK))
+    else:
+        digest = user_digest(key.tenant, key.user_id)
+    return (*key._replace(rights=" ".join(key.rights)), digest)  # type: ignore[arg-type]
 
 
 def _parse_key_row(row: tuple[object, ...]) -> ApiKey:

@@ -32,7 +32,7 @@ def load_batch_state(
 ) -> BatchState:
     """Return a `BatchState` with the needed data that exists. `times` are its `last_at_ms` and `now_ms`, if the caller has them."""
     batch = BatchState(*(times or connection.execute("SELECT last_at_ms, now_ms FROM state").fetchone()))
-    if any(needs.user_hashes for needs in needed.values()):
+    if any(needs.users for needs in needed.values()):
         needed = {**_needs_for_user_sessions(connection, needed), **needed}
     for tenant, session_id, *columns in select_by_keys(connection, _SESSION, list(needed)):
         batch.sessions[tenant, session_id] = _parse_session_row(columns, tenant, session_id)
@@ -53,7 +53,7 @@ def _needs_for_user_sessions(
     connection: Connection, needed: Mapping[tuple[str, str], SessionNeeds]
 ) -> dict[tuple[str, str], SessionNeeds]:
     """Return the sessions of users all of whose sessions are needed."""
-    users = [(tenant, user_hash) for (tenant, _), needs in needed.items() for user_hash in needs.user_hashes]
+    users = [(tenant, user_hash) for (tenant, _), needs in needed.items() for user_hash, _ in needs.users]
     query = "SELECT session_id FROM sessions WHERE tenant = ? AND user_hash = ?"
     return {(user[0], row[0]): SessionNeeds() for user in users for row in connection.execute(query, user)}
 
@@ -72,6 +72,8 @@ def _load_tenants(connection: Connection, batch: BatchState, needed: Mapping[tup
     for (tenant, _), needs in needed.items():
         if needs.all_keys:
             batch.keys.by_id.update(keyring.find_tenant_keys(connection, tenant))
+        for _, digest in sorted(needs.users):
+            batch.keys.by_id.update(keyring.find_user_keys(connection, tenant, digest))
 
 
 def _parse_session_row(row: Sequence[Any], tenant: str, session_id: str) -> SessionState:

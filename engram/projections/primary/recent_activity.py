@@ -1,34 +1,56 @@
-"""Recent activity: sessions ordered by their latest message, their first and last messages, and the most recently pinned facts."""
+"""Recent activity: sessions ordered by their latest message, their first and last messages, and the most recently pinned facts.
 
-from collections.abc import Iterable, Sequence
-from heapq import nlargest
-from typing import Final, NamedTuple
+No index has these orders: it would change with every message. Few sessions, such as a user's, are all read and sorted. For many, the
+tables of all tenants are walked backwards, which is the order of the log, until a page is full. Where that passes too many rows of
+others, the sessions are read after all. So a page costs a small multiple of the cheaper way.
+"""
 
+# ruff: noqa: S608 - queries are put together from constants; values are always bound
+
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import ExitStack, closing
+from heapq import merge
+from itertools import islice
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
+
+from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import SessionRestriction
 from engram.projections.primary.queries import messages, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
-from engram.projections.primary.schema import optional_owner_hash
-from engram.projections.state_machine.state import PRESENT, slot_log_index
+from engram.projections.primary.session_selection import PROFILE_JOIN, SessionSelection, select_sessions
+from engram.projections.state_machine.state import ENTRY_BITS, PRESENT, slot_log_index
 
-_RECENTLY_CHANGED: Final = """
-SELECT c.session_id, c.updated_index, coalesce(
-  (SELECT slot >> 20 FROM messages m WHERE m.session_key = c.session_key ORDER BY ordinal DESC LIMIT 1), c.session_key
-) FROM (
-  SELECT s.session_key, session_id, updated_index FROM sessions s LEFT JOIN profiles p ON p.session_key = s.session_key
-  WHERE tenant = ? AND session_id >= ' ' AND updated_index < ? {narrowed} ORDER BY updated_index DESC LIMIT ?
-) c ORDER BY c.updated_index DESC
+_SELECTED_ID: Final = f"SELECT session_id FROM sessions s NOT INDEXED {PROFILE_JOIN} WHERE s.session_key = t.session_key AND {{condition}}"
+"""The id of the session of a row `t`, if it is selected."""
+
+_MESSAGES_BACKWARDS: Final = f"""
+SELECT slot >> {ENTRY_BITS}, (
+  {_SELECTED_ID} AND NOT EXISTS (SELECT 1 FROM messages m WHERE m.session_key = t.session_key AND m.ordinal > t.ordinal)
+) FROM messages t WHERE slot < :before << {ENTRY_BITS} ORDER BY slot DESC
 """
-"""The inner query sorts numbers alone; the latest message is looked up for a few of them."""
+_SESSIONS_BACKWARDS: Final = f"""
+SELECT session_key, iif(message_count = 0, ({_SELECTED_ID}), NULL) FROM sessions t WHERE session_key < :before ORDER BY session_key DESC
+"""
+_FACTS_BACKWARDS: Final = f"SELECT slot, ({_SELECTED_ID}) FROM facts t ORDER BY slot DESC"
 
-_FACTS: Final = """
-SELECT session_id, user_id, agent_id, fact_id, text, tokens, slot, at_ms
-FROM facts f CROSS JOIN sessions s USING (session_key) LEFT JOIN profiles p USING (session_key)
-WHERE f.session_key > 0 AND tenant = ? {narrowed} ORDER BY slot DESC LIMIT ?
+_SESSIONS_SORTED: Final = f"""
+SELECT coalesce(
+  (SELECT slot >> {ENTRY_BITS} FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), s.session_key
+) AS latest, session_id FROM {{source}} WHERE {{condition}} AND latest < :before ORDER BY latest DESC LIMIT :limit
+"""
+_FACTS_SORTED: Final = """
+SELECT slot, session_id FROM {source} CROSS JOIN facts f ON f.session_key = s.session_key AND f.session_key > 0
+WHERE {condition} AND fact_count > 0 ORDER BY slot DESC LIMIT :limit
+"""
+_FACTS_AT: Final = """
+WITH wanted (slot) AS (VALUES (?))
+SELECT slot, user_id, agent_id, fact_id, text, tokens, at_ms FROM wanted CROSS JOIN facts USING (slot) LEFT JOIN profiles USING (session_key)
 """
 
-SCAN_PAGE_SESSIONS: Final = 256
-"""Sessions that are looked at together."""
+FIRST_WALK_ROWS: Final = 256
+"""Rows that a walk passes before the two ways are compared again; then twice as many each time."""
 
 EXCERPT_CHARACTERS: Final = 4_000
 """Of the messages in `FirstAndLastMessages`: more than a title or a preview reads."""
@@ -63,32 +85,15 @@ class OwnedFact(NamedTuple):
 def active_sessions(
     connection: Connection, *, tenant: str, reach: SessionRestriction, before: int | None, limit: int
 ) -> list[ActiveSession]:
-    """Return the sessions of clients with the latest messages, the latest first; only those whose latest one is before a log index.
-
-    Other changes, such as vectors of another model, move no session. They come later than its last message, so the sessions are
-    looked at by their last change until no further one can be among the wanted ones.
-    """
-    conditions, values = _build_session_filter(tenant, reach)
-    latest: list[tuple[int, str]] = []
-    changed_before = PRESENT
+    """Return the sessions of clients with the latest messages, the latest first; only those whose latest one is before a log index."""
+    selection = select_sessions(tenant, reach, clients_only=True)
+    selection = selection._replace(
+        values={**selection.values, "before": min(PRESENT, PRESENT if before is None else before)}
+    )
     with snapshot(connection):
-        while True:
-            parameters = (tenant, changed_before, *values, SCAN_PAGE_SESSIONS)
-            rows = connection.execute(_RECENTLY_CHANGED.format(narrowed=conditions), parameters).fetchall()
-            latest = nlargest(
-                limit,
-                [
-                    *latest,
-                    *(
-                        (last_message_index, session_id)
-                        for session_id, _, last_message_index in rows
-                        if before is None or last_message_index < before
-                    ),
-                ],
-            )
-            changed_before = rows[-1][1] if rows else 0
-            if len(rows) < SCAN_PAGE_SESSIONS or (len(latest) == limit and latest[-1][0] >= changed_before):
-                break
+        latest = _find_latest(
+            connection, selection, (_MESSAGES_BACKWARDS, _SESSIONS_BACKWARDS), _SESSIONS_SORTED, limit
+        )
         session_rows = [
             (session(connection, PRESENT, session_id, tenant), last_message_index)
             for last_message_index, session_id in latest
@@ -113,22 +118,44 @@ def first_and_last_messages(connection: Connection, session_keys: Iterable[int])
 
 def latest_facts(connection: Connection, *, tenant: str, reach: SessionRestriction, limit: int) -> list[OwnedFact]:
     """Return the facts that were pinned last, the latest first."""
-    conditions, values = _build_session_filter(tenant, reach)
-    rows = connection.execute(_FACTS.format(narrowed=conditions), (tenant, *values, limit)).fetchall()
+    with snapshot(connection):
+        latest = dict(
+            _find_latest(connection, select_sessions(tenant, reach), (_FACTS_BACKWARDS,), _FACTS_SORTED, limit)
+        )
+        rows = select_by_keys(connection, _FACTS_AT, [(slot,) for slot in latest])
     return [
-        OwnedFact(session_id, user_id, agent_id, FactRow(fact_id, text, tokens, slot_log_index(slot), at_ms))
-        for session_id, user_id, agent_id, fact_id, text, tokens, slot, at_ms in rows
+        OwnedFact(latest[slot], user_id, agent_id, FactRow(fact_id, text, tokens, slot_log_index(slot), at_ms))
+        for slot, user_id, agent_id, fact_id, text, tokens, at_ms in sorted(rows, key=itemgetter(0), reverse=True)
     ]
 
 
-def _build_session_filter(tenant: str, reach: SessionRestriction) -> tuple[str, list[str | int | None]]:
-    """Return conditions on the sessions, and their values."""
-    conditions, values = "", list[str | int | None]()
-    for column, value in (("agent", reach.agent_id), ("user", reach.user_id)):
-        if value is not None:
-            conditions += f" AND {column}_hash = ? AND {column}_id = ?"
-            values += [optional_owner_hash(tenant, value), value]
-    if reach.session_prefix is not None:
-        conditions += " AND substr(session_id, 1, ?) = ?"
-        values += [len(reach.session_prefix), reach.session_prefix]
-    return conditions, values
+def _find_latest(
+    connection: Connection, selection: SessionSelection, walks: Sequence[str], sorting_query: str, limit: int
+) -> list[tuple[int, str]]:
+    """Return the `limit` highest positions in the selected sessions, each with the id of its session.
+
+    `sorting_query` returns just these. `walks` return all positions, the highest first, with NULL as the id of those that do not count.
+    """
+    rows = _walk(connection, selection, walks)
+    latest: list[tuple[int, str]] = []
+    rows_max = FIRST_WALK_ROWS
+    with closing(rows):
+        while selection.has_more_rows_than(connection, rows_max):
+            step = list(islice(rows, rows_max))
+            latest += (row for row in step if row[1] is not None)
+            if len(latest) >= limit or len(step) < rows_max:
+                return latest[:limit]
+            rows_max *= 2
+    query = sorting_query.format(source=selection.source, condition=selection.condition)
+    return connection.execute(query, {**selection.values, "limit": limit}).fetchall()
+
+
+def _walk(connection: Connection, selection: SessionSelection, walks: Sequence[str]) -> Generator[Any]:
+    with ExitStack() as stack:
+        cursors = [
+            stack.enter_context(
+                closing(connection.execute(walk.format(condition=selection.condition), selection.values))
+            )
+            for walk in walks
+        ]
+        yield from merge(*cursors, key=itemgetter(0), reverse=True)

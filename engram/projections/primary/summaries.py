@@ -9,7 +9,7 @@ from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageRow, SessionRow, SummaryRow
-from engram.projections.primary.schema import NEEDS_SUMMARY_CONDITION, UNSUMMARIZED_MIN
+from engram.projections.primary.schema import NEEDS_SUMMARY_CONDITION, SUMMARY_INDEX_SQL
 from engram.projections.primary.tables import SUMMARIES
 from engram.projections.state_machine.rules import SessionNeeds
 from engram.projections.state_machine.state import PRESENT, SessionState, first_slot, slot_log_index
@@ -57,11 +57,13 @@ _COVERED: Final = (
     "SELECT first_ordinal, last_ordinal FROM summaries WHERE session_key = ? AND session_key > 0 ORDER BY first_ordinal"
 )
 _NTH_LAST_ORDINAL: Final = "SELECT ordinal FROM messages WHERE session_key = ? ORDER BY ordinal DESC LIMIT 1 OFFSET ?"
-_TO_SUMMARIZE: Final = """
-SELECT tenant, session_id, session_key, row_number() OVER (PARTITION BY tenant ORDER BY session_key) AS turn FROM sessions
-WHERE (stranded_count > 0 OR message_count - summarized_count > :threshold)
-AND (given_up_ordinal = 0 OR next_ordinal - given_up_ordinal > :threshold)
-"""
+_TO_SUMMARIZE: Final = f"""
+SELECT tenant, session_id FROM (
+  SELECT tenant, session_id, session_key, row_number() OVER (PARTITION BY +tenant ORDER BY session_key) AS turn FROM sessions
+  WHERE ({NEEDS_SUMMARY_CONDITION}) AND (given_up_ordinal = 0 OR next_ordinal - given_up_ordinal > {{threshold:d}})
+) ORDER BY turn, session_key LIMIT ? OFFSET ?
+"""  # noqa: S608 - a constant
+"""The threshold is part of the text: only then does SQLite see that the index has all of these sessions."""
 
 
 def load_summary_state(connection: Connection, session: SessionState, needs: SessionNeeds) -> None:
@@ -146,6 +148,18 @@ def summarized_ids(connection: Connection, session_key: int, summaries: Sequence
     ]
 
 
+def is_indexed_for(connection: Connection, threshold: int) -> bool:
+    """Return whether `sessions_to_summarize` has an index for this threshold; without one it reads all sessions."""
+    query = "SELECT 1 FROM sqlite_schema WHERE sql = ?"
+    return connection.execute(query, (SUMMARY_INDEX_SQL.format(threshold=threshold),)).fetchone() is not None
+
+
+def create_index_for(connection: Connection, threshold: int) -> None:
+    """Replace the index of sessions to summarize by one for this threshold, in the caller's transaction."""
+    connection.execute("DROP INDEX sessions_to_summarize")
+    connection.execute(SUMMARY_INDEX_SQL.format(threshold=threshold))
+
+
 def sessions_to_summarize(connection: Connection, *, threshold: int, offset: int = 0, limit: int) -> list[SessionRow]:
     """Return sessions with more than `threshold` messages in no summary, after the first `offset` of them.
 
@@ -153,13 +167,8 @@ def sessions_to_summarize(connection: Connection, *, threshold: int, offset: int
     Those with older messages whose summary was forgotten come as well. One that was given up on is left out until it
     has grown by more than `threshold` messages.
     """
-    index_condition = f"AND ({NEEDS_SUMMARY_CONDITION})" if threshold >= UNSUMMARIZED_MIN - 1 else ""
-    query = (
-        f"SELECT tenant, session_id FROM ({_TO_SUMMARIZE} {index_condition}) ORDER BY turn, session_key"  # noqa: S608 - constants
-        " LIMIT :limit OFFSET :passed"
-    )
     with snapshot(connection):
-        rows = connection.execute(query, {"threshold": threshold, "passed": offset, "limit": limit}).fetchall()
+        rows = connection.execute(_TO_SUMMARIZE.format(threshold=threshold), (limit, offset)).fetchall()
         sessions = (queries.session(connection, PRESENT, session_id, tenant) for tenant, session_id in rows)
         return [session for session in sessions if session is not None]
 

@@ -8,7 +8,7 @@ existing state, or names a deleted message, none of them has an effect.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from engram.events import Event, MessageEmbedded, TenantDeleted, UserForgotten
+from engram.events import Event, MessageEmbedded, TenantDeleted
 from engram.projections.state_machine import facts, keys, messages, records, sessions, summaries, users
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.rules import (
@@ -52,7 +52,7 @@ def collect_needs(entries: Iterable[DecodedEntry]) -> dict[tuple[str, str], Sess
         for event in entry.events:
             RULES[type(event)].declare_needs(event, session_needs)
         session_needs.key_ids.update(keys.referenced_key_ids(entry.events))
-        session_needs.all_keys |= isinstance(entry.events[0], TenantDeleted | UserForgotten)
+        session_needs.all_keys |= isinstance(entry.events[0], TenantDeleted)
     return needs_by_session
 
 

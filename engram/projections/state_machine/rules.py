@@ -24,7 +24,7 @@ def replacement_fields(event: Event) -> dict[str, Any]:
 class SessionNeeds:
     """What must be loaded of one session to fold a batch."""
 
-    __slots__ = ("all_keys", "deleted_ids", "item_lookups", "key_ids", "message_ids", "summarized_ids", "user_hashes")
+    __slots__ = ("all_keys", "deleted_ids", "item_lookups", "key_ids", "message_ids", "summarized_ids", "users")
 
     def __init__(self) -> None:
         self.message_ids: set[str] = set()
@@ -33,12 +33,12 @@ class SessionNeeds:
         """These and `deleted_ids` are also in `message_ids`; the summaries that cover them are needed, too."""
         self.item_lookups: dict[tuple[ItemKind[Any], str], set[str]] = {}
         """(kind, field) -> the values of that field by which items must be loaded."""
-        self.user_hashes: set[int] = set()
-        """Hashes of users all of whose sessions are needed."""
+        self.users: set[tuple[int, bytes]] = set()
+        """(hash, digest) of users all of whose sessions and keys are needed."""
         self.key_ids: set[str] = set()
         """Keys that the entries were written with, or are about."""
         self.all_keys = False
-        """Whether all keys of the tenant are needed, because it or a user is deleted."""
+        """Whether all keys of the tenant are needed, because it is deleted."""
 
     def require_item(self, kind: ItemKind[Any], field: str, value: str) -> None:
         """Require the items of a kind that have `value` in a field."""

@@ -30,7 +30,7 @@ class _UserForgottenRules(EventRules[UserForgotten]):
     """A user was forgotten."""
 
     def declare_needs(self, event: UserForgotten, needs: SessionNeeds) -> None:
-        needs.user_hashes.add(event.user_hash)
+        needs.users.add((event.user_hash, event.user_digest))
 
     def import_outcome(self, session: SessionState | None, event: UserForgotten, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         return Outcome.UNKNOWN  # the import itself decides which sessions this deletes
