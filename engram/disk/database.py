@@ -54,6 +54,8 @@ class Pragma(NamedTuple):
 
     name: str
     value: str | int
+    is_required: bool = True
+    """False: an existing file may keep another value."""
 
 
 class FileFormat(NamedTuple):
@@ -361,7 +363,7 @@ def _apply_pragma(connection: Connection, setting: Pragma) -> None:
     connection.execute(f"PRAGMA {setting.name} = {setting.value}").fetchall()  # its commit comes last, and may fail
     row = connection.execute(f"PRAGMA {setting.name}").fetchone()
     actual = None if row is None else row[0]
-    if str(actual).lower() != str(setting.value).lower():
+    if setting.is_required and str(actual).lower() != str(setting.value).lower():
         raise StorageError(f"SQLite keeps {setting.name} at {actual!r}, but {setting.value!r} is required")
 
 

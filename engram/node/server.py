@@ -2,7 +2,7 @@
 
 A part that fails stops the node, and each part resumes where it was after a restart.
 
-Start: the log (which checks its file), the projections (which continue at their applied index), the Raft replica (a cluster of one elects
+Start: the log (which checks its newest entries), the projections (which continue at their applied index), the Raft replica (a cluster of one elects
 itself at once), the models (embedder, token counter, reranker), HTTP on the configured addresses, background tasks. Stop, in reverse: a
 leader transfers leadership, HTTP drains and finishes the requests in flight, the replica writes its last entries, the projector applies
 them, the files are closed.
@@ -401,6 +401,7 @@ class _Node:
             self._long_text_process.run(),
             self._searcher.query_embedder.run_health_checks(),
             self._eraser.run(),
+            storage.log.check_history(),
             storage.space_guard.run_when_writable(self._feed.run),
             run_maintenance(self._maintenance, store.path, clock, self._metrics, self._config.verify_hour),
             self._auth.run(),

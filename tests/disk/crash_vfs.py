@@ -273,8 +273,8 @@ def mount(
     _VFS.disk = disk
     apsw.randomness(0)  # and so drawn anew, from the disk's generator
     settings = [
-        Pragma(name, checkpoint_pages if name == "wal_autocheckpoint" else value)
-        for name, value in engram.log.disk.pragmas.SETTINGS
+        Pragma(setting.name, checkpoint_pages) if setting.name == "wal_autocheckpoint" else setting
+        for setting in engram.log.disk.pragmas.SETTINGS
     ]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "unraisablehook", _ignore_sqlite)

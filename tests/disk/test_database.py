@@ -107,7 +107,7 @@ async def test_a_function_runs_in_the_thread_of_its_database_and_gives_back_its_
 
 async def test_each_setting_holds_and_is_in_force(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db", *EXCLUSIVE_WAL) as database:
-        for name, value in EXCLUSIVE_WAL:
+        for name, value, _ in EXCLUSIVE_WAL:
             assert await database.run(pragma(name)) == value
 
 

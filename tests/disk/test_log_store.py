@@ -16,6 +16,7 @@ from engram.disk.free_space import FreeSpaceGuard
 from engram.errors import CorruptionError, StorageError
 from engram.log.consensus.types import HardState
 from engram.log.disk.flush_marker import MARKER_BYTES, get_marker_path
+from engram.log.disk.pragmas import PAGE_BYTES
 from engram.log.disk.rows import entry_to_row
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, find_wal_end
@@ -297,7 +298,7 @@ def test_a_flipped_bit_in_a_vote_is_refused() -> None:
         ended(disk, log)
         disk.start_process(Fault.NONE, 0)
         last = find_wal_end(Image(disk.snapshot_files()[WAL]), Image(b""), None).frames
-        disk.flip(WAL, (HEADER_BYTES + last * (FRAME_HEADER_BYTES + 4096) - 100) * 8)
+        disk.flip(WAL, (HEADER_BYTES + last * (FRAME_HEADER_BYTES + PAGE_BYTES) - 100) * 8)
 
         with pytest.raises(CorruptionError, match="a vote, or what else was written after log entry 5"):
             opened()

@@ -19,7 +19,6 @@ from tests.disk.promises import Contents, describe_difference, read_contents
 from tests.disk.scenarios import STARTS, Change, Script, build_initial_contents
 
 WAL = get_wal_path(PATH).as_posix()
-_FRAME_BYTES = FRAME_HEADER_BYTES + 4096
 
 STEPS_MAX = 90
 """Roughly the number of disk operations in a process run of about ten changes."""
@@ -150,8 +149,11 @@ class Trial:
         if not frames:
             return self._flip_in_file()
         frame = self._rng.choice([frames - 1, self._rng.randrange(frames)])
-        bit = (HEADER_BYTES + frame * _FRAME_BYTES) * 8 + self._rng.choice(
-            [self._rng.randrange(FRAME_HEADER_BYTES * 8), self._rng.randrange(_FRAME_BYTES * 8)]
+        frame_bytes = FRAME_HEADER_BYTES + int.from_bytes(
+            image[WAL][8:12]
+        )  # logs of released versions have smaller pages
+        bit = (HEADER_BYTES + frame * frame_bytes) * 8 + self._rng.choice(
+            [self._rng.randrange(FRAME_HEADER_BYTES * 8), self._rng.randrange(frame_bytes * 8)]
         )
         self._log_step(f"bit {bit} of {WAL}, in frame {frame + 1} of {frames}, is flipped")
         self.disk.flip(WAL, bit)

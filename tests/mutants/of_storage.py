@@ -109,9 +109,17 @@ MUTANTS = (
         "lost-middle-not-noticed",
         "an entry is missing, and the node starts",
         "engram/log/disk/rows.py",
-        '            if index != expected:\n                yield IntegrityProblem(expected, "is missing")\n',
+        '        if index != expected:\n            yield IntegrityProblem(expected, "is missing")\n',
         "",
         (_LOG,),
+    ),
+    Mutant(
+        "history-never-checked",
+        "damage in a large log's history stays unnoticed",
+        "engram/log/disk/startup.py",
+        "    return LoadedLog(state, tail_cache, staged, unchecked_up_to)",
+        "    return LoadedLog(state, tail_cache, staged, 0)",
+        ("tests/log/disk/test_history_check.py",),
     ),
     Mutant(
         "log-of-another-node-opened",

@@ -2,13 +2,16 @@
 
 from engram.disk.database import Pragma
 
+PAGE_BYTES = 8192
+"""Of new files. Entries of 1 to 2 KB leave up to a fifth of 4 KiB pages empty, and half as much of these; 16 KiB slow every commit."""
+
 CHECKPOINT_FRAMES = 500
 """A write-ahead log of this many pages is checkpointed: it is then overwritten in place, which is faster than growing it.
 Twice as many take twice as long, and a write that comes meanwhile waits for that."""
 
 SETTINGS = (
     Pragma("locking_mode", "exclusive"),  # before WAL: its index then lives in the heap, and no other process gets in
-    Pragma("page_size", 4096),
+    Pragma("page_size", PAGE_BYTES, is_required=False),
     Pragma("auto_vacuum", 0),
     Pragma("journal_mode", "wal"),
     Pragma("synchronous", 2),  # FULL: one fdatasync for each commit. NORMAL loses acknowledged writes in a power cut

@@ -1,4 +1,4 @@
-"""Opening the log's file: check its write-ahead log before SQLite reads it, migrate it, check every row, load the live part.
+"""Opening the log's file: check its write-ahead log before SQLite reads it, migrate it, check and load the live part.
 
 Everything here runs in the database's thread.
 """
@@ -21,6 +21,9 @@ from engram.log.disk.rows import IntegrityProblem, LogState
 from engram.log.disk.snapshot_staging import StagedRange
 from engram.log.disk.tail_cache import TailCache
 from engram.log.disk.wal import WalEnd, find_wal_end
+
+FULL_CHECK_BYTES_MAX = 64 * 1024 * 1024
+"""A file up to this size is checked completely when it is opened, in half a second. A larger one's history is checked later."""
 
 _PROBLEMS_MAX = 1000
 """The check of a file ends after this many problems."""
@@ -103,9 +106,16 @@ class LoadedLog(NamedTuple):
     state: LogState
     tail_cache: TailCache
     staged: StagedRange
+    unchecked_up_to: int = 0
+    """Entries up to this index have not been checked yet."""
 
 
-def load_for_writing(connection: Connection, initial_state: LogState, cache_bytes_max: int) -> LoadedLog:
+def load_for_writing(
+    connection: Connection,
+    initial_state: LogState,
+    cache_bytes_max: int,
+    full_check_bytes_max: int = FULL_CHECK_BYTES_MAX,
+) -> LoadedLog:
     """Open the file for a node that is about to run; an empty file is given the state `initial_state` first.
 
     Raises:
@@ -123,8 +133,7 @@ def load_for_writing(connection: Connection, initial_state: LogState, cache_byte
             f"the log belongs to node {state.node_id}; this is node {initial_state.node_id}: start it with NODE_ID={state.node_id}, or "
             "with a data folder of its own"
         )
-    for problem in rows.iter_problems(connection, state):
-        raise CorruptionError(str(problem))  # the first is enough to stop
+    unchecked_up_to = _check_file(connection, state, full_check_bytes_max)
     if stored_format == rows.OLD_FORMAT:
         connection.execute("BEGIN IMMEDIATE")
         rows.migrate_old_format(connection, state)
@@ -139,7 +148,21 @@ def load_for_writing(connection: Connection, initial_state: LogState, cache_byte
     staged = snapshot_staging.load_staged_range(connection, state.commit)
     state = replace(state, boot_epoch=state.boot_epoch + 1)
     rows.save_state(connection, state)
-    return LoadedLog(state, tail_cache, staged)
+    return LoadedLog(state, tail_cache, staged, unchecked_up_to)
+
+
+def _check_file(connection: Connection, state: LogState, full_check_bytes_max: int) -> int:
+    """Check a small file completely, and a large one above its base; return the index up to which entries were not checked."""
+    if rows.read_file_bytes(connection) <= full_check_bytes_max:
+        unchecked_up_to, problems = 0, rows.iter_problems(connection, state)
+    else:
+        unchecked_up_to, problems = (
+            state.base_index,
+            rows.iter_entry_problems(connection, state, after=state.base_index),
+        )
+    for problem in problems:
+        raise CorruptionError(str(problem))  # the first is enough to stop
+    return unchecked_up_to
 
 
 async def reclaim_free_space(database: Database, loaded: LoadedLog) -> LoadedLog:
