@@ -5,7 +5,8 @@
 
 A node of this checkout and one of the other revision run side by side and are measured in short alternating turns, so that changes in
 the machine's speed affect both equally. A round begins when both are idle. Measured is the processor time of the servers, and its ratio
-within each round; the median of the rounds is shown with the lowest and the highest.
+within each round; the median of the rounds is shown with the lowest and the highest. The last line compares durable writes per second
+of 64 clients, so there a higher ratio is better.
 """
 
 import argparse
@@ -36,6 +37,9 @@ STORED = 1_000
 
 TURN_REQUESTS = 50
 """Requests that one server gets before the other one gets the same: they take a fraction of a second."""
+
+WRITERS = 64
+WRITER_TURNS = 4
 
 
 class RunSizes(NamedTuple):
@@ -93,18 +97,16 @@ def _create_wordllama_stub(package: Path) -> None:
     (package / "__init__.py").touch()
 
 
-class RequestCosts(NamedTuple):
-    """Processor time of one request, in microseconds: of this checkout, and of the other revision."""
+class Figures(NamedTuple):
+    """A figure of this checkout, and of the other revision."""
 
-    current_us: float
-    baseline_us: float
+    current: float
+    baseline: float
 
 
-def _compare_servers(
-    current: ServerProcess, baseline: ServerProcess, number: int, requests: int
-) -> dict[str, RequestCosts]:
+def _compare_servers(current: ServerProcess, baseline: ServerProcess, number: int, requests: int) -> dict[str, Figures]:
     """Send both servers the same requests in turn; which one goes first alternates."""
-    costs: dict[str, RequestCosts] = {}
+    costs: dict[str, Figures] = {}
     for question, group in _build_request_groups(number, requests):
         for server in (current, baseline):
             wait_idle(server)
@@ -112,8 +114,24 @@ def _compare_servers(
         for turn, start in enumerate(range(0, len(group), TURN_REQUESTS)):
             for server in (current, baseline) if (turn + number) % 2 == 0 else (baseline, current):
                 spent_us[server.port] += _measure_requests_us(server, group[start : start + TURN_REQUESTS])
-        costs[question] = RequestCosts(spent_us[current.port] / len(group), spent_us[baseline.port] / len(group))
+        costs[question] = Figures(spent_us[current.port] / len(group), spent_us[baseline.port] / len(group))
+    costs[f"writes per second, {WRITERS} clients"] = _compare_throughput(current, baseline, number, requests)
     return costs
+
+
+def _compare_throughput(current: ServerProcess, baseline: ServerProcess, number: int, requests: int) -> Figures:
+    """Return the writes per second of many clients, each of which writes to its own session."""
+    generator = ConversationGenerator(SEED + number)
+    messages = max(1, requests // 12)
+    run_s = dict.fromkeys((current.port, baseline.port), 0.0)
+    for turn in range(WRITER_TURNS):
+        paths = [session_path(f"writer-{number}-{turn}-{writer}", "/messages") for writer in range(WRITERS)]
+        writes = [[build_request("POST", path, message) for message in generator.turns(messages)] for path in paths]
+        for server in (current, baseline) if (turn + number) % 2 == 0 else (baseline, current):
+            run_s[server.port] += uvloop.run(send_concurrently(server.port, writes, lambda _: None)).run_s
+            wait_idle(server)
+    total = WRITER_TURNS * WRITERS * messages
+    return Figures(total / run_s[current.port], total / run_s[baseline.port])
 
 
 def _build_request_groups(number: int, requests: int) -> list[tuple[str, Sequence[bytes]]]:
@@ -146,8 +164,8 @@ async def _send_all(port: int, requests: Sequence[bytes]) -> None:
     await send_concurrently(port, [requests], lambda _: None)
 
 
-def _build_table(revision: str, rounds: Sequence[dict[str, RequestCosts]]) -> Table:
-    table = Table("a request", "us of processor", f"{revision}", "ratio", "lowest", "highest")
+def _build_table(revision: str, rounds: Sequence[dict[str, Figures]]) -> Table:
+    table = Table("a request", "us of processor, or per second", f"{revision}", "ratio", "lowest", "highest")
     for question in rounds[0]:
         current, baseline = zip(*(costs[question] for costs in rounds), strict=True)
         ratios = [mine / other for mine, other in zip(current, baseline, strict=True)]
