@@ -496,6 +496,25 @@ async def test_a_fact_of_a_session_that_ends_with_it_is_erased_whatever_the_batc
     assert remaining_events(log)[0] == []
 
 
+async def test_vectors_of_a_deleted_session_are_erased_whichever_entry_gave_them(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(erase_messages, "PART_ROWS", 3)
+    monkeypatch.setattr(erase_messages, "STEP_ROWS", 2)
+    messages = [appended(f"m{n}") for n in range(9)]
+    vectors = [[embedded(f"m{n}", 1) for n in numbers] for numbers in ((8, 0, 7, 6, 5), (3,), (1, 4))]
+    log = MemoryLog(to_entries([messages, *vectors, session_deleted()]))
+    store = await open_store(tmp_path)
+    await apply(store, log.committed, batch=1)
+
+    while await Eraser(log, store, None).erase_log_batch():
+        pass
+
+    query = "SELECT count(*), sum(length(vector)) FROM vectors"
+    assert await store.run_query(lambda connection: connection.execute(query).fetchone()) == (8, 0)
+    await store.close()
+
+
 async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.disk.database import Connection
+from engram.projections.primary.message_columns import MODEL_SQL
 from engram.projections.primary.queries import EMBEDDING_STATUSES, snapshot
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace, EmbeddingStatus, PendingEmbedding
 from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
@@ -19,7 +20,7 @@ _SLOTS_PER_ENTRY: Final = first_slot(1)
 
 _PAGE_WITH_DIMENSIONS: Final = f"""
 WITH page AS (
-  SELECT slot, session_key, message_id, model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2
+  SELECT slot, session_key, message_id, {MODEL_SQL} AS model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2
 ), sized AS (
   SELECT *, coalesce((
     SELECT length(vector) / 2 FROM vectors v
@@ -109,21 +110,21 @@ def chunks_embedded_after(connection: Connection, cursor: int, limit: int) -> li
     """Return chunks whose vectors were given after the log index `cursor`, in log order; paged as `pending_embeddings` is."""
     query = (
         "SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.ordinal, v.chunk, v.start,"
-        ' v."end", m.role, c.name, coalesce(m.occurred_at_ms, m.at_ms), c.text, m.model, v.vector'
+        f' v."end", m.role, c.name, coalesce(m.occurred_at_ms, m.at_ms), c.text, {MODEL_SQL}, v.vector, m.slot'
         " FROM vectors v CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal"
         " CROSS JOIN contents c ON c.slot = m.slot CROSS JOIN sessions s ON s.session_key = v.session_key"
         " LEFT JOIN profiles p ON p.session_key = s.session_key"
         " WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot LIMIT ?"
     )
     rows = fetch_whole_entries(connection, query, cursor, limit)
-    return [EmbeddedRow._make((*row[1:], slot_log_index(row[0]))) for row in rows]
+    return [EmbeddedRow._make((*row[1:-1], slot_log_index(row[0]), slot_log_index(row[-1]))) for row in rows]
 
 
 def embedding_space(connection: Connection) -> EmbeddingSpace | None:
     """Return the space of the newest vectors; None when there are none."""
     query = (
-        "SELECT m.model, length(v.vector) / 2 FROM vectors v"
-        " JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal ORDER BY v.slot DESC LIMIT 1"
+        f"SELECT {MODEL_SQL}, length(v.vector) / 2 FROM vectors v"
+        " CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal ORDER BY v.slot DESC LIMIT 1"
     )
     row = connection.execute(query).fetchone()
     return None if row is None else EmbeddingSpace(*row)

@@ -23,8 +23,14 @@ PART_ROWS: Final = 4096
 STEP_ROWS: Final = 1024
 """Messages that the eraser takes at a time: some 30 ms, in which other entries wait."""
 
-_MESSAGES: Final = "SELECT slot FROM messages WHERE session_key = ? LIMIT ?"
-_VECTORS: Final = "SELECT slot FROM vectors WHERE session_key = ? AND session_key > 0 LIMIT ?"
+_MESSAGES: Final = "SELECT slot FROM messages WHERE session_key = ?1 ORDER BY ordinal LIMIT ?2"
+_VECTORS: Final = f"""
+SELECT v.slot FROM (
+  SELECT DISTINCT vectors_index FROM (SELECT vectors_index FROM messages WHERE session_key = ?1 ORDER BY ordinal LIMIT ?2)
+) CROSS JOIN vectors v ON v.slot >= vectors_index << {ENTRY_BITS} AND v.slot < (vectors_index + 1) << {ENTRY_BITS}
+WHERE v.session_key = ?1 LIMIT ?2
+"""  # noqa: S608 - a number of this package
+"""The vectors of the entries that gave those messages theirs."""
 _FORGET_MESSAGES: Final = f"DELETE FROM messages WHERE slot IN ({_MESSAGES})"  # noqa: S608 - constants of this module
 _FORGET_VECTORS: Final = f"UPDATE vectors SET session_key = 0, vector = x'' WHERE slot IN ({_VECTORS})"  # noqa: S608 - the same
 
@@ -74,19 +80,19 @@ def erase_next_part(connection: Connection, session_keys: Sequence[int]) -> Sequ
 def _delete_messages_and_vectors(connection: Connection, session_key: int, rows_max: int) -> tuple[list[int], int]:
     """Delete messages, and blank vectors; return the slots of the messages, and the number of vectors."""
     values = (session_key, rows_max)
-    slots = [slot for (slot,) in connection.execute(_MESSAGES, values)]
     vectors = connection.execute(_FORGET_VECTORS, values).rowcount
+    if (
+        vectors == rows_max and connection.execute(_VECTORS, values).fetchone()
+    ):  # they are found by their messages alone
+        return [], vectors
+    slots = [slot for (slot,) in connection.execute(_MESSAGES, values)]
     connection.execute(_FORGET_MESSAGES, values)
     return slots, vectors
 
 
 def sessions_with_leftover_rows(connection: Connection, session_keys: Iterable[int]) -> Sequence[int]:
-    """Return those of the deleted sessions that still have messages or vectors."""
-    return [
-        key
-        for key in session_keys
-        if any(connection.execute(query, (key, 1)).fetchone() for query in (_MESSAGES, _VECTORS))
-    ]
+    """Return those of the deleted sessions that still have messages; the others have no vectors either."""
+    return [key for key in session_keys if connection.execute(_MESSAGES, (key, 1)).fetchone()]
 
 
 def blank_contents(connection: Connection, slots: Sequence[int]) -> None:

@@ -7,6 +7,7 @@ from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary import keyring, named_items, summaries
+from engram.projections.primary.message_columns import MODEL_SQL, encode_message_id
 from engram.projections.primary.schema import decode_metadata
 from engram.projections.state_machine.rules import SessionNeeds
 from engram.projections.state_machine.state import BatchState, MessageState, SessionState
@@ -19,11 +20,11 @@ SELECT tenant, session_id, s.session_key, created_at_ms, agent_id, user_id, meta
   vectors_index, deletions, summary_count, summarized_count, given_up_ordinal, text_bytes
 FROM wanted CROSS JOIN sessions s USING (tenant, session_id) LEFT JOIN profiles p ON p.session_key = s.session_key
 """
-_MESSAGE = """
-WITH wanted (session_key, message_id) AS (VALUES (?,?))
-SELECT session_key, message_id, slot, ordinal, role, text, tokens, at_ms, embedding, vectors_index, model, data, original
-FROM wanted CROSS JOIN messages USING (session_key, message_id) CROSS JOIN contents USING (slot)
-"""
+_MESSAGE = f"""
+WITH wanted (session_key, stored_id) AS (VALUES (?,?))
+SELECT session_key, message_id, slot, ordinal, role, text, tokens, at_ms, embedding, vectors_index, {MODEL_SQL}, data, original
+FROM wanted CROSS JOIN messages USING (session_key, stored_id) CROSS JOIN contents USING (slot)
+"""  # noqa: S608 - a constant
 _TOMBSTONE = "SELECT 1 FROM tombstones WHERE session_key = ? AND message_id = ?"
 
 
@@ -101,7 +102,9 @@ def _parse_session_row(row: Sequence[Any], tenant: str, session_id: str) -> Sess
 
 
 def _load_messages(connection: Connection, sessions: Mapping[int, tuple[SessionState, SessionNeeds]]) -> None:
-    message_keys = [(key, message_id) for key, (_, needs) in sessions.items() for message_id in needs.message_ids]
+    message_keys = [
+        (key, encode_message_id(message_id)) for key, (_, needs) in sessions.items() for message_id in needs.message_ids
+    ]
     for key, message_id, *columns in select_by_keys(connection, _MESSAGE, message_keys):
         sessions[key][0].messages[message_id] = MessageState(*columns)
     for session, needs in sessions.values():

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION
 from engram.projections.primary import queries, record_queries
+from engram.projections.primary.message_columns import encode_message_id
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow
 from engram.projections.primary.schema import optional_owner_hash
@@ -23,7 +24,7 @@ SELECT count(*), max(slot) FROM sessions s CROSS JOIN records r
 WHERE tenant = ? AND user_hash = ? AND r.session_key = s.session_key AND {_IS_NOTE}
 """
 _SOURCE: Final = f"""
-SELECT ordinal, tokens, occurred_at_ms, at_ms, slot >> {ENTRY_BITS} FROM messages WHERE session_key = ? AND message_id = ?
+SELECT ordinal, tokens, occurred_at_ms, at_ms, slot >> {ENTRY_BITS} FROM messages WHERE session_key = ? AND stored_id = ?
 """
 _MARKER: Final = f"""
 FROM records r INDEXED BY records_by_message
@@ -158,7 +159,9 @@ def attach_sources(connection: Connection, session: SessionRow, records: Iterabl
     """Return the records of a session's notes with their messages; a record whose message is gone is left out."""
     rows = []
     for record in records:
-        source = connection.execute(_SOURCE, (session.session_key, record.message_id)).fetchone()
+        source = connection.execute(
+            _SOURCE, (session.session_key, encode_message_id(record.message_id or ""))
+        ).fetchone()
         if source is not None:
             ordinal, tokens, occurred_at_ms, at_ms, log_index = source
             message = MessageRow(

@@ -94,7 +94,7 @@ READ_MODELS: Final[Collection[ReadModel]] = (
     ),
     ReadModel(
         "messages",
-        "messages CROSS JOIN contents USING (slot)",
+        "messages CROSS JOIN contents USING (slot) LEFT JOIN (SELECT id, name AS model FROM models) ON id = model_id",
         _SESSION_EXISTS,
         (SLOT,),
         _split_columns(

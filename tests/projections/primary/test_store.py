@@ -622,3 +622,15 @@ async def test_a_file_that_is_mostly_blanked_is_compacted_when_it_is_opened(tmp_
     assert await compacted.digest() == digest
     assert await compacted.recall_blob(23) == BLOB
     await compacted.close()
+
+
+async def test_a_message_is_found_by_exactly_its_id_whether_or_not_that_is_a_uuid(store: PrimaryStore) -> None:
+    uuid = "00c4a2fe-9b1d-7e30-8a5f-0000000d00b0"
+    ids = [uuid, uuid.upper(), uuid.replace("-", ""), uuid + "0", "0123456789abcdef", "12", "012"]
+    await apply(store, to_entries([appended(message_id, f"text of {message_id}") for message_id in ids]))
+
+    [[repeated]] = await apply(store, [Entry(len(ids) + 1, encode([appended(uuid, f"text of {uuid}")]))])
+
+    assert repeated == ("duplicate", 1)
+    assert [row.message_id for row in await store.messages(1, limit=10)] == ids
+    assert [(await store.message(1, message_id)).ordinal for message_id in ids] == list(range(len(ids)))
