@@ -42,8 +42,9 @@ SELECT coalesce(
 """
 _FACTS_SORTED: Final = """
 SELECT slot, session_id FROM {source} CROSS JOIN facts f ON f.session_key = s.session_key AND f.session_key > 0
-WHERE {condition} AND fact_count > 0 ORDER BY slot DESC LIMIT :limit
+WHERE {condition} AND fact_count > 0 ORDER BY +slot DESC LIMIT :limit
 """
+"""Without the plus, SQLite 3.40 reads a session's facts upwards but stops as if it read them downwards, and loses the latest."""
 _FACTS_AT: Final = """
 WITH wanted (slot) AS (VALUES (?))
 SELECT slot, user_id, agent_id, fact_id, text, tokens, at_ms FROM wanted CROSS JOIN facts USING (slot) LEFT JOIN profiles USING (session_key)

@@ -369,3 +369,27 @@ async def test_a_word_with_attached_prefixes_finds_its_document(http: ClientSess
 
     assert results[0]["key"] == "car"
     assert results[0]["score"] > 0.7
+
+
+@pytest.mark.parametrize("page_rows", [1, 3, 256])
+async def test_namespaces_are_listed_in_order_however_many_are_read_at_a_time(
+    http: ClientSession, monkeypatch: pytest.MonkeyPatch, page_rows: int
+) -> None:
+    monkeypatch.setattr("engram.api.memory.documents.NAMESPACE_PAGE_ROWS", page_rows)
+    owners = {"b.x": "bob", "a.y": None, "a-b": "ann", "a": None, "a.x.z": "ann", "é.x": "ann", "a.x": "bob", "c": None}
+    for namespace, user_id in owners.items():
+        await http.put(f"/documents/{namespace}/k", json={"value": {}, "user_id": user_id})
+    await http.delete("/documents/c/k")
+
+    async def list_all(**params: str | int) -> str:
+        names, cursor = [], {}
+        while cursor.get("cursor", "") is not None:
+            page = await (await http.get("/documents/namespaces", params={"limit": 2, **params, **cursor})).json()
+            names, cursor = [*names, *map(".".join, page["namespaces"])], {"cursor": page["next_cursor"]}
+        return " ".join(names)
+
+    assert await list_all() == "a a.x a.x.z a.y a-b b.x é.x"
+    assert await list_all(max_depth=1) == "a a-b b é"
+    assert await list_all(max_depth=2, prefix="a") == "a a.x a.y"
+    assert await list_all(max_depth=1, suffix="x") == "a b é"
+    assert await list_all(user_id="ann") == "a a.x.z a.y a-b é.x"
