@@ -1,0 +1,131 @@
+"""No statement of projections.db reads the rows of all users, unless it is listed here; no request of one user does."""
+
+import asyncio
+import sqlite3
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from engram.projections.primary import record_queries, row_scan
+from engram.projections.primary.recent_activity import FIRST_WALK_ROWS
+from engram.projections.primary.schema import CREATE_TABLES_SQL
+from tests.api.node import Node
+from tests.projections.primary.many_users import FIRST_PAGES, Request, node_with_users, requests_of_ann, send
+from tests.projections.primary.sql_recorder import Recorder, find_call_sites, find_scans
+
+pytestmark = pytest.mark.slow
+
+INTENDED_SCANS = {
+    "verification reads everything": "_digest_read_model _fetch_rows count_rows scan_for_unerased_content",
+    "a worker or a feed reads a page after its cursor": (
+        "count_by_space find_in_other_spaces fetch_whole_entries find_idle_sessions read_session_versions scan_new_messages"
+    ),
+    "the index has only rows with pending work": (
+        "expired_records:records_expiring next_embedding_batch:sessions_pending sessions_to_summarize:sessions_to_summarize"
+        " unsealed_sessions:sessions_unsealed"
+    ),
+    "it ends at the first row that fits": "embedding_space find_log_range last_mark notes_version:records_by_collection",
+    "it ends with a page of a list of all users": (
+        "_walk has_more_rows_than list_users:sessions_by_user selected_sessions:sessions_of_clients"
+    ),
+    "the request is about all of these sessions": "selected_sessions:sessions_by_agent shared_sessions:sessions_shared",
+    "a tenant is deleted": "find_tenant_keys sample_session_ids",
+    "keys are kept in memory": "read_keyring",
+    "the parameters are the slots of one entry": "_apply_deletions:vectors",
+}
+"""Reasons, each with the functions that may scan for it: anything, or the index or table after the colon."""
+
+FEW_USERS, MANY_USERS = FIRST_WALK_ROWS + 10, 4 * FIRST_WALK_ROWS
+
+
+@pytest.fixture
+def recorder(monkeypatch: pytest.MonkeyPatch) -> Recorder:
+    recorder = Recorder()
+    recorder.install(monkeypatch)
+    return recorder
+
+
+async def run_background_queries(node: Node) -> None:
+    """Run the statements that are put together from arguments, and that no request reaches."""
+    store = node.store
+    await store.sessions_to_summarize(threshold=7, limit=1)
+    await store.pending_embeddings(limit=1)
+    await store.abandoned_embeddings(limit=1)
+    await store.chunks_embedded_after(0, 1)
+    await store.run_query(partial(record_queries.documents_changed_after, cursor=0, limit=1))
+    await store.digest()
+    await store.run_query(row_scan.count_rows)
+    await store.run_query(partial(row_scan.find_client_ids, session_key=1, ordinal=0))
+    await store.run_query(partial(row_scan.read_slice, model=row_scan.READ_MODELS[0], after=None, limit=1))
+
+
+async def test_no_statement_scans_but_the_intended_ones(tmp_path: Path, recorder: Recorder) -> None:
+    async with node_with_users(tmp_path, FEW_USERS) as (node, client):
+        await run_background_queries(node)
+        for request in (*FIRST_PAGES, *requests_of_ann()):
+            await send(client, request)
+    statements = recorder.statements
+    for site, sql in await asyncio.to_thread(list, find_call_sites()):
+        statements[site] |= {sql} - {None}
+
+    with closing(sqlite3.connect(node.store.path.rename(tmp_path / "unrecorded.db"))) as connection:
+        scans = {
+            (site.function, f"{site.function}:{scan}"): sql
+            for site, texts in statements.items()
+            for sql in texts
+            for scan in find_scans(connection, sql)
+        }
+
+    intended = set(" ".join(INTENDED_SCANS.values()).split())
+    assert [site for site, texts in statements.items() if not texts] == [], "run these in `run_background_queries`"
+    assert {names[1]: sql for names, sql in scans.items() if intended.isdisjoint(names)} == {}
+    assert intended - {name for names in scans for name in names} == set(), "these do not scan any more"
+
+
+@pytest.mark.parametrize(
+    ("sql", "scans"),
+    [
+        ("SELECT 1 FROM facts f WHERE f.text = ?", {"facts"}),
+        ("SELECT 1 FROM facts WHERE session_key > 0 AND text = ?", {"facts_by_session"}),
+        (
+            "SELECT 1 FROM sessions INDEXED BY sessions_by_id WHERE tenant = ? ORDER BY updated_index",
+            {"sessions_by_id"},
+        ),
+        ("SELECT 1 FROM sessions WHERE session_key > ? AND session_key < ?", {"sessions"}),
+        ("SELECT 1 FROM sessions WHERE tenant = ? AND user_hash = ? ORDER BY updated_index", set()),
+    ],
+)
+def test_a_search_by_a_range_or_by_the_tenant_alone_counts_as_a_scan(sql: str, scans: set[str]) -> None:
+    with closing(sqlite3.connect(":memory:")) as connection:
+        connection.executescript(CREATE_TABLES_SQL)
+
+        assert find_scans(connection, sql) == scans
+
+
+async def count_steps(folder: Path, users: int, recorder: Recorder, requests: list[Request]) -> list[tuple[int, int]]:
+    """Return the status of each request, and the steps that SQLite takes for it."""
+    results = []
+    await asyncio.to_thread(folder.mkdir)
+    async with node_with_users(folder, users) as (_, client):
+        recorder.is_counting = True
+        for request in requests:
+            before = recorder.steps
+            results.append((await send(client, request), recorder.steps - before))
+        recorder.is_counting = False
+    return results
+
+
+async def test_no_request_of_one_user_takes_more_steps_among_more_users(tmp_path: Path, recorder: Recorder) -> None:
+    requests = [*FIRST_PAGES, *requests_of_ann()]
+
+    few = await count_steps(tmp_path / "few", FEW_USERS, recorder, requests)
+    many = await count_steps(tmp_path / "many", MANY_USERS, recorder, requests)
+
+    results = list(zip(requests, few, many, strict=True))
+    refused = {request.path.rsplit("/")[-1] for request, *sizes in results if any(status >= 300 for status, _ in sizes)}
+    assert refused == {"answer", "learn"}, "only these need a chat model"
+    assert all(steps > 0 for status, steps in many if status < 300)
+    # A scan takes several steps for each row. Fewer can be the end of an earlier request's erasure.
+    assert [(request, a, b) for request, (_, a), (_, b) in results if b - a > MANY_USERS - FEW_USERS] == []
