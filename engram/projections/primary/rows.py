@@ -271,6 +271,8 @@ class EmbeddedRow(NamedTuple):
     model: str
     vector: bytes
     log_index: int
+    message_index: int = 0
+    """The entry that appended the message, or an earlier one."""
 
 
 class EmbeddingSpace(NamedTuple):
