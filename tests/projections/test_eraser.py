@@ -33,6 +33,7 @@ from tests.projections.histories import (
     session_deleted,
     to_entries,
     unpinned,
+    vector,
 )
 
 
@@ -502,7 +503,9 @@ async def test_vectors_of_a_deleted_session_are_erased_whichever_entry_gave_them
     monkeypatch.setattr(erase_messages, "PART_ROWS", 3)
     monkeypatch.setattr(erase_messages, "STEP_ROWS", 2)
     messages = [appended(f"m{n}") for n in range(9)]
-    vectors = [[embedded(f"m{n}", 1) for n in numbers] for numbers in ((8, 0, 7, 6, 5), (3,), (1, 4))]
+    vectors = [
+        [embedded(f"m{n}", 1, chunks=[vector()] * 3) for n in numbers] for numbers in ((8, 0, 7, 6, 5), (3,), (1, 4))
+    ]
     log = MemoryLog(to_entries([messages, *vectors, session_deleted()]))
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=1)
@@ -511,7 +514,7 @@ async def test_vectors_of_a_deleted_session_are_erased_whichever_entry_gave_them
         pass
 
     query = "SELECT count(*), sum(length(vector)) FROM vectors"
-    assert await store.run_query(lambda connection: connection.execute(query).fetchone()) == (8, 0)
+    assert await store.run_query(lambda connection: connection.execute(query).fetchone()) == (24, 0)
     await store.close()
 
 

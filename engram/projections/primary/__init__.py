@@ -4,6 +4,8 @@
   machine decides, and `writes` stores the changes. `db_file` opens, closes and replaces the file.
 * `reads.py` has the async read methods. Each wraps a plain function of a connection, from `queries`, `record_queries`, `embeddings`,
   `summaries` or a smaller module. `rows` has the result types, and `cache` the recently read messages.
+* `session_selection` names the index by which sessions of a user, an agent or a prefix are read. No request of one user reads rows of
+  the others; `tests/projections/primary/test_query_plans.py` checks every statement, and lists the intended scans.
 * Rows are keyed by their position in the log, so many queries take a horizon, and return the state as of that log index.
 * `schema` and `tables` define a layout that is made for erasure: rows with client text never move, and are blanked in place.
   `erase_messages` does that in parts. `tombstones` and `deleted_sessions` remember deletions by hash.

@@ -81,9 +81,8 @@ def _delete_messages_and_vectors(connection: Connection, session_key: int, rows_
     """Delete messages, and blank vectors; return the slots of the messages, and the number of vectors."""
     values = (session_key, rows_max)
     vectors = connection.execute(_FORGET_VECTORS, values).rowcount
-    if (
-        vectors == rows_max and connection.execute(_VECTORS, values).fetchone()
-    ):  # they are found by their messages alone
+    # Vectors are found by their messages alone, so these go last.
+    if vectors == rows_max and connection.execute(_VECTORS, values).fetchone():
         return [], vectors
     slots = [slot for (slot,) in connection.execute(_MESSAGES, values)]
     connection.execute(_FORGET_MESSAGES, values)
