@@ -5,6 +5,7 @@ EngramError
         InvalidError              a value is malformed or out of range
         NotFoundError             the session, message or fact is unknown
         ConflictError             the id is taken, or something is in progress or in use already
+        ForeignIndexError         a read waits for a log index of another cluster
         TooLargeError             over a limit
         UnauthenticatedError      the request has no valid key
         ForbiddenError            the key does not permit this
@@ -72,6 +73,12 @@ class ConflictError(RequestError):
     def __init__(self, detail: str, *, code: str) -> None:
         super().__init__(detail)
         self.code = code
+
+
+class ForeignIndexError(RequestError):
+    """A read is to wait for a log index of another cluster, or of this one before it was restored. The message names both."""
+
+    code = "foreign_index"
 
 
 class TooLargeError(RequestError):

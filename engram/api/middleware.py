@@ -6,7 +6,7 @@ from typing import Any, Final
 from aiohttp import hdrs, web
 
 from engram.api.as_of import resolve_moment
-from engram.api.auth.authenticator import ANONYMOUS
+from engram.api.auth.authenticator import ANONYMOUS, Authenticator
 from engram.api.http.bodies import read_body_bytes
 from engram.api.http.errors import MalformedRequestError, ReadOnlyError
 from engram.api.http.parameters import QueryReader
@@ -16,9 +16,12 @@ from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner
 from engram.api.query_params import AsOfQuery, ReadQuery
 from engram.api.request_context import QueryContext
 from engram.api.route import Route
-from engram.errors import ForbiddenError, NotFoundError
+from engram.errors import ForbiddenError, ForeignIndexError, NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
 from engram.session_ids import namespace_session_id
+
+MIN_INDEX_CLUSTER_HEADER: Final = "Engram-Min-Index-Cluster"
+"""The `Engram-Cluster` of the response that `min_index` was taken from."""
 
 _CONDITIONAL_HEADERS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFIED_SINCE, hdrs.IF_UNMODIFIED_SINCE)
 
@@ -130,6 +133,8 @@ async def _wait_for_consistency(context: QueryContext[Any], chain: MiddlewareCha
     required_index = node.floor_index if is_about_memory else 0
     if isinstance(context.query, ReadQuery):
         required_index = max(required_index, context.query.min_index)
+        if context.query.min_index > context.read_index and names_other_cluster(context.request, node.authenticator):
+            await _reject_unreached_index(context, context.query.min_index)
         if node.cluster is not None and context.query.consistency == "linearizable":
             required_index = max(required_index, await node.cluster.read_index())
     if required_index > context.read_index:
@@ -139,6 +144,29 @@ async def _wait_for_consistency(context: QueryContext[Any], chain: MiddlewareCha
     else:
         return
     context.read_index = context.applied_index
+
+
+def names_other_cluster(request: web.BaseRequest, authenticator: Authenticator) -> bool:
+    """Return whether a request says that its `min_index` comes from a cluster with another tag."""
+    tag = request.headers.get(MIN_INDEX_CLUSTER_HEADER)
+    return tag is not None and tag != authenticator.cluster_tag()
+
+
+async def _reject_unreached_index(context: QueryContext[Any], min_index: int) -> None:
+    """Refuse an index with another cluster's tag, unless this log has committed it.
+
+    The tag alone does not tell: it changes when a standalone node grows into a cluster, and at a restore, and the entries stay.
+    """
+    node = context.node
+    last_index = max(node.floor_index, context.applied_index)
+    if min_index > last_index and node.cluster is not None:
+        last_index = await node.cluster.read_index()
+    if min_index > last_index:
+        raise ForeignIndexError(
+            f"min_index is {min_index} of cluster {context.request.headers[MIN_INDEX_CLUSTER_HEADER][:64]!r}, but this is cluster "
+            f"{node.authenticator.cluster_tag()!r}, whose log ends at {last_index}: use one client for each cluster. If this one was "
+            "restored from a backup, it lacks the later writes"
+        )
 
 
 def enter_fair_queue(context: QueryContext[Any], chain: MiddlewareChain) -> Awaitable[None] | None:

@@ -25,6 +25,7 @@ from engram.errors import (
 )
 from engram.events import SessionCreated, encode
 from engram.inference.embedder import EmbedderError
+from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 from tests.api.wire import exchange
 
@@ -153,6 +154,32 @@ async def test_a_read_waits_for_the_index_it_needs(http: ClientSession, path: st
     assert (await http.get(path, params={"min_index": "1", "consistency": "linearizable"})).status == 200
     early = await http.get(path, headers={"Engram-Min-Index": "2", "Engram-Consistency": "local"})
     assert (early.status, (await early.json())["code"]) == (503, "not_ready")
+
+
+@pytest.mark.usefixtures("impatient")
+async def test_an_index_with_another_tag_is_refused_only_if_this_log_lacks_it(http: ClientSession) -> None:
+    tag = (await http.post("/sessions/s1/messages", json=MESSAGE)).headers["Engram-Cluster"]
+
+    responses = [
+        await http.get("/sessions", headers={"Engram-Min-Index": index, "Engram-Min-Index-Cluster": cluster})
+        for index, cluster in (("1", "other"), ("2", "other"), ("2", tag))
+    ]
+
+    assert [(await response.json()).get("code") for response in responses] == [None, "foreign_index", "not_ready"]
+
+
+@pytest.mark.usefixtures("impatient")
+async def test_a_follower_that_lags_waits_for_an_index_from_before_the_cluster_was_formed(
+    cluster: FakeCluster, http: ClientSession
+) -> None:
+    cluster.leader_id, cluster.readable_at = 2, 5
+
+    responses = [
+        await http.get("/sessions", headers={"Engram-Min-Index": index, "Engram-Min-Index-Cluster": "alone"})
+        for index in "56"
+    ]
+
+    assert [(await response.json())["code"] for response in responses] == ["not_ready", "foreign_index"]
 
 
 @pytest.mark.slow

@@ -99,8 +99,8 @@ class Authenticator:
         operator_key: Returns the SHA-256 of the operator key in the settings; None: there is none.
         metrics_key: The same for the key that only reads metrics. It does not make the node require keys.
         issuer: An external issuer whose tokens are accepted, too.
-        home: Returns a short id of the node's cluster, for the name of the login cookie.
-        asks: When keys are required.
+        cluster_tag: Returns a short id of the node's cluster, for `Engram-Cluster` and the name of the login cookie.
+        auth_setting: When keys are required.
         clock: The clock by which keys expire.
     """
 
@@ -120,7 +120,7 @@ class Authenticator:
         self._is_log_applied = is_log_applied
         self._operator_key = operator_key
         self._metrics_key = metrics_key
-        self._issuer = issuer
+        self.issuer = issuer
         self.cluster_tag = cluster_tag
         self._auth_setting = auth_setting
         self._clock = clock if clock is not None else SystemClock()
@@ -142,7 +142,7 @@ class Authenticator:
         """Whether keys are required."""
         if self._auth_setting == "off":
             return "off"
-        if not self._read_keyring().keys and self._operator_key() is None and self._issuer is None:
+        if not self._read_keyring().keys and self._operator_key() is None and self.issuer is None:
             return "open"
         return "optional" if self._auth_setting == "optional" else "keyed"
 
@@ -163,24 +163,27 @@ class Authenticator:
         if self.mode in {"open", "off"}:
             return ANONYMOUS
         problem: str | None = None
-        for secret in _extract_credentials(headers, method):
+        for secret in self._credentials_to_try(headers, method):
             try:
                 return Principal(self._verify_credential(secret, self.keyring, self._operator_key()))
             except UnauthenticatedError as error:
                 problem = problem or str(error)
         return ANONYMOUS if problem is None else Principal(auth_error=problem)
 
+    def _credentials_to_try(self, headers: Mapping[str, str], method: str) -> Sequence[str]:
+        return _extract_credentials(headers, method)
+
     async def authenticate(self, headers: Mapping[str, str], method: str) -> Principal:
         """Authenticate a request like `authenticate_cached`, but reload the issuer's key set if a token names an unknown key."""
         principal = self.authenticate_cached(headers, method)
-        if principal.auth_error is None or self._issuer is None:
+        if principal.auth_error is None or self.issuer is None:
             return principal
         signers = {
             signer for secret in _extract_credentials(headers, method) if (signer := token_key_id(secret)) is not None
         }
-        if all(signer in self.keyring.keys or self._issuer.has_key(signer) for signer in signers):
+        if all(signer in self.keyring.keys or self.issuer.has_key(signer) for signer in signers):
             return principal
-        await self._issuer.refresh_keys()
+        await self.issuer.refresh_keys()
         return self.authenticate_cached(headers, method)
 
     def log_in(self, text: str, address: str) -> str:
@@ -237,8 +240,8 @@ class Authenticator:
             claims = self._token_verifier.verify(secret, derive_operator_signer(operator_key).public_key, now_ms)
             return restrict_access(OPERATOR_ACCESS, claims)
         key = keyring.keys.get(signer)
-        if key is None and self._issuer is not None:
-            access = self._issuer.verify_token(secret, signer)
+        if key is None and self.issuer is not None:
+            access = self.issuer.verify_token(secret, signer)
             if not keyring.has_tenant(access.tenant):
                 raise UnauthenticatedError(f"the token is for the tenant {access.tenant!r}, which does not exist")
             return access

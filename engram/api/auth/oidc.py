@@ -7,7 +7,7 @@ read, the cached keys stay valid for a day.
 import asyncio
 import logging
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -55,6 +55,16 @@ class KeySet(msgspec.Struct, frozen=True):
     keys: list[dict[str, Any]]
 
 
+class LoadedKeys(NamedTuple):
+    """The key set as one process has read it, for the other processes of its node."""
+
+    version: int
+    """How often it was read; 0: never."""
+    raw_jwks: bytes
+    read_at_s: float | None
+    """On the monotonic clock, which the processes of a machine share."""
+
+
 _jws = build_jws({"enforce_minimum_key_length": True})
 _key_set_decoder = msgspec.json.Decoder(KeySet)
 
@@ -62,9 +72,11 @@ _key_set_decoder = msgspec.json.Decoder(KeySet)
 class OidcIssuer:
     """The OpenID Connect issuer whose tokens this node accepts."""
 
-    def __init__(self, policy: IssuerPolicy, source: Path | str, clock: Clock) -> None:
-        """`source` is the file of the keys, or their https address."""
-        self._policy = policy
+    def __init__(self, policy: IssuerPolicy, source: Path | str | None, clock: Clock) -> None:
+        """`source` is the file of the keys, or their https address; None: they come from `adopt_keys`."""
+        self.policy = policy
+        self.on_keys_loaded: Callable[[], None] = lambda: None
+        self._version = 0
         self._source = source
         self._clock = clock
         self._keys: Mapping[str, PublishedKey] = {}
@@ -88,6 +100,17 @@ class OidcIssuer:
             except (OSError, ValueError) as error:
                 raise ConfigError(f"ENGRAM_JWT_KEYS is {self._source}: {error}") from None
 
+    @property
+    def loaded_keys(self) -> LoadedKeys:
+        """The cached key set."""
+        return LoadedKeys(self._version, self._raw_jwks, self._read_at_s)
+
+    def adopt_keys(self, keys: LoadedKeys) -> None:
+        """Use the key set that another process has read. It expires here when it does there."""
+        if keys.version > self._version:
+            self._load_jwks(keys.raw_jwks)
+            self._version, self._read_at_s = keys.version, keys.read_at_s
+
     def has_key(self, key_id: str) -> bool:
         """Return whether the cached key set has this key."""
         return key_id in self._keys
@@ -105,7 +128,7 @@ class OidcIssuer:
         digest = sha256(text.encode("utf-8", "surrogateescape")).digest()
         grant = self._grant_cache.get(digest)
         if grant is None:
-            grant = parse_claims(_verify_signature(text, self._keys[key_id]), self._policy)
+            grant = parse_claims(_verify_signature(text, self._keys[key_id]), self.policy)
         check_validity_period(grant.not_before_s, grant.expires_s, self._clock.now_ms())
         self._grant_cache.put(digest, grant)
         return grant.access
@@ -137,6 +160,7 @@ class OidcIssuer:
             await asyncio.sleep(REFRESH_INTERVAL_S_MIN)
 
     async def _read_jwks(self) -> bytes:
+        assert self._source is not None, "only one process of a node reads the keys"
         if isinstance(self._source, Path):
             return await asyncio.to_thread(self._source.read_bytes)
         context = await asyncio.to_thread(ssl.create_default_context)
@@ -167,6 +191,8 @@ class OidcIssuer:
             self._keys, self._raw_jwks = keys, raw_jwks
             self._grant_cache.clear()
         self._read_at_s = self._clock.monotonic_s()
+        self._version += 1
+        self.on_keys_loaded()
 
     def _describe_unknown_key(self) -> str:
         """Return the error message for a token with an unknown key."""

@@ -10,6 +10,7 @@ from engram.api.handlers import facts, messages, search, sessions, summaries
 from engram.api.handlers.context import get_context, get_context_of_owner
 from engram.api.http.responses import build_problem_response
 from engram.api.http.router import split_target
+from engram.api.middleware import names_other_cluster
 from engram.api.request_context import QueryContext
 from engram.api.route import Handler
 from engram.api.routes import ROUTES
@@ -43,6 +44,8 @@ MAIN_ONLY_PARAMETERS: Final = ("as_of", "consistency", "%")
 other nodes.
 """
 
+CONSISTENCY_HEADER: Final = "Engram-Consistency"
+
 
 class FrontendApplication(Application):
     """Answers what it can, and passes on the rest."""
@@ -63,11 +66,11 @@ class FrontendApplication(Application):
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         """Answer one request."""
-        if not self._authenticator.has_current_keys:
-            await self._authenticator.reload_keys_if_stale()
-        if self._is_served_here(request):
-            return await super().__call__(request)
         try:
+            if not self._authenticator.has_current_keys:
+                await self._authenticator.reload_keys_if_stale()
+            if self._is_served_here(request):
+                return await super().__call__(request)
             return await self._proxy(request, close_connection=self._is_draining)
         except EngramError as error:
             return build_problem_response(
@@ -75,7 +78,7 @@ class FrontendApplication(Application):
             )
 
     def _is_served_here(self, request: web.BaseRequest) -> bool:
-        if not self._can_authorize(request):
+        if not self._can_authorize(request) or self._may_need_leader(request):
             return False
         try:
             path, query = split_target(request.raw_path)
@@ -89,6 +92,11 @@ class FrontendApplication(Application):
         if handler in WRITE_HANDLERS:
             return self._shared_state.is_leader
         return handler in READ_HANDLERS
+
+    def _may_need_leader(self, request: web.BaseRequest) -> bool:
+        """Return whether the headers of a read ask for something that may take the leader's read index."""
+        is_local = request.headers.get(CONSISTENCY_HEADER, "local") == "local"
+        return not is_local or names_other_cluster(request, self._authenticator)
 
     def _can_authorize(self, request: web.BaseRequest) -> bool:
         """Return whether the frontend can authorize a request itself.

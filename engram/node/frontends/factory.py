@@ -3,7 +3,6 @@
 from msgspec.structs import replace
 
 from engram import __version__
-from engram.api.auth.origin_guard import OriginGuard
 from engram.api.services import NodeServices
 from engram.node.auth_setup import audit_folder
 from engram.node.frontends.autoscale import detect_frontend_count
@@ -45,7 +44,7 @@ def create_frontend_pool(
             nearest=feeds.space,
         )
 
-    frontend_config = _build_frontend_config(config, storage, services.origin_guard, cache_bytes_max)
+    frontend_config = _build_frontend_config(config, storage, services, cache_bytes_max)
     aggregated_metrics = AggregatedMetrics(metrics.registry)
     handlers = MainHandlers(services, storage.recorder, feeds)
     pool = FrontendPool(
@@ -61,8 +60,9 @@ def create_frontend_pool(
 
 
 def _build_frontend_config(
-    config: Config, storage: NodeStorage, guard: OriginGuard, cache_bytes_max: int
+    config: Config, storage: NodeStorage, services: NodeServices, cache_bytes_max: int
 ) -> FrontendConfig:
+    guard, issuer = services.origin_guard, services.authenticator.issuer
     return FrontendConfig(
         number=0,
         version=__version__,
@@ -77,6 +77,8 @@ def _build_frontend_config(
         reads_again=config.reranker is not None,
         finds_knowledge=config.finds_knowledge,
         collector=configured_collector(config),
+        auth_setting=config.asks_for_keys,
+        issuer=None if issuer is None else issuer.policy,
     )
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from engram.api.auth.oidc import LoadedKeys
 from engram.api.leader_routing import redirect_to_leader
 from engram.api.services import NodeServices
 from engram.errors import NotLeaderError
@@ -40,6 +41,7 @@ class MainHandlers:
             rpc_methods.SAVE_INDEX.bind_handler(self._save_index),
             rpc_methods.REPORT_RECALL.bind_handler(self._services.recall_history.add),
             rpc_methods.REPORT_KEY_USAGE.bind_handler(self._services.authenticator.mark_keys_used),
+            rpc_methods.GET_ISSUER_KEYS.bind_handler(self._get_issuer_keys),
             rpc_methods.REDIRECT.bind_handler(self._redirect_to_leader),
         ]
 
@@ -74,6 +76,11 @@ class MainHandlers:
         save = self._services.searcher.indexes.persist
         if save is not None:
             await save(*request)
+
+    def _get_issuer_keys(self) -> LoadedKeys:
+        issuer = self._services.authenticator.issuer
+        assert issuer is not None, "frontends only call this if there is an issuer"
+        return issuer.loaded_keys
 
     def _redirect_to_leader(self, path: bytes) -> None:
         raise redirect_to_leader(self._services.cluster, path.decode("utf-8", "surrogateescape"))

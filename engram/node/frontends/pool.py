@@ -163,6 +163,8 @@ class FrontendPool:
     def set_authenticator(self, authenticator: Authenticator) -> None:
         """Publish the version of the keys in `authenticator`, and whether all requests have the same rights."""
         self._authenticator = authenticator
+        if authenticator.issuer is not None:
+            authenticator.issuer.on_keys_loaded = self._publish_auth_state
         self._publish_auth_state()
 
     async def wait_forgotten(self) -> None:
@@ -205,6 +207,9 @@ class FrontendPool:
     def _publish_auth_state(self) -> None:
         self._shared_state.keys_index = self._authenticator.keyring.keys_index
         self._shared_state.is_open_to_all = self._authenticator.is_open_to_all
+        self._shared_state.cluster_tag = self._authenticator.cluster_tag()
+        if self._authenticator.issuer is not None:
+            self._shared_state.issuer_keys_version = self._authenticator.issuer.loaded_keys.version
 
     async def _end_startup_after_timeout(self) -> None:
         """Stop waiting for frontends after STARTUP_TIMEOUT_S."""

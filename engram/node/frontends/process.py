@@ -21,7 +21,7 @@ from engram.node import long_text_process
 from engram.node.event_loop import watch_loop_lag
 from engram.node.frontends import rpc_methods
 from engram.node.frontends.application import FrontendApplication
-from engram.node.frontends.authentication import FrontendAuthenticator
+from engram.node.frontends.authentication import FrontendAuthenticator, IssuerSource
 from engram.node.frontends.fd_passing import receive_connections, receive_fd
 from engram.node.frontends.main_client import (
     AppliedIndexStub,
@@ -138,7 +138,7 @@ class _Frontend:
             embedder=None, tokens=tokens, clock=clock, metrics=self.metrics, long_text_process=self._long_text_process
         )
         self._channel = channel
-        self._authenticator = FrontendAuthenticator(reads, shared_state, clock)
+        self._authenticator = self._build_authenticator(shared_state)
         self._audit = None if config.audit is None else AuditLog(Path(config.audit), clock)
         services = self._build_services(shared_state)
         self._searcher.indexes.yield_to_requests(lambda: services.fair_queue.request_count)
@@ -149,6 +149,17 @@ class _Frontend:
             self._application,
             stop_s=STOP_TIMEOUT_S,
             on_closed=lambda: shared_state.count_closed_connection(config.number),
+        )
+
+    def _build_authenticator(self, shared_state: SharedState) -> FrontendAuthenticator:
+        config, fetch_keys = self._config, partial(self._channel.call, rpc_methods.GET_ISSUER_KEYS)
+        return FrontendAuthenticator(
+            self._reads,
+            shared_state,
+            self._clock,
+            auth_setting=config.auth_setting,
+            issuer_source=None if config.issuer is None else IssuerSource(config.issuer, fetch_keys),
+            floor_index=config.floor_index,
         )
 
     def _build_services(self, shared_state: SharedState) -> NodeServices:

@@ -9,6 +9,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from engram.api.auth.authenticator import AuthSetting
+from engram.api.auth.claims import IssuerPolicy
+from engram.api.auth.oidc import LoadedKeys
 from engram.api.recall_history import RecallRecord
 from engram.observability.tracing import CollectorConfig
 from engram.processes.rpc_method import RpcMethod
@@ -55,6 +58,9 @@ class FrontendConfig(msgspec.Struct, frozen=True):
     """Whether rules find knowledge in messages."""
     collector: CollectorConfig | None = None
     """Where traces go; None: nowhere."""
+    auth_setting: AuthSetting = "auto"
+    issuer: IssuerPolicy | None = None
+    """The issuer whose tokens are accepted; None: there is none."""
 
 
 class Exemplar(NamedTuple):
@@ -104,5 +110,7 @@ REPORT_RECALL: Final = RpcMethod("recalled", RecallRecord, NoneType)
 """Store a record of a context or search that a frontend answered."""
 REPORT_KEY_USAGE: Final = RpcMethod("used", list[str], NoneType)
 """Ids of keys whose use today is not yet in the log."""
+GET_ISSUER_KEYS: Final = RpcMethod("issuer keys", NoneType, LoadedKeys)
+"""Return the issuer's key set. Only the main process reads it, so that all processes trust the same keys."""
 REDIRECT: Final = RpcMethod("redirect", bytes, NoneType)
 """The path of a request that only the leader answers; the answer is the error that redirects there."""

@@ -1,4 +1,4 @@
-"""Shared memory of all processes of a node: applied index, leadership, version of the keys, closed connections.
+"""Shared memory of all processes of a node: applied index, leadership, versions of the keys, cluster tag, closed connections.
 
 An acknowledged write must be visible to the next read on every frontend. SQLite makes the rows visible; the index that an answer
 reports is here, written after the commit and before the acknowledgement. Reading it costs no system call and no query.
@@ -17,7 +17,9 @@ _APPLIED: Final = 0
 _IS_LEADER: Final = 1
 _IS_OPEN: Final = 2
 _KEYS: Final = 3
-_CLOSED: Final = 4
+_ISSUER_KEYS: Final = 4
+_CLUSTER_TAG: Final = 5
+_CLOSED: Final = 6
 _VALUES: Final = _CLOSED + FRONTENDS_MAX
 _VALUE_BYTES: Final = 8
 
@@ -74,6 +76,24 @@ class SharedState:
     @keys_index.setter
     def keys_index(self, index: int) -> None:
         self._values[_KEYS] = index
+
+    @property
+    def issuer_keys_version(self) -> int:
+        """The version of the issuer's key set that the main process has; 0: it has none."""
+        return self._values[_ISSUER_KEYS]
+
+    @issuer_keys_version.setter
+    def issuer_keys_version(self, version: int) -> None:
+        self._values[_ISSUER_KEYS] = version
+
+    @property
+    def cluster_tag(self) -> str:
+        """The short id of the node's cluster: up to eight ASCII characters."""
+        return self._values[_CLUSTER_TAG].to_bytes(_VALUE_BYTES).lstrip(b"\0").decode()
+
+    @cluster_tag.setter
+    def cluster_tag(self, tag: str) -> None:
+        self._values[_CLUSTER_TAG] = int.from_bytes(tag.encode("ascii"))
 
     def closed_connections(self, frontend: int) -> int:
         """Return how many connections that were handed to a frontend have ended."""

@@ -287,3 +287,16 @@ async def test_signing_keys_can_be_read_from_a_file(tmp_path: Path, clock: Clock
     assert issuer.verify_token(sign_token("RS256"), "RS256").rights == {"read"}
     with pytest.raises(ConfigError, match="it is not a key set"):
         await asyncio.to_thread(OidcIssuer(TERMS, path, clock).load_key_file)
+
+
+async def test_adopted_keys_expire_when_those_of_their_reader_do(issuer: OidcIssuer, clock: Clock) -> None:
+    await issuer.refresh_keys()
+    clock.at_s = 86_000
+    adopter = OidcIssuer(TERMS, None, clock)
+    adopter.adopt_keys(issuer.loaded_keys)
+    assert adopter.verify_token(sign_token(), "EdDSA").rights == {"read"}
+
+    clock.at_s = 86_401
+
+    with pytest.raises(UnauthenticatedError, match="older than a day"):
+        adopter.verify_token(sign_token(), "EdDSA")
