@@ -7,6 +7,7 @@ import { InvalidError } from "./errors.ts";
 import { Events } from "./events.ts";
 import { Transport } from "./transport.ts";
 import { SharedGraph } from "./graph.ts";
+import { createHeaderProvider } from "./headers.ts";
 import { newId } from "./identifiers.ts";
 import { Learning } from "./learning.ts";
 import { Pages } from "./pagination.ts";
@@ -37,6 +38,8 @@ export interface EngramOptions {
   key?: string | (() => string | Promise<string>);
   /** The tenant to use with an operator's key. */
   tenant?: string;
+  /** Sent with every request, for example for a proxy that routes by one. */
+  headers?: Readonly<Record<string, string>>;
   /** How long a call may take, including retries: 30 000 if left out. */
   timeoutMs?: number;
   /** `linearizable`: reads see every write that any node acknowledged before. */
@@ -69,7 +72,7 @@ export class Engram {
     const url = options.url ?? (readEnv("ENGRAM_URL") || DEFAULT_URL);
     this.#transport = new Transport({
       urls: typeof url === "string" || url instanceof URL ? String(url).split(",") : toArray("url", url),
-      headers: createHeaderProvider(options.key || readEnv("ENGRAM_KEY"), options.tenant),
+      headers: createHeaderProvider(options.key || readEnv("ENGRAM_KEY"), options.tenant, options.headers),
       readHeaders: consistency === "local" ? {} : { "Engram-Consistency": consistency },
       timeoutMs: options.timeoutMs ?? 30_000,
       seesOwnWrites,
@@ -177,7 +180,7 @@ export class Engram {
 
 /** Return the checked options of a client. The address may come first, as in Python. */
 function parseClientOptions(first: unknown, second: EngramOptions | undefined): EngramOptions {
-  const names = ["key", "tenant", "timeoutMs", "consistency", "seesOwnWrites", "fetch", "log"];
+  const names = ["key", "tenant", "headers", "timeoutMs", "consistency", "seesOwnWrites", "fetch", "log"];
   let options: EngramOptions;
   if (first === undefined || typeof first === "string" || first instanceof URL || Array.isArray(first)) {
     options = { ...checkOptions("new Engram(url)", second, names), url: first };
@@ -193,22 +196,6 @@ function parseClientOptions(first: unknown, second: EngramOptions | undefined): 
   const { consistency = "local" } = options;
   if (consistency === "local" || consistency === "linearizable") return options;
   throw new InvalidError(`consistency is ${formatValue(consistency)}; it takes "local" or "linearizable"`);
-}
-
-/** Return a function that builds the headers for each request. */
-function createHeaderProvider(key: EngramOptions["key"], tenant: string | undefined): () => Promise<Record<string, string>> {
-  if (typeof key === "string") checkHeaderValue("key", key);
-  const fixed: Record<string, string> = tenant === undefined ? {} : { "Engram-Tenant": checkHeaderValue("tenant", tenant) };
-  return async () => {
-    const currentKey = typeof key === "function" ? checkHeaderValue("key", await key()) : key;
-    return currentKey ? { ...fixed, Authorization: `Bearer ${currentKey}` } : { ...fixed };
-  };
-}
-
-/** Check a header value and return it. The error omits the value, which may be a secret. */
-function checkHeaderValue(name: string, value: string): string {
-  if (/^[!-~]+$/.test(value)) return value;
-  throw new InvalidError(`${name} has ${value.length} characters; it takes printable ASCII without spaces`);
 }
 
 /** Read an environment variable; undefined if it is unset or unreadable (Deno requires a permission). */

@@ -7,10 +7,15 @@ import { NodePool } from "./node_pool.ts";
 import { ATTEMPT_TIMEOUT_MS, RetryState } from "./retry.ts";
 import { GET_CLUSTER } from "./routes.ts";
 import { type BodyStream, send, type SendOutcome, sleep } from "./http.ts";
-import type { ClusterView } from "./wire.ts";
+import type { ClusterView, Problem } from "./wire.ts";
 
 /** In every response of a node: the log index of the write, or the one that a read saw. */
 const INDEX_HEADER = "Engram-Index";
+
+/** The tag of the cluster that this index belongs to. Older nodes send none. */
+const CLUSTER_HEADER = "Engram-Cluster";
+
+const MIN_INDEX_CLUSTER_HEADER = "Engram-Min-Index-Cluster";
 
 /** After this time a retry is logged: most often no node was started. */
 const WARN_AFTER_MS = 1_000;
@@ -39,6 +44,8 @@ export interface CallOutcome<T> {
 export class Transport {
   /** The highest log index that a node has returned: later reads see at least that state. */
   seenIndex = 0;
+  /** The cluster that `seenIndex` belongs to; empty if no node has told. */
+  #seenCluster = "";
   #settings: TransportSettings;
   #nodes: NodePool;
   #warnings = new Set<string>();
@@ -137,9 +144,10 @@ export class Transport {
     headers: Record<string, string>,
     signal?: AbortSignal,
   ): Promise<number> {
-    const hasKey = "Authorization" in headers;
+    const hasKey = Object.keys(headers).some((name) => /^(authorization|x-api-key)$/i.test(name));
     if (!("response" in outcome)) return retry.onNoResponse(outcome);
     const { response } = outcome;
+    this.#dropForeignIndex(outcome, headers);
     if (response.status !== 307 && response.type !== "opaqueredirect") return retry.onErrorResponse(outcome, hasKey);
     const { node } = retry;
     const leader = await this.#resolveLeader(response, node, headers, signal);
@@ -181,7 +189,17 @@ export class Transport {
     const index = response.headers.get(INDEX_HEADER);
     if (!isStream && !/^\d+$/.test(index ?? "")) throw foreignResponseError(node, response.status, text);
     this.#nodes.recordSuccess(node, isWrite);
-    this.seenIndex = Math.max(this.seenIndex, Number(index));
+    // A write in another cluster replaces even a higher index: that one says nothing about this log. A read does not, as it may come
+    // from a follower that lags, in a cluster that has just grown out of a standalone node.
+    const cluster = response.headers.get(CLUSTER_HEADER) || this.#seenCluster;
+    const isOtherLog = isWrite && this.#seenCluster !== "" && cluster !== this.#seenCluster;
+    if (isOtherLog || Number(index) >= this.seenIndex) [this.seenIndex, this.#seenCluster] = [Number(index), cluster];
+  }
+
+  /** Forget an index that a node refuses as another cluster's: after a restore, every later read would fail, too. */
+  #dropForeignIndex({ text }: BufferedResponse, sentHeaders: Record<string, string>): void {
+    const isRefused = tryParseJson<Problem>(text)?.code === "foreign_index";
+    if (isRefused && sentHeaders[MIN_INDEX_CLUSTER_HEADER] === this.#seenCluster) [this.seenIndex, this.#seenCluster] = [0, ""];
   }
 
   async #buildHeaders(call: ApiCall, hasBody: boolean): Promise<Record<string, string>> {
@@ -189,7 +207,10 @@ export class Transport {
     if (hasBody) headers["Content-Type"] = "application/json";
     if (!call.route[2]) {
       Object.assign(headers, this.#settings.readHeaders);
-      if (this.#settings.seesOwnWrites && this.seenIndex) headers["Engram-Min-Index"] = String(this.seenIndex);
+      if (this.#settings.seesOwnWrites && this.seenIndex) {
+        headers["Engram-Min-Index"] = String(this.seenIndex);
+        if (this.#seenCluster) headers[MIN_INDEX_CLUSTER_HEADER] = this.#seenCluster;
+      }
     }
     return Object.assign(headers, call.headers);
   }

@@ -21,6 +21,9 @@ from engram_client.wire import Problem
 INDEX_HEADER = "Engram-Index"
 """Header of every response of a node: the log index of the write, or the one that a read saw."""
 
+CLUSTER_HEADER = "Engram-Cluster"
+"""The tag of the cluster that this index belongs to. Older nodes send none."""
+
 SUCCESS_STATUSES = range(200, 300)
 TEMPORARY_REDIRECT = 307
 UNAUTHORIZED = 401

@@ -19,7 +19,7 @@ MUTANTS = (
         "client-forgets-what-it-wrote",
         "a read on another node misses what the same client wrote",
         f"{_PACKAGE}/synchronous/transport.py",
-        'headers["Engram-Min-Index"] = str(self.seen_index)',
+        'headers["Engram-Min-Index"] = str(seen_index)',
         "pass",
         (_TRANSPORT,),
     ),

@@ -22,6 +22,7 @@ from engram_client.call import (
     truncate_query,
 )
 from engram_client.errors import InvalidError
+from engram_client.headers import build_headers
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
 from engram_client.owner_queries import build_owner, build_owner_context_call, build_owner_search_call
@@ -36,7 +37,6 @@ from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
 from engram_client.synchronous.user import User
 from engram_client.tls import Verify
-from engram_client.version import __version__
 from engram_client.wire import (
     ClusterView,
     Consistency,
@@ -80,29 +80,25 @@ class Engram:
         sees_own_writes: bool = True,
         verify: Verify | None = None,
         http: httpx2.Client | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> None:
         """`url`: the address of a node, or those of several of a cluster; else ENGRAM_URL, with commas; else 127.0.0.1:3000.
 
         `key`: else ENGRAM_KEY. `consistency`: "linearizable" also sees what others wrote on other nodes a moment ago.
         `sees_own_writes`: reads see what this client wrote and read before, on every node. `verify`: the certificate authorities
         to trust, as a file or an `ssl.SSLContext`; else ENGRAM_CA_FILE, else those of this machine. `http`: your own HTTP client,
-        for example with proxies; you close it.
+        for example with proxies; you close it. `headers`: sent with every request, for example for a proxy that routes by one.
 
         Raises:
             InvalidError: A value cannot be used.
         """
         urls = (os.environ.get("ENGRAM_URL") or DEFAULT_URL) if url is None else url
         key = key or os.environ.get("ENGRAM_KEY")
-        headers = {"User-Agent": f"engram-py/{__version__}", "Accept-Encoding": "identity"}
-        if key is not None:
-            headers["Authorization"] = f"Bearer {_check_header_value('key', key)}"
-        if tenant is not None:
-            headers["Engram-Tenant"] = _check_header_value("tenant", tenant)
         if timeout_s <= 0:
             raise InvalidError(f"timeout_s is {timeout_s}; it takes seconds, more than 0")
         self._transport = Transport(
             urls.split(",") if isinstance(urls, str) else urls,
-            headers=headers,
+            headers=build_headers(key, tenant, headers or {}),
             read_headers={} if consistency == "local" else {"Engram-Consistency": consistency},
             timeout_s=timeout_s,
             sees_own_writes=sees_own_writes,
@@ -114,7 +110,7 @@ class Engram:
         if http is None:
             self._constructor_options = {
                 "url": urls, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
-                "sees_own_writes": sees_own_writes, "verify": verify,
+                "sees_own_writes": sees_own_writes, "verify": verify, "headers": dict(headers or {}),
             }  # fmt: skip
         self.admin = Admin(self._transport)
         self.learning = Learning(self._transport)
@@ -305,10 +301,3 @@ class Engram:
             UnavailableError: The node is not part of a cluster: code `not_clustered`.
         """
         return self._transport.request(ApiCall(route=routes.GET_CLUSTER, read_response=_read_cluster))
-
-
-def _check_header_value(name: str, value: str) -> str:
-    """Validate a header value and return it. The error does not quote it, because it may be a secret."""
-    if not value or not value.isascii() or not value.isprintable() or " " in value:
-        raise InvalidError(f"{name} has {len(value)} characters; it takes printable ASCII without spaces")
-    return value

@@ -18,14 +18,17 @@ from engram_client.clock import monotonic_s
 from engram_client.concurrency import connection_owner, run_blocking, sleep
 from engram_client.errors import StrangerError
 from engram_client.local import LocalNode
+from engram_client.log_position import LogPosition
 from engram_client.node_pool import LOOPBACK, NodePool, url_origin
 from engram_client.responses import (
+    CLUSTER_HEADER,
     INDEX_HEADER,
     SUCCESS_STATUSES,
     TEMPORARY_REDIRECT,
     describe_network_error,
     foreign_response_error,
     is_connection_refused,
+    parse_problem,
     read_log_index,
 )
 from engram_client.retry import ATTEMPT_TIMEOUT_S, RetryState
@@ -42,6 +45,8 @@ WARN_AFTER_S: Final = 1.0
 
 POOL_LIMITS: Final = httpx2.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=50)
 """Idle connections are closed before the minute after which many load balancers drop them."""
+
+MIN_INDEX_CLUSTER_HEADER: Final = "Engram-Min-Index-Cluster"
 
 _read_cluster = make_json_reader(ClusterView)
 _log = logging.getLogger("engram_client")
@@ -72,11 +77,11 @@ class Transport:
         self.timeout_s = timeout_s
         self.local_node: LocalNode | None = None
         """The local node, if there is one: started when it is needed, and restarted when it is gone."""
-        self.seen_index = 0
-        """The highest log index that a node has returned: later reads see at least that state."""
+        self._position = LogPosition()
         self._rng = random.Random()  # noqa: S311 - it spreads load
         self._nodes = NodePool(urls, self._rng)
         self._headers = dict(headers)
+        self._has_secrets = "authorization" in map(str.lower, headers) or "x-api-key" in map(str.lower, headers)
         self._read_headers = dict(read_headers)
         self._sees_own_writes = sees_own_writes
         has_tls = http is None and any(url.startswith("https:") for url in self._nodes.urls)
@@ -85,6 +90,11 @@ class Transport:
         self._http = self._create_http_client() if http is None else http
         self._http_owner: object = None
         self._lock = threading.Lock()
+
+    @property
+    def seen_index(self) -> int:
+        """The highest log index that a node has returned: later reads see at least that state."""
+        return self._position.log_index
 
     def request(self, call: ApiCall[T]) -> T:
         """Return the result of a call.
@@ -161,9 +171,10 @@ class Transport:
         if isinstance(response, httpx2.RequestError):
             return self._handle_network_error(retry, response)
         if response.status_code != TEMPORARY_REDIRECT:
+            self._drop_foreign_position(response)
             return retry.on_error_response(response, monotonic_s())
         leader = url_origin(response.headers.get("Location", ""))
-        if "Authorization" in self._headers and retry.node.startswith("https:") and leader.startswith("http:"):
+        if self._has_secrets and retry.node.startswith("https:") and leader.startswith("http:"):
             raise StrangerError(
                 f"{retry.node} sends writes to {leader}, which would get the key without TLS: ask that one over TLS"
             )
@@ -206,7 +217,8 @@ class Transport:
     def _handle_success(self, call: ApiCall[T], node: str, response: httpx2.Response) -> T:
         self._nodes.record_success(node, is_write=call.route.is_write)
         if not call.is_stream or INDEX_HEADER in response.headers:
-            self.record_index(read_log_index(response))
+            reported = LogPosition(read_log_index(response), response.headers.get(CLUSTER_HEADER, ""))
+            self._advance_position(reported, is_write=call.route.is_write)
         try:
             return call.read_response(response)
         except msgspec.MsgspecError as error:
@@ -214,9 +226,20 @@ class Transport:
 
     def record_index(self, index: int) -> None:
         """Record a log index that a node has returned."""
-        if index > self.seen_index:
+        self._advance_position(LogPosition(index), is_write=False)
+
+    def _advance_position(self, reported: LogPosition, *, is_write: bool) -> None:
+        if reported != self._position:
             with self._lock:
-                self.seen_index = max(index, self.seen_index)
+                self._position = self._position.advance_to(reported, is_write=is_write)
+
+    def _drop_foreign_position(self, response: httpx2.Response) -> None:
+        """Forget a position that a node refuses as another cluster's: after a restore, every later read would fail, too."""
+        problem = parse_problem(response)
+        if problem is not None and problem.code == "foreign_index":
+            with self._lock:
+                if self._position.cluster == response.request.headers.get(MIN_INDEX_CLUSTER_HEADER):
+                    self._position = LogPosition()
 
     def detect_log_reset(self, index: int, previous_index: int) -> None:
         """Lower `seen_index` if a newly written entry has an index below `previous_index`, which was seen before the write.
@@ -226,7 +249,7 @@ class Transport:
         """
         if index < previous_index:
             with self._lock:
-                self.seen_index = index
+                self._position = self._position._replace(log_index=index)
 
     def _build_headers(self, call: ApiCall[T]) -> Mapping[str, str]:
         headers = {} if self._owns_http else dict(self._headers)  # our connections have them
@@ -234,8 +257,11 @@ class Transport:
             headers["Content-Type"] = "application/json"
         if not call.route.is_write:
             headers |= self._read_headers
-            if self._sees_own_writes and self.seen_index:
-                headers["Engram-Min-Index"] = str(self.seen_index)
+            seen_index, cluster = self._position
+            if self._sees_own_writes and seen_index:
+                headers["Engram-Min-Index"] = str(seen_index)
+                if cluster:
+                    headers[MIN_INDEX_CLUSTER_HEADER] = cluster
         return headers | call.headers if call.headers else headers
 
     def _get_http_client(self) -> httpx2.Client:
