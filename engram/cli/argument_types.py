@@ -1,6 +1,7 @@
 """Parsers for the values of command-line arguments. Each raises ArgumentTypeError with the reason if its text is invalid."""
 
 import argparse
+import re
 from pathlib import Path
 from typing import get_args
 from urllib.parse import urlsplit
@@ -34,6 +35,14 @@ def parse_node_url(value: str) -> str:
     if not is_valid:
         raise argparse.ArgumentTypeError(f"{value!r} is not the address of a node, as in http://127.0.0.1:3000")
     return url.rstrip("/")
+
+
+def parse_header(value: str) -> tuple[str, str]:
+    """Parse `Name: value`. The error does not quote it, as it may be a secret."""
+    match = re.fullmatch(r"([-!#$%&'*+.^_`|~0-9A-Za-z]+): *([!-~][ -~]*)", value)
+    if match is None:
+        raise argparse.ArgumentTypeError("expected a name, a colon and a value in printable ASCII, as in 'X-Cell: a'")
+    return match[1], match[2].rstrip()
 
 
 def parse_namespace(value: str) -> str:

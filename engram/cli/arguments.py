@@ -244,6 +244,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     )
     _add_key_command(commands)
     _add_tenant_command(commands)
+    _add_user_command(commands)
     for name in ("verify", "diff", "backup", "export", "import", "rebuild", "reembed"):
         _add_auth_options(commands.choices[name])
     return top
@@ -610,6 +611,42 @@ def _add_tenant_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     )
     for action in (change, delete):
         action.add_argument("name", metavar="NAME", help="a-z, 0-9 and -")
+
+
+def _add_user_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    user = commands.add_parser("user", help="move a user to another cluster")
+    move = user.add_subparsers(dest="action", required=True, metavar="COMMAND").add_parser(
+        "move", help="copy a user to another cluster, compare, and delete the original; may be stopped and repeated"
+    )
+    move.add_argument("user_id", metavar="ID", help="the user's id")
+    for option, side in (("from", "source"), ("to", "target")):
+        move.add_argument(
+            f"--{option}",
+            dest=f"{option}_url",
+            required=True,
+            type=argument_types.parse_node_url,
+            metavar="URL",
+            help=f"any node of the {side}, or a proxy in front of it",
+        )
+        move.add_argument(
+            f"--{option}-key-file",
+            type=argument_types.parse_path,
+            metavar="FILE",
+            help=f"file with a key or token that has the right `tenant` in the {side}; default: ENGRAM_KEY",
+        )
+        move.add_argument(
+            f"--{option}-header",
+            dest=f"{option}_headers",
+            action="append",
+            default=[],
+            type=argument_types.parse_header,
+            metavar="'NAME: VALUE'",
+            help=f"a header for all requests to the {side}; may be repeated",
+        )
+    move.add_argument("--tenant", metavar="NAME", help="with an operator's key: the user's tenant, in both clusters")
+    move.add_argument(
+        "--keep-source", dest="keeps_source", action="store_true", help="copy and compare, but delete nothing"
+    )
 
 
 def _add_log_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:

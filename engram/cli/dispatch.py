@@ -10,11 +10,11 @@ from pathlib import Path
 
 from engram import __version__
 from engram.cli.arguments import build_parser
+from engram.cli.key_files import check_api_key, read_api_key
 from engram.cli.registry import COMMANDS, EXIT_FAILURE, EXIT_OK, exit_code
 from engram.errors import ConfigError, EngramError, unwrap_exception_group
 from engram.observability import logs
 from engram.settings.config import Config
-from engram.settings.environment import strip_quotes
 
 new_event_loop: Callable[[], asyncio.AbstractEventLoop]
 try:
@@ -99,32 +99,20 @@ def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -
 
 def _configure_credentials(arguments: argparse.Namespace, config: Config) -> None:
     """Authenticate requests to a running node with the key of `--key-file` or ENGRAM_KEY, else with the operator's key of the settings."""
-    path: Path | None = getattr(arguments, "key_file", None)
-    key: str | None = (
-        strip_quotes(os.environ.get("ENGRAM_KEY", "")) if path is None else _read_key_file("--key-file", path)
-    )
+    key = read_api_key("--key-file", getattr(arguments, "key_file", None))
     targets_local_node = arguments.command in LOCAL_NODE_COMMANDS or getattr(arguments, "is_running", False)
     if (
         not key and targets_local_node and getattr(arguments, "url", "") is None
     ):  # never send the operator's key to another node
         operator_key = config.operator_key
         key = (
-            operator_key.value
+            check_api_key(operator_key.value or "", operator_key.name)
             if operator_key.file is None
-            else _read_key_file(f"{operator_key.name}_FILE", operator_key.file)
+            else read_api_key(f"{operator_key.name}_FILE", operator_key.file)
         )
-    if key and not (key.isascii() and key.isprintable()):
-        raise ConfigError(f"{'ENGRAM_KEY' if path is None else path} does not contain a valid key")
     from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
     node_client.set_credentials(key, getattr(arguments, "tenant", None))
-
-
-def _read_key_file(option_name: str, path: Path) -> str:
-    try:
-        return path.read_text(encoding="utf-8").strip()
-    except (OSError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{option_name} is {path}, which cannot be read: {error}") from None
 
 
 def _check_sqlite_version() -> None:

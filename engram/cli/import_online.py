@@ -70,13 +70,13 @@ async def import_into_node(url: str, files: Sequence[str], policy: ImportPolicy,
     refused = 0
     timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=RESPONSE_TIMEOUT_S)
     async with open_client(url, timeout, keep_alive=False) as client:  # else a balancer chooses the same node each time
-        sender = _PartSender(client, url, policy)
+        sender = PartSender(client, url, policy, conflict_hint="; --on-conflict skip leaves such lines out")
         for number, file in enumerate(files):
             refused += await _import_file(sender, file, 2 if number else policy.from_line, progress)
     return 1 if refused else 0
 
 
-async def _import_file(sender: "_PartSender", file: str, from_line: int, progress: ProgressReporter) -> int:
+async def _import_file(sender: "PartSender", file: str, from_line: int, progress: ProgressReporter) -> int:
     size_bytes = 0 if file == STDIO_NAME else await asyncio.to_thread(_uncompressed_file_size, file)
     results: list[Imported] = []
     last_line = from_line - 1
@@ -150,10 +150,12 @@ _REFUSED_LINE: Final = re.compile(r"line (\d+): ")
 """The beginning of a problem with one line; the lines before it were imported."""
 
 
-class _PartSender:
+class PartSender:
     """Sends parts to the leader."""
 
-    def __init__(self, client: aiohttp.ClientSession, url: str, policy: ImportPolicy) -> None:
+    def __init__(self, client: aiohttp.ClientSession, url: str, policy: ImportPolicy, *, conflict_hint: str) -> None:
+        """`conflict_hint` ends the error about a conflict."""
+        self._conflict_hint = conflict_hint
         self._client = client
         self._url = url
         self._leader = url
@@ -176,7 +178,7 @@ class _PartSender:
             else:
                 if status == 200:  # noqa: PLR2004 - the only status with a result
                     return decode_response(self._leader, data, Imported)
-                problem = _format_problem(data, self._leader, status)
+                problem = _format_problem(data, self._leader, status, self._conflict_hint)
             if status and status not in RETRYABLE_STATUSES:
                 raise RemoteError(problem)
             self._leader = self._url  # the node that was named may know the new leader
@@ -206,12 +208,12 @@ class _PartSender:
         return 503, data  # nodes redirect to one another: an election is under way
 
 
-def _format_problem(data: bytes, url: str, status: int) -> str:
+def _format_problem(data: bytes, url: str, status: int, conflict_hint: str) -> str:
     try:
         problem = msgspec.json.decode(data, type=Problem)
     except msgspec.MsgspecError:
         return f"the server at {url} is not an engram node (status {status})"
-    hint = "; --on-conflict skip leaves such lines out" if problem.code.endswith(("_conflict", "_deleted")) else ""
+    hint = conflict_hint if problem.code.endswith(("_conflict", "_deleted")) else ""
     return f"{problem.detail} ({problem.code}){hint}"
 
 

@@ -54,19 +54,24 @@ def current_api_key() -> str | None:
 
 @asynccontextmanager
 async def open_client(
-    url: str, client_timeout: aiohttp.ClientTimeout, *, keep_alive: bool = True
+    url: str,
+    client_timeout: aiohttp.ClientTimeout,
+    *,
+    keep_alive: bool = True,
+    headers: Mapping[str, str] | None = None,
 ) -> AsyncIterator[aiohttp.ClientSession]:
-    """Open an HTTP client for the node at `url`, with the key of this command. `keep_alive`: connections are reused.
+    """Open an HTTP client for the node at `url`, with `headers`, else with the key of this command. `keep_alive`: connections are reused.
 
     Over TLS it trusts the authorities in ENGRAM_CA_FILE, else those of this machine.
 
     Raises:
         ConfigError: That file has no certificates.
     """
+    headers = _headers.get() if headers is None else headers
     has_tls = url.startswith("https:")
     connector = aiohttp.TCPConnector(ssl=_build_ssl_context() if has_tls else True, force_close=not keep_alive)
     try:
-        async with aiohttp.ClientSession(timeout=client_timeout, connector=connector, headers=_headers.get()) as client:
+        async with aiohttp.ClientSession(timeout=client_timeout, connector=connector, headers=headers) as client:
             yield client
     finally:
         if has_tls:  # aiohttp does not wait for the TLS shutdown, and a loop that ends before it fails
@@ -86,7 +91,9 @@ def _build_ssl_context() -> ssl.SSLContext | bool:
 
 
 @asynccontextmanager
-async def stream_get(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
+async def stream_get(
+    url: str, path: str, headers: Mapping[str, str] | None = None
+) -> AsyncIterator[AsyncGenerator[bytes]]:
     """GET a path of the node at `url`, and stream the response.
 
     Raises:
@@ -94,9 +101,11 @@ async def stream_get(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]
     """
     timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=READ_TIMEOUT_S)
     try:
-        async with open_client(url, timeout) as client, client.get(url + path) as response:
+        async with open_client(url, timeout, headers=headers) as client, client.get(url + path) as response:
             if not response.ok:
-                raise error_from_response(url, response.status, await response.read())
+                raise error_from_response(
+                    url, response.status, await response.read(), has_own_headers=headers is not None
+                )
             async with aclosing(_iter_response_chunks(response, url)) as parts:
                 yield parts
     except (aiohttp.ClientError, OSError) as error:
@@ -147,13 +156,14 @@ def _describe_certificate_error(error: Exception, host: str) -> str:
     return f"its certificate is not one that this machine trusts; {CA_FILE_VARIABLE} can name the file of its authority ({message})"
 
 
-def error_from_response(url: str, status: int, data: bytes) -> RemoteError:
-    """Return the error for a response with an error status."""
+def error_from_response(url: str, status: int, data: bytes, *, has_own_headers: bool = False) -> RemoteError:
+    """Return the error for a response with an error status. `has_own_headers`: the request did not have the key of this command."""
     try:
         problem = msgspec.json.decode(data, type=Problem)
     except msgspec.MsgspecError:
         return RemoteError(f"the server at {url} is not an engram node (status {status})")
-    if problem.code == "unauthenticated" and current_api_key() is None:  # the node's own text is about headers
+    if problem.code == "unauthenticated" and current_api_key() is None and not has_own_headers:
+        # The node's own text is about headers.
         return RemoteError(f"this node requires a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
     return RemoteError(f"{problem.detail} ({problem.code})")
 

@@ -164,6 +164,12 @@ def _run_tenant(config: Config, arguments: argparse.Namespace) -> CommandCorouti
     return tenant.run(config, convert_to_options(arguments, tenant.TenantOptions), sys.stdout, ProgressReporter())
 
 
+def _run_user(_: Config, arguments: argparse.Namespace) -> CommandCoroutine:
+    from engram.cli.commands import user
+
+    return user.run(convert_to_options(arguments, user.MoveOptions), ProgressReporter())
+
+
 def _run_restore(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import restore
 
@@ -187,5 +193,6 @@ COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], CommandCoroutine]]
     "replay": _run_replay,
     "reembed": _run_reembed,
     "tenant": _run_tenant,
+    "user": _run_user,
     "restore": _run_restore,
 }

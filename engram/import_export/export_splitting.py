@@ -1,8 +1,9 @@
 """An export in parts that are exports themselves: each is acknowledged before the next is sent, and can be sent again."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from engram.events import Event
 from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader, ExportWriter
 from engram.import_export.import_plan import TimestampCorrector
 
@@ -22,8 +23,19 @@ class ExportPart(NamedTuple):
 class ExportSplitter:
     """Makes parts of an export that is read in pieces of any size."""
 
-    def __init__(self, reader: ExportReader, now_ms: int, from_line: int = 2) -> None:
-        """`from_line`: the first line to send. Times after `now_ms` are corrected here, since that needs the entries before a part."""
+    def __init__(
+        self,
+        reader: ExportReader,
+        now_ms: int,
+        from_line: int = 2,
+        *,
+        adapt: Callable[[Sequence[Event]], Sequence[Event]] = lambda events: events,
+    ) -> None:
+        """`from_line`: the first line to send. Times after `now_ms` are corrected here, since that needs the entries before a part.
+
+        `adapt` returns the events to send for those of an entry.
+        """
+        self._adapt = adapt
         self._reader = reader
         self._now_ms = now_ms
         self._timestamp_corrector = TimestampCorrector()
@@ -41,7 +53,7 @@ class ExportSplitter:
             CorruptionError: They are not those of an export. `flush` returns the lines before the error.
         """
         for entry in self._reader.feed(data):
-            events = self._timestamp_corrector.correct(entry.events, self._now_ms)
+            events = self._timestamp_corrector.correct(self._adapt(entry.events), self._now_ms)
             number = self._reader.next_line_number - 1
             if number >= self._from_line:
                 self._append_entry(number, ExportEntry(index=entry.index, events=events, formerly=entry.formerly))

@@ -1,7 +1,7 @@
 """Users: list them, count their data, manage their facts, and forget them."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
@@ -13,7 +13,7 @@ from engram.api.http.times import format_time
 from engram.api.query_params import AsOfQuery, PageQuery, ReadQuery
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
-from engram.api.schemas.resources import FactList, FactView, NewFact, SessionIfNew
+from engram.api.schemas.resources import INDEX_MAX, FactList, FactView, NewFact, SessionIfNew
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
 from engram.errors import TimedOutError
 from engram.projections.primary.rows import SessionRow
@@ -26,6 +26,22 @@ ERASE_WAIT_ATTEMPTS_MAX: Final = 5
 """A user can have thousands of sessions. A retry after a timeout could not name them any more."""
 
 _fact_decoder = msgspec.json.Decoder(UserFact)
+
+
+class ForgetUserQuery(msgspec.Struct, frozen=True, kw_only=True):
+    """The condition on which a user is forgotten."""
+
+    if_unchanged_since: (
+        Annotated[
+            int,
+            msgspec.Meta(
+                ge=0,
+                le=INDEX_MAX,
+                description="Delete nothing that was written after this log index, such as the last one of an export.",
+            ),
+        ]
+        | None
+    ) = None
 
 
 async def list_users(context: QueryContext[PageQuery]) -> Reply:
@@ -44,9 +60,14 @@ async def get_user(context: QueryContext[ReadQuery]) -> Reply:
     return json_reply(_view_user(user_id, await context.memory.users.find_sessions(user_id)))
 
 
-async def delete_user(context: RequestContext) -> Reply:
+async def delete_user(context: QueryContext[ForgetUserQuery]) -> Reply:
     """Forget a user: every session, fact and document, at once. The response is sent when the data is erased from disk."""
-    forgotten = await context.memory.users.forget(context.path_params[0])
+    [user_id], last_index = context.path_params, context.query.if_unchanged_since
+    if last_index is None:
+        forgotten = await context.memory.users.forget(user_id)
+    else:
+        await context.wait_for_acknowledged_writes()
+        forgotten = await context.memory.users.forget_if_unchanged(user_id, last_index)
     for log_index in await context.memory.users.pending_erasures(
         forgotten.log_index
     ):  # a retry waits for the first try
@@ -129,7 +150,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "DELETE", "/users/{user_id}", delete_user, needs="forget", tag="users", response=UserGone,
-        problems=["user_not_found", "nodes_too_old", *WRITE_PROBLEMS],
+        problems=["user_not_found", "user_changed", "nodes_too_old", *WRITE_PROBLEMS],
     ),
     Route(
         "PUT", "/users/{user_id}/core-memory", pin_user_fact, needs="write", tag="users", request=[UserFact],

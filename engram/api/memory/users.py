@@ -1,13 +1,14 @@
 """The users of one tenant: their data, in a home session and in conversations, and its deletion."""
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
 from engram.api.memory.replicated_writes import REPLICATION_WAIT_S
 from engram.api.memory.writes import MemoryWriter
-from engram.errors import ForbiddenError, NotFoundError
-from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
+from engram.errors import ConflictError, ForbiddenError, NotFoundError
+from engram.events import RECORDS_LEVEL, SessionExpired, UserForgotten, owner_hash, user_digest
 from engram.projections.primary import deleted_sessions, keyring, users
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.users import USER_HASH_MIN, ListedUser
@@ -21,6 +22,11 @@ TOMBSTONES_MAX: Final = 200_000
 """Sessions named in an event: 2 MB of the 4 that an entry may have. Of more, those with the latest changes."""
 
 _PENDING_ERASURES_MAX: Final = 256
+
+_EXPIRIES_IN_FLIGHT_MAX: Final = 128
+
+_CLOCK_TICK_S: Final = 0.002
+"""After this time a new event has a later timestamp."""
 
 
 class ForgottenUser(NamedTuple):
@@ -88,6 +94,50 @@ class TenantUsers(MemoryWriter):
         self.home_session_id(user_id)
         self.check_cluster_version()
         sessions = await self._services.reads.owner_sessions(self.tenant, user_id=user_id)
+        return await self._record_forgetting(user_id, sessions, made_before_ms=None)
+
+    async def forget_if_unchanged(self, user_id: str, last_index: int) -> ForgottenUser:
+        """Forget a user like `forget`, but delete nothing that was written after the log index `last_index`.
+
+        Each session is deleted by an entry that has no effect if the session has changed, so no write can come between check and
+        deletion. The user is forgotten when none is left, and that entry spares the sessions that are created meanwhile.
+
+        Raises:
+            ConflictError: The user has changed (`user_changed`). If that happened during this call, unchanged sessions may be deleted.
+            ForbiddenError, NotFoundError: As `forget` does.
+        """
+        home = self.home_session_id(user_id)
+        self.check_cluster_version()
+        reads, digest = self._services.reads, user_digest(self.tenant, user_id)
+        sessions = await reads.owner_sessions(self.tenant, user_id=user_id)
+        if any(session.updated_index > last_index for session in sessions) or await reads.run_query(
+            partial(deleted_sessions.has_deletion_after, user_digest=digest, log_index=last_index)
+        ):
+            raise _user_changed(user_id, last_index, "nothing was deleted")
+        others = [session.session_id for session in sessions if session.session_id != home]
+        for start in range(0, len(others), _EXPIRIES_IN_FLIGHT_MAX):
+            batch = others[start : start + _EXPIRIES_IN_FLIGHT_MAX]
+            await asyncio.gather(*(self._expire_session(session_id, last_index, digest) for session_id in batch))
+        # The last entry erases the deletions above, which have the sessions' ids, only if they are earlier than its bound. The home
+        # goes in between, as its id is a hash and may stay: once its entry is applied, so is every write from before the bound.
+        await asyncio.sleep(_CLOCK_TICK_S)
+        bound_ms = await self._expire_session(home, last_index, None)
+        if await reads.owner_sessions(self.tenant, user_id=user_id):
+            raise _user_changed(user_id, last_index, "the sessions with changes stay, and the others are deleted")
+        return await self._record_forgetting(user_id, sessions, made_before_ms=bound_ms)
+
+    async def _expire_session(self, session_id: str, last_index: int, digest: bytes | None) -> int:
+        """Delete a session unless it has changed after `last_index`; return the time of the event."""
+        at_ms = self._services.recorder.next_timestamp_ms()
+        event = SessionExpired(
+            session_id=session_id, tenant=self.tenant, at_ms=at_ms, last_index=last_index, user_digest=digest
+        )
+        await self._record([event])
+        return at_ms
+
+    async def _record_forgetting(
+        self, user_id: str, sessions: Sequence[SessionRow], *, made_before_ms: int | None
+    ) -> ForgottenUser:
         latest = sorted(sessions, key=lambda session: session.updated_index)[-TOMBSTONES_MAX:]
         digest = user_digest(self.tenant, user_id)
         deleted = await self._services.reads.run_query(
@@ -103,6 +153,7 @@ class TenantUsers(MemoryWriter):
                 *(hash_tombstone_subject(TombstoneSubject(self.tenant, session.session_id)) for session in latest),
                 *deleted,
             ],
+            made_before_ms=made_before_ms,
         )
         receipt = await self._record([event])
         keys = await self._services.reads.run_query(partial(keyring.find_user_keys, tenant=self.tenant, digest=digest))
@@ -135,3 +186,7 @@ class TenantUsers(MemoryWriter):
             raise ForbiddenError(
                 "the key is restricted to an agent, or to a prefix of session ids: it has no access to users as a whole"
             )
+
+
+def _user_changed(user_id: str, last_index: int, effect: str) -> ConflictError:
+    return ConflictError(f"user {user_id!r} was changed after log index {last_index}: {effect}", code="user_changed")

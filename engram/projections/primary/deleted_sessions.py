@@ -33,6 +33,12 @@ def session_hashes(connection: Connection, user_digest: bytes, limit: int) -> li
     return [session_hash for (session_hash,) in connection.execute(query, (user_digest, limit))]
 
 
+def has_deletion_after(connection: Connection, user_digest: bytes, log_index: int) -> bool:
+    """Return whether a session of a user was deleted by an entry after `log_index`."""
+    query = "SELECT 1 FROM deleted_sessions WHERE user_digest = ? AND log_index > ? LIMIT 1"
+    return connection.execute(query, (user_digest, log_index)).fetchone() is not None
+
+
 def entries_to_erase(connection: Connection, erasure: Erasure, limit: int) -> list[int]:
     """Return log indexes of the entries that an erasure of the kind DELETIONS is about."""
     query = f"SELECT log_index FROM deleted_sessions WHERE {_TO_ERASE} LIMIT ?4"  # noqa: S608 - a constant

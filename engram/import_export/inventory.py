@@ -1,0 +1,129 @@
+"""What an export holds in the end, item by item, so that two copies of the same memory can be compared. Pure.
+
+Texts are kept as digests. What a node derives by itself is left out: token counts, vectors and summaries.
+"""
+
+from collections.abc import Sequence
+from hashlib import blake2b
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from engram.events import (
+    Event,
+    FactPinned,
+    FactUnpinned,
+    MessageAppended,
+    MessageDeleted,
+    RecordDeleted,
+    RecordPut,
+    SessionCreated,
+    VisibilityChanged,
+)
+
+ItemKind = Literal["session", "visibility", "message", "fact", "record"]
+"""Documents, statements and notes are records."""
+
+
+class ItemKey(NamedTuple):
+    """Identifies an item."""
+
+    session_id: str
+    kind: ItemKind
+    name: str = ""
+
+
+class ItemVersion(NamedTuple):
+    """The last version of an item."""
+
+    at_ms: int
+    digest: bytes | None
+    """None: it was deleted."""
+
+
+_encoder = msgspec.json.Encoder(order="deterministic")
+
+
+class Inventory:
+    """The items of an export."""
+
+    def __init__(self) -> None:
+        self.sessions: dict[str, SessionCreated] = {}
+        """The event that created each session, by its id."""
+        self.items: dict[ItemKey, ItemVersion] = {}
+        """What the sessions contain."""
+        self.entry_count = 0
+
+    def add_entry(self, events: Sequence[Event]) -> None:
+        """Take the next entry of the export."""
+        self.entry_count += 1
+        for event in events:
+            if isinstance(event, SessionCreated):
+                self.sessions.setdefault(event.session_id, event)  # later writes repeat it
+                continue
+            key, content = _describe_item(event)
+            if key is not None:
+                digest = None if content is None else blake2b(_encoder.encode(content), digest_size=16).digest()
+                self.items[key] = ItemVersion(event.at_ms, digest)
+
+    def count(self, kind: ItemKind) -> int:
+        """Return how many items of a kind the sessions contain."""
+        return sum(key.kind == kind and version.digest is not None for key, version in self.items.items())
+
+    def find_missing_in(self, copy: "Inventory") -> list[ItemKey]:
+        """Return what `copy` lacks, or has in another version that is not newer. It may have other things besides."""
+        return [
+            *(ItemKey(name, "session") for name, event in self.sessions.items() if not copy.has_session_for(event)),
+            *(key for key, version in self.items.items() if not _is_covered(key, version, copy.items.get(key))),
+        ]
+
+    def has_session_for(self, event: SessionCreated) -> bool:
+        """Return whether the session of this id has the event's user, and the agent and metadata that the event names, if any."""
+        session = self.sessions.get(event.session_id)
+        return (
+            session is not None
+            and event.user_id == session.user_id
+            and event.agent_id in {None, session.agent_id}
+            and (not event.labels or event.labels == session.labels)
+        )
+
+    def adapt_to_sessions(self, events: Sequence[Event]) -> Sequence[Event]:
+        """Return an entry of another export with the agent and metadata that its session has here, where it left them out.
+
+        A write that follows the deletion of its session creates it anew, often with the user alone: an import would see a conflict.
+        """
+        return [
+            msgspec.structs.replace(self.sessions[event.session_id], at_ms=event.at_ms, tenant=event.tenant)
+            if isinstance(event, SessionCreated) and self.has_session_for(event)
+            else event
+            for event in events
+        ]
+
+
+def _is_covered(key: ItemKey, version: ItemVersion, copied: ItemVersion | None) -> bool:
+    if copied is None:
+        return version.digest is None
+    can_change = copied.digest is None or key.kind != "message"
+    return copied.digest == version.digest or (can_change and copied.at_ms > version.at_ms)
+
+
+def _describe_item(event: Event) -> tuple[ItemKey | None, object]:  # noqa: PLR0911 - one for each kind of event
+    """Return the item that an event sets, if any, and its content; None: the event deletes it."""
+    match event:
+        case VisibilityChanged():
+            return ItemKey(event.session_id, "visibility"), event.visibility
+        case MessageAppended():
+            content = (event.role, event.name, event.text, event.labels, event.data, event.original)
+            return ItemKey(event.session_id, "message", event.message_id), content
+        case MessageDeleted():
+            return ItemKey(event.session_id, "message", event.message_id), None
+        case FactPinned():
+            return ItemKey(event.session_id, "fact", event.fact_id), event.text
+        case FactUnpinned():
+            return ItemKey(event.session_id, "fact", event.fact_id), None
+        case RecordPut() if event.value:
+            return ItemKey(event.session_id, "record", event.name), (event.value, event.paths, event.expires_at_ms)
+        case RecordDeleted():
+            return ItemKey(event.session_id, "record", event.name), None
+        case _:
+            return None, None
