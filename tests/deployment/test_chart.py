@@ -18,6 +18,10 @@ from tools.manifests import CHART, render_manifests  # noqa: E402
 
 VERSIONS = ("1.25", "1.33")
 
+UPLOAD: Mapping[str, Any] = {
+    "backup": {"upload": {"path": "backups/cell-a", "secret": "s3", "endpoint": "http://s3:8333"}}
+}
+
 FULL: Mapping[str, Any] = {
     "replicas": 5,
     "hosts": ["memory.example.com"],
@@ -48,7 +52,7 @@ def test_manifests_equal_the_rendered_chart() -> None:
     assert MANIFESTS.read_text() == render_manifests(), "run: make charts ARGS=--write"
 
 
-@pytest.mark.parametrize("values", [{}, FULL], ids=["defaults", "everything set"])
+@pytest.mark.parametrize("values", [{}, FULL, UPLOAD], ids=["defaults", "everything set", "upload"])
 @pytest.mark.parametrize("version", VERSIONS)
 def test_rendered_chart_matches_kubernetes_schemas(values: Mapping[str, Any], version: str) -> None:
     objects = list(render_chart(values))
@@ -56,7 +60,7 @@ def test_rendered_chart_matches_kubernetes_schemas(values: Mapping[str, Any], ve
     for one in objects:
         if not one["apiVersion"].startswith("monitoring."):  # of the Prometheus Operator
             kubernetes_validate.validate(one, version, strict=True)
-    assert len(objects) == (11 if values else 8)
+    assert len(objects) == (11 if values is FULL else 8)
 
 
 def test_chart_values_reach_the_nodes() -> None:
@@ -137,6 +141,22 @@ def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:
     assert backup_command.endswith(" --encrypt-to /tmp/public-keys /backups")
 
 
+def test_the_upload_follows_the_backup_and_gets_only_the_credentials_of_the_storage() -> None:
+    """`make drill-cells` runs both commands against an S3 server."""
+    [job] = [one for one in render_chart({**UPLOAD, "settingsSecret": "keys"}) if one["kind"] == "CronJob"]
+    pod = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    [backup], [upload] = pod["initContainers"], pod["containers"]
+    settings = {one["name"]: one.get("value") for one in upload["env"]}
+
+    assert backup == container_of("CronJob", {"settingsSecret": "keys"})
+    assert [one["valueFrom"]["secretKeyRef"] for one in upload["env"] if "valueFrom" in one] == [
+        {"name": "s3", "key": "AWS_ACCESS_KEY_ID"},
+        {"name": "s3", "key": "AWS_SECRET_ACCESS_KEY"},
+    ]
+    assert (settings["BACKUP_PATH"], settings["RCLONE_S3_PROVIDER"]) == ("backups/cell-a", "Other")
+    assert {"name": "backups", "mountPath": "/backups", "readOnly": True} in upload["volumeMounts"]
+
+
 @pytest.mark.parametrize(
     ("values", "named"),
     [
@@ -144,6 +164,8 @@ def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:
         ({"settings": {"NODE_ID": "7"}}, "NODE_ID"),
         ({"replica": 3}, "replica"),
         ({"backup": {"keepDays": 0}}, "keepDays"),
+        ({"backup": {"upload": {"path": "backups/a"}}}, "backup.upload.secret"),
+        ({"backup": {"upload": {"path": "s3://backups", "secret": "s3"}}}, "path"),
         ({"backup": {"encryptTo": ["age1x; rm -r /backups"]}}, "encryptTo"),
     ],
 )

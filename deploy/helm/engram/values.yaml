@@ -54,6 +54,18 @@ backup:
   keySecret: ""
   size: 20Gi
   className: ""
+  # Copy each backup to S3-compatible storage with rclone, and delete it there after keepDays, too: docs/scaling.md.
+  upload:
+    # An existing bucket, and a prefix that no other cluster uses: backups/cell-a. Empty: no upload.
+    path: ""
+    # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    secret: ""
+    # The URL of the storage. Empty: Amazon's.
+    endpoint: ""
+    region: us-east-1
+    # As rclone names them. Empty: AWS, or Other with an endpoint.
+    provider: ""
+    image: rclone/rclone:1.73.3
 
 # A ServiceMonitor and the alert rules, for clusters with the Prometheus Operator.
 monitoring:

@@ -1,4 +1,6 @@
 {{- if .Values.backup.enabled }}
+{{- /* `helm upgrade --reuse-values` keeps the defaults of the earlier chart, which has no `upload`. */}}
+{{- $upload := .Values.backup.upload | default dict }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -23,7 +25,8 @@ spec:
           {{- with .Values.imagePullSecrets }}
           imagePullSecrets: {{- toYaml . | nindent 12 }}
           {{- end }}
-          containers:
+          {{- /* The upload starts only after the backup has succeeded. */}}
+          {{ if $upload.path }}initContainers{{ else }}containers{{ end }}:
             - name: backup
               image: {{ include "engram.image" . }}
               imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -44,6 +47,37 @@ spec:
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: tmp, mountPath: /tmp}
+          {{- with $upload }}
+          {{- if .path }}
+          containers:
+            - name: upload
+              image: {{ .image }}
+              # Only checked backups have these names, and an object appears when all of it has arrived. Old objects go after that.
+              command:
+                - sh
+                - -ec
+                - |
+                  set -- --include '/engram-*Z.{backup,backup.age}' --verbose
+                  rclone copy "$@" --immutable --checksum --max-age {{ $.Values.backup.keepDays }}d /backups ":s3:$BACKUP_PATH"
+                  rclone delete "$@" --min-age {{ $.Values.backup.keepDays }}d ":s3:$BACKUP_PATH"
+              env:
+                - {name: BACKUP_PATH, value: {{ .path | quote }}}
+                - {name: RCLONE_CONFIG, value: /dev/null}
+                - {name: RCLONE_S3_PROVIDER, value: {{ .provider | default (ternary "Other" "AWS" (ne .endpoint "")) | quote }}}
+                - {name: RCLONE_S3_ENDPOINT, value: {{ .endpoint | quote }}}
+                - {name: RCLONE_S3_REGION, value: {{ .region | quote }}}
+                - {name: RCLONE_S3_NO_CHECK_BUCKET, value: "true"}
+                {{- $secret := required "backup.upload.path needs backup.upload.secret, with the credentials" .secret }}
+                - name: RCLONE_S3_ACCESS_KEY_ID
+                  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: AWS_ACCESS_KEY_ID}}
+                - name: RCLONE_S3_SECRET_ACCESS_KEY
+                  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: AWS_SECRET_ACCESS_KEY}}
+              securityContext: {{- include "engram.confined" $ | nindent 16 }}
+              volumeMounts:
+                - {name: backups, mountPath: /backups, readOnly: true}
+                - {name: tmp, mountPath: /tmp}
+          {{- end }}
+          {{- end }}
           volumes:
             - name: backups
               persistentVolumeClaim: {claimName: {{ include "engram.name" . }}-backups}
