@@ -26,6 +26,7 @@
 # make drill-projections lose, break and put back Redis, LanceDB and the read models under load: ROUNDS=30 SEED=7
 # make drill            hurt a cluster under load in every way that it has to stand, and plot how soon it writes again
 # make drill-upgrade    upgrade clusters of the released version under load: ROUNDS=10 SEED=7; UPGRADE_FROM=81004bc
+# make drill-cells      two clusters behind nginx, with S3: move users under kills, back up, restore, read with DuckDB (docs/scaling.md)
 # make cluster          three nodes in containers: build, form the cluster, verify it, take it down (needs Docker)
 # make bench            measure, and write benchmarks/results/
 # make peers            keep and find notes beside LangGraph's SqliteStore and mem0, in an environment of their own
@@ -58,7 +59,7 @@ export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
 .PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
-	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade cluster bench peers recall quality pins clean
+	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality pins clean
 
 help:
 	@sed -n '3,/^$$/s/^# //p' Makefile
@@ -96,7 +97,7 @@ $(VENV)/bench.stamp: requirements/bench.txt $(VENV)/dev.stamp
 
 # Environments for tools and frameworks that are large, or need other versions: each sees what $(VENV) has, and has its own besides.
 # OpenTelemetry has no `__init__.py`, so that its modules of two versions would be mixed.
-ENVIRONMENTS := frameworks peers charts browser typescript audit
+ENVIRONMENTS := frameworks peers charts browser typescript audit cells
 $(ENVIRONMENTS:%=$(VENV)/%.stamp): $(VENV)/%.stamp: requirements/%.txt $(VENV)/dev.stamp
 	@echo 'installing requirements/$*.txt: up to a minute' >&2
 	@rm -rf $(VENV)/$* && $(BIN)/python -m venv --without-pip $(VENV)/$*
@@ -245,6 +246,9 @@ drill: $(VENV)/bench.stamp
 drill-upgrade: ROUNDS = 1
 drill-upgrade: $(VENV)/dev.stamp
 	$(BIN)/python -m tests.cluster.upgrade_drill --rounds $(ROUNDS) $(if $(filter-out file,$(origin SEED)),--seed $(SEED)) $(ARGS)
+
+drill-cells: $(VENV)/cells.stamp
+	scripts/with-cell-programs.sh $(VENV)/cell-programs $(VENV)/cells/bin/python -m tests.cells.drill $(ARGS)
 
 cluster:
 	@scripts/cluster-try.sh

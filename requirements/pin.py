@@ -88,6 +88,8 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         typescript = _install_and_freeze(_create_venv(folder), groups["typescript"])
     with tempfile.TemporaryDirectory() as folder:
         audit = _install_and_freeze(_create_venv(folder), groups["audit"])
+    with tempfile.TemporaryDirectory() as folder:
+        cells = _install_and_freeze(_create_venv(folder), [*groups["cells"], *runtime])
     return {
         "runtime": runtime,
         "build": [pin for pin in build if pin not in runtime],
@@ -95,6 +97,7 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         "bench": [pin for pin in bench if pin not in dev],
         "charts": [pin for pin in charts if pin not in dev],
         "browser": [pin for pin in browser if pin not in {*charts, *dev}],
+        "cells": [pin for pin in cells if pin not in dev],
         "typescript": typescript,
         "audit": [pin for pin in audit if pin not in dev],
         "frameworks": [pin for pin in frameworks if pin not in bench],
