@@ -197,18 +197,21 @@ class BuiltinEmbedder:
         tokenized by itself is never cached, and its text is tokenized as a whole.
         """
         word_cache = self._word_cache
-        words_per_text = [_split_words(text) for text in texts]
+        token_ids: list[PackedTokenIds] = []
+        incomplete: dict[int, Sequence[str]] = {}
         uncached_words: set[str] = set()
-        for (
-            words
-        ) in words_per_text:  # one by one: no other thread runs while a set is made of all words of a long batch
-            uncached_words.update(filterfalse(word_cache.__contains__, words))
+        for row, text in enumerate(texts):
+            words = _split_words(text)
+            try:
+                token_ids.append(b"".join(map(word_cache.__getitem__, words)) if text else b"")
+            except KeyError:
+                token_ids.append(b"")
+                incomplete[row] = words
+                uncached_words.update(filterfalse(word_cache.__contains__, words))
         if uncached_words:
             self._cache_words(word_cache, uncached_words)
-        token_ids = [
-            self._tokenize_from_cache(word_cache, text, words)
-            for text, words in zip(texts, words_per_text, strict=True)
-        ]
+        for row, words in incomplete.items():
+            token_ids[row] = self._tokenize_from_cache(word_cache, texts[row], words)
         if len(word_cache) > CACHED_WORDS_MAX:
             self._word_cache = {}  # a new one: another thread may be looking words up in the old one
         return token_ids
@@ -234,8 +237,6 @@ class BuiltinEmbedder:
     def _tokenize_from_cache(
         self, word_cache: Mapping[str, PackedTokenIds], text: str, words: Sequence[str]
     ) -> PackedTokenIds:
-        if not text:
-            return b""
         try:
             return b"".join(map(word_cache.__getitem__, words))
         except KeyError:

@@ -138,6 +138,9 @@ class Metrics:
         self._read_state: Callable[[], Awaitable[NodeState]] | None = None
         for name, declared in get_annotations(Metrics).items():
             setattr(self, name, _create_instrument(f"engram_{name}", declared, self.registry))
+        # `labels` validates and locks at each call, and these are needed for every write.
+        self._messages_added_by_role = cache(self.memory_messages_added_total.labels)
+        self._embedding_duration_by_model = cache(self.memory_embedding_duration_seconds.labels)
         self._failures: Mapping[str, int] = {}
         """Values at the last scrape."""
         self.build_info = Info("engram_build", "Versions of engram and Python.", registry=self.registry)
@@ -175,7 +178,7 @@ class Metrics:
 
     def count_messages_added(self, role: str, count: int) -> None:
         """Count messages that were accepted; duplicates are not."""
-        self.memory_messages_added_total.labels(role).inc(count)
+        self._messages_added_by_role(role).inc(count)
 
     def observe_search_stage(self, stage: str, seconds: float) -> None:
         """Note one stage of one search; the stage `rank` is also the vector search in the recall index."""
@@ -186,7 +189,7 @@ class Metrics:
 
     def observe_embedding(self, model: str, seconds: float) -> None:
         """Count a call of the embedder."""
-        self.memory_embedding_duration_seconds.labels(model).observe(seconds, current_exemplar())
+        self._embedding_duration_by_model(model).observe(seconds, current_exemplar())
         record_stage("embed", seconds)
 
     def count_abandoned_work(self, work: str) -> None:
