@@ -99,7 +99,7 @@ class ServerProcess:
         """The server's standard output and error so far."""
         return self._log_path.read_text(errors="replace") if self._log_path.exists() else ""
 
-    def start(self) -> float:
+    def start(self, *, within_s: float = START_S_MAX) -> float:
         """Start the server, and return the seconds it took to become ready.
 
         Raises:
@@ -110,11 +110,11 @@ class ServerProcess:
         while not self._is_ready():
             if self._ended(POLL_S):
                 raise ServerDiedError(f"exit code {self._process.returncode}:\n{log_tail(self.log)}")
-            if time.perf_counter() - started_s > START_S_MAX:
+            if time.perf_counter() - started_s > within_s:
                 self._process.send_signal(signal.SIGUSR1)  # its threads say where they stand
                 self._ended(POLL_S)
                 self.kill()
-                raise ServerDiedError(f"not ready within {START_S_MAX:g} s:\n{log_tail(self.log)}")
+                raise ServerDiedError(f"not ready within {within_s:g} s:\n{log_tail(self.log)}")
         return time.perf_counter() - started_s
 
     def start_and_kill(self, after_s: float) -> None:

@@ -1,8 +1,9 @@
-"""The processor time of a server, and how often its threads waited."""
+"""The processor time of a server, how often its threads waited, and what it wrote."""
 
 import ctypes
 import os
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -41,9 +42,23 @@ def wait_idle(server: ServerProcess, *, seconds_max: float = IDLE_S_MAX) -> None
 
 def _group_cpu_time_s(leader: int) -> float:
     """Return the processor time of a server and the processes that it started, without those that have ended."""
-    total_s = 0.0
+    return _sum_over_group(leader, cpu_time_s)
+
+
+def group_written_bytes(leader: int) -> float:
+    """Return the bytes that a server and the processes that it started have written to files, whether flushed yet or not."""
+
+    def read_written_bytes(pid: int) -> float:
+        fields = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+        return int(fields["write_bytes"])
+
+    return _sum_over_group(leader, read_written_bytes)
+
+
+def _sum_over_group(leader: int, read: Callable[[int], float]) -> float:
+    total = 0.0
     for entry in Path("/proc").iterdir():
         with suppress(OSError):  # it has just ended
             if entry.name.isdecimal() and os.getpgid(int(entry.name)) == leader:
-                total_s += cpu_time_s(int(entry.name))
-    return total_s
+                total += read(int(entry.name))
+    return total
