@@ -200,6 +200,7 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.speed.bench_keys --quick
 	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick
 	$(BIN)/python -m benchmarks.speed.bench_learning --quick
+	$(BIN)/python -m benchmarks.scale.bench_many_users --quick
 
 coverage: $(VENV)/dev.stamp
 	THOROUGH=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) tests --cov $(ARGS)
