@@ -4,6 +4,8 @@ import random
 from pathlib import Path
 from typing import Any
 
+from tests.projections.index_files import dictionary_has_word
+
 MESSAGES = 40
 
 
@@ -20,11 +22,11 @@ class Subject:
 
 
 def find_marker_locations(folder: Path, marker: str) -> set[str]:
-    """Return the top-level folders and files in `folder` that contain `marker`."""
+    """Return the top-level folders and files in `folder` that contain `marker`, also as a word of a full-text index."""
     locations = set()
     for path in folder.rglob("*"):
         try:
-            if path.is_file() and marker.encode() in path.read_bytes():
+            if path.is_file() and (marker.encode() in path.read_bytes() or dictionary_has_word(path, marker)):
                 locations.add(path.relative_to(folder).parts[0])
         except FileNotFoundError:  # LanceDB has just removed it
             continue

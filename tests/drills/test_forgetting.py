@@ -14,6 +14,7 @@ import pytest
 
 from engram.cli import main
 from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
+from tests.projections.index_files import index_files_with
 from tests.server_process import ServerProcess
 
 OTHERS = 300
@@ -131,6 +132,32 @@ def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: 
     assert node.server.stop() == 0
     assert node.find_marker_locations(doomed.marker) == set()
     assert node.find_marker_locations(survivor.marker) >= {"raft", "projections.db", "lancedb"}
+
+
+@pytest.mark.drill
+def test_a_deleted_session_is_in_no_file_of_an_index(node: Node, doomed: Subject, survivor: Subject) -> None:
+    node.hear(doomed)
+    node.hear(survivor)
+    for number in range(40):  # enough for a segment
+        messages = [{"role": "user", "content": f"Parcel {number} {each}"} for each in range(500)]
+        node.request("POST", f"/sessions/other{number}/messages", {"messages": messages})
+    wait_until_indexed(node, doomed)
+    old_files = set(node.data.glob("lancedb/*/_indices/*/*.*"))
+
+    node.request("DELETE", f"/sessions/{doomed.session_id}")
+    node.wait_for_long_term(doomed.marker, is_present=False)
+    wait_until_indexed(node, survivor)
+
+    assert node.server.stop() == 0
+    assert node.find_marker_locations(doomed.marker) == set()
+    assert not [path for path in old_files if path.exists()], "the codes of its vectors were in these"
+
+
+def wait_until_indexed(node: Node, subject: Subject) -> None:
+    deadline_s = time.perf_counter() + 2 * LONG_TERM_S_MAX
+    while not index_files_with(node.data, subject.marker) or "to index" in str(node.request("GET", "/ready")):
+        assert time.perf_counter() < deadline_s, node.request("GET", "/ready")
+        node.server.leave_alone()
 
 
 @pytest.mark.drill

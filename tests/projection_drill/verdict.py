@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from engram.projections.lance.lazy_import import import_lancedb
+import lancedb
+
 from engram.projections.primary.store import PrimaryStore
 from tests.projection_drill.context import DrillContext, NodeProcess, copy_files, run_in_thread
 from tests.projection_drill.expectations import ExpectedSession, check_facts, check_messages
@@ -20,7 +21,6 @@ from tests.projection_drill.readings import (
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
-lancedb, _ = import_lancedb()
 EXAMPLES_MAX = 5
 """The most problems of one kind that are reported."""
 ROWS_READ = 4096

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+import lancedb
 import msgspec
 
 from engram.events import Event, RecordPut
 from engram.projections.lance.document_feed import STABLE_AFTER_MS, DocumentFeed
-from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.documents.lance_fields import build_search_fields
 from engram.session_ids import namespace_session_id
@@ -74,7 +74,6 @@ class DocumentHarness:
 
 
 def read_document_rows(folder: Path) -> list[dict[str, Any]] | None:
-    lancedb, _ = import_lancedb()
     connection = lancedb.connect(str(folder / "lancedb"))
     if "documents" not in connection.list_tables().tables:
         return None

@@ -10,6 +10,7 @@ from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddedRow
 from engram.projections.primary.store import PrimaryStore
+from tests.projections.index_files import dictionary_has_word
 
 MODEL = "model-a"
 DIMENSION = 8
@@ -86,12 +87,13 @@ def store_at(folder: Path, *, model: str = MODEL, dimension: int = DIMENSION) ->
 
 
 def files_with(folder: Path, marker: str) -> list[Path]:
-    """Return the files below `folder` that hold `marker`, in their contents or in their names."""
+    """Return the files below `folder` that hold `marker`, in their contents, in their names or as a word of an index."""
     marker_bytes = marker.encode()
     return [
         path
         for path in sorted(folder.rglob("*"))
-        if marker in path.name or (path.is_file() and marker_bytes in path.read_bytes())
+        if marker in path.name
+        or (path.is_file() and (marker_bytes in path.read_bytes() or dictionary_has_word(path, marker)))
     ]
 
 

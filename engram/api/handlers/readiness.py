@@ -115,6 +115,8 @@ def learning_status(worker: LearningWorker | None) -> Sequence[DependencyStatus]
 def lancedb_status(status: LanceStatus) -> DependencyStatus:
     """Return the state of LanceDB; no request needs it."""
     detail = f"vectors up to entry {status.cursor}, {status.lag_rows} rows behind" if status.ready else "not open yet"
+    if status.ready and status.rows_to_index:
+        detail += f", {status.rows_to_index} rows to index"
     if status.last_error is not None:  # LanceDB's own message can name buckets and addresses: it is only in the log
         detail = f"failed to {status.last_error.partition(':')[0]}, trying again: the log has the reason"
     return DependencyStatus("lancedb", ready=status.ready, detail=detail, required=False)

@@ -111,9 +111,11 @@ class NeighboursStub:
         self.space = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
         """The vector space of the store; the frontend sets it when the main process reports a change."""
 
-    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
+    async def search_nearest(
+        self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
+    ) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer."""
-        return await self._channel.call(NEAREST, (vector, scope, k))
+        return await self._channel.call(NEAREST, (vector, scope, k, text))
 
 
 class QueryVectorsStub(QueryEmbedder):

@@ -106,13 +106,15 @@ class FeedsClient:
         finally:
             self._waiting_erasures -= 1
 
-    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
+    async def search_nearest(
+        self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
+    ) -> NearestChunks | None:
+        """Return the `k` chunks of `scope` nearest to `vector`, and `k` with words of `text`; None if the store cannot answer in time."""
         if self._channel is None or not self._status.lance.ready:
             return None
         try:
             async with asyncio.timeout(SEARCH_TIMEOUT_S):
-                return await self._channel.call(rpc_methods.NEAREST, (vector, scope, k))
+                return await self._channel.call(rpc_methods.NEAREST, (vector, scope, k, text))
         except (TimeoutError, TimedOutError):
             return None
 

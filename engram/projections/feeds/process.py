@@ -5,6 +5,7 @@ import errno
 import fcntl
 import logging
 import os
+import shutil
 import socket
 from collections.abc import Sequence
 from functools import partial
@@ -36,6 +37,9 @@ REPORT_S: Final = 0.2
 LOCK_RETRY_S: Final = 0.05
 """How often the lock of the data folder is retried while another process holds it."""
 
+TEMPORARY_FOLDERS: Final = ".tmp??????"
+"""The names of Lance's temporary folders. While it builds an index, they have the codes of vectors."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -46,6 +50,8 @@ async def serve(sockets: Sequence[socket.socket], describe: SearchDataBuilder) -
     [sock] = sockets
 
     async def begin(plan: FeedsConfig) -> None:
+        # No other thread runs yet. In the data folder, what a killed process leaves is found again, and removed.
+        os.environ["TMPDIR"] = plan.data_dir
         feeds = await _FeedsProcess.create(plan, channel, describe)
         channel.add_handlers(feeds.rpc_handlers())
         channel.start_background_task(feeds.run())
@@ -87,6 +93,7 @@ class _FeedsProcess:
     async def run(self) -> None:
         """Feed LanceDB and take digests, until cancelled."""
         await _lock_data_folder(Path(self._plan.data_dir))
+        await asyncio.to_thread(_remove_temporary_folders, Path(self._plan.data_dir))
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._store.poll_applied_index())
             tasks.create_task(self._feed.run())
@@ -175,6 +182,11 @@ class _MetricsForwarder:
 
     def _forward(self, name: str, *values: float | str) -> None:
         self._channel.notify(rpc_methods.MEASUREMENT, (name, list(values)))
+
+
+def _remove_temporary_folders(data_dir: Path) -> None:
+    for folder in data_dir.glob(TEMPORARY_FOLDERS):
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 async def _lock_data_folder(folder: Path) -> None:

@@ -55,7 +55,9 @@ BEGIN: Final = RpcMethod("begin", FeedsConfig, NoneType)
 """Answered when the process has opened the read models."""
 FORGET: Final = RpcMethod("forget", LanceErasure, NoneType)
 """Answered when it is done."""
-NEAREST: Final = RpcMethod("nearest", tuple[npt.NDArray[np.float32], SearchScope, int], optional_type(NearestChunks))
+NEAREST: Final = RpcMethod(
+    "nearest", tuple[npt.NDArray[np.float32], SearchScope, int, str], optional_type(NearestChunks)
+)
 """The arguments and result of `LongTermStore.search_nearest`. Frontend processes send the same request to the main process."""
 SWITCH_SPACE: Final = RpcMethod("become", EmbeddingSpace, NoneType)
 REFILL: Final = RpcMethod("refill", int, NoneType)

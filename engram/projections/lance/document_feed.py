@@ -67,6 +67,10 @@ class DocumentFeed:
         """Remove deleted documents from the table and from all of its files."""
         await self._table.forget(erasures)
 
+    async def optimize(self) -> None:
+        """Merge small files, split large ones, and drop old versions."""
+        await self._table.optimize()
+
     async def write_due_batch(self) -> int:
         """Copy a batch of stable documents if a poll is due; return the number of documents."""
         started_s = self._clock.monotonic_s()

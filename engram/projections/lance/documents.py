@@ -6,17 +6,14 @@ from all files also when they are replaced, so a deletion need not ask what olde
 
 import logging
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from engram.projections.lance import document_rows
 from engram.projections.lance.document_rows import SearchDataBuilder, StoredDocument
-from engram.projections.lance.removal import SWEEP_FAILED_MESSAGE, remove_rows, sweep_old_files
-from engram.projections.lance.rows import STORE_ID_KEY, LanceErasure, TableLocation
-from engram.projections.lance.store import VERSION_RETENTION, LanceError, LanceStore
+from engram.projections.lance.rows import STORE_ID_KEY, LanceErasure, TableLocation, find_erased_rows
+from engram.projections.lance.store import LanceStore
+from engram.projections.lance.table import LanceTable
 from engram.projections.primary.rows import DocumentRow, EmbeddingSpace
-
-REWRITE_COLUMN: Final = "version"
-"""A column to name when rows are rewritten as they are."""
 
 _log = logging.getLogger(__name__)
 
@@ -39,8 +36,7 @@ class DocumentTable:
         """`describe` returns the search data of documents; without it none can be written."""
         self._lance = lance
         self.describe = describe
-        self._table: Any = None
-        self._is_swept = False
+        self._table: LanceTable | None = None
         self.cursor = 0
         """The table has every document that was stable at this log index."""
 
@@ -71,8 +67,9 @@ class DocumentTable:
             await self._lance.run_with_location(lambda _: self._forget(erasures))
 
     async def optimize(self) -> None:
-        """Merge small files, and drop old versions; costs up to 10 us for each row."""
-        await self._lance.run_with_location(lambda _: self._table.optimize(cleanup_older_than=VERSION_RETENTION))
+        """Merge small files, split large ones, and drop old versions."""
+        if self._table is not None:
+            await self._lance.run_with_location(lambda _: self._optimize())
 
     async def clear(self) -> None:
         """Drop the table."""
@@ -81,67 +78,62 @@ class DocumentTable:
     async def count(self) -> int:
         """Return the number of documents."""
         return await self._lance.run_with_location(
-            lambda _: 0 if self._table is None else int(self._table.count_rows())
+            lambda _: 0 if self._table is None else int(self._table.dataset.count_rows())
         )
 
     async def read_range(self, after: int, up_to: int) -> list[StoredDocument]:
         """Return the rows with versions above `after`, up to and including `up_to`; scans that column of all rows."""
         where = f"version > {after} AND version <= {up_to}"
         return await self._lance.run_with_location(
-            lambda _: (
-                []
-                if self._table is None
-                else document_rows.from_arrow_table(self._table.search().where(where).to_arrow())
-            )
+            lambda _: [] if self._table is None else document_rows.from_arrow_table(self._table.read(where))
         )
 
     def _open(self, location: TableLocation, log_last_index: int) -> None:
         try:
             mismatch = self._open_existing(location)
         except Exception as error:
-            if not location.is_local:
+            if not location.database.is_local:
                 raise
             mismatch = f"is unreadable: {type(error).__name__}"
         if mismatch is None and self.cursor > log_last_index:
             mismatch = "belongs to another log"
         if mismatch is not None:
             _log.warning("the table of documents in the long-term store %s, rebuilding it", mismatch)
+        if mismatch is not None or (self._table is None and location.database.is_local):  # a crash may have left files
             self._drop_table(location)
 
     def _open_existing(self, location: TableLocation) -> str | None:
         self._close()
-        name = _table_name(location)
-        if name not in location.connection.list_tables().tables:
+        table = location.database.open_table(_table_name(location))
+        if table is None:
             return None
-        table = location.connection.open_table(name)
         if (mismatch := _describe_schema_mismatch(location, table.schema)) is not None:
             return mismatch
-        cursors = table.search().select(["cursor"]).to_arrow()["cursor"]
-        self._table, self.cursor = table, location.arrow.compute.max(cursors).as_py() or 0
+        cursors = table.select(["cursor"], None)["cursor"]
+        self._table, self.cursor = table, location.database.arrow.compute.max(cursors).as_py() or 0
         return None
 
     def _close(self) -> None:
         self._table = None
-        self._is_swept = False
         self.cursor = 0
 
     def _drop_table(self, location: TableLocation) -> None:
         self._close()
-        location.connection.drop_table(_table_name(location), ignore_missing=True)
+        location.database.drop_table(_table_name(location))
 
     def _add(self, location: TableLocation, rows: Sequence[DocumentRow], cursor: int) -> None:
         assert self.describe is not None, "writing documents requires `describe`"
         search_data = self.describe([row.record for row in rows])
         if self._table is None:
-            columns = document_rows.build_schema(location.arrow, search_data.space, location.store_id)
-            self._table = location.connection.create_table(_table_name(location), schema=columns)
+            columns = document_rows.build_schema(location.database.arrow, search_data.space, location.store_id)
+            self._table = location.database.create_table(_table_name(location), columns)
         elif _read_embedding_space(self._table.schema) != search_data.space:
             self._drop_table(location)  # the cursor is 0 again: the feed goes on from there
             return
         else:
-            self._remove_rows([version.row_id for version in self._find_stored_versions(rows)])
+            self._table.remove([version.row_id for version in self._find_stored_versions(rows)])
         stored = document_rows.to_stored_documents(rows, search_data)
-        self._table.add(document_rows.to_arrow_table(location.arrow, self._table.schema, stored, cursor))
+        self._table.append(document_rows.to_arrow_table(location.database.arrow, self._table.schema, stored, cursor))
         self.cursor = cursor
 
     def _find_outdated(self, rows: Sequence[DocumentRow], before_ms: int) -> list[DocumentRow]:
@@ -150,32 +142,24 @@ class DocumentTable:
 
     def _find_stored_versions(self, rows: Sequence[DocumentRow]) -> list[_StoredVersion]:
         """Return what the table has of some documents."""
-        query = (
-            self._table.search()
-            .where(document_rows.documents_filter(rows))
-            .select([*document_rows.KEY_COLUMNS, "updated_at"])
-        )
-        matches = query.with_row_id(True).to_arrow()  # noqa: FBT003  its only parameter
+        assert self._table is not None
+        matches = self._table.select([*document_rows.KEY_COLUMNS, "updated_at"], document_rows.documents_filter(rows))
         columns = [matches[name].to_pylist() for name in document_rows.KEY_COLUMNS]
         times = matches["updated_at"].cast("int64").to_pylist()
         identities = set(map(_document_identity, rows))
         versions = map(_StoredVersion, matches["_rowid"].to_pylist(), zip(*columns, strict=True), times)
         return [version for version in versions if version.identity in identities]
 
-    def _remove_rows(self, row_ids: Sequence[int]) -> None:
-        if row_ids:
-            remove_rows(self._table, row_ids, REWRITE_COLUMN)
-            self._is_swept = False
-
     def _forget(self, erasures: Sequence[LanceErasure]) -> None:
-        query = self._table.search().where(document_rows.erasures_filter(erasures)).select([REWRITE_COLUMN])
-        row_ids = query.with_row_id(True).to_arrow()["_rowid"].to_pylist()  # noqa: FBT003  its only parameter
-        if not row_ids and self._is_swept:
-            return
-        self._remove_rows(row_ids)
-        if not sweep_old_files(self._table):
-            raise LanceError(SWEEP_FAILED_MESSAGE)
-        self._is_swept = True
+        assert self._table is not None
+        self._table.drop_indexes()
+        self._table.remove(find_erased_rows(self._table, erasures, document_rows.erasures_filter(erasures)))
+        self._table.sweep()
+
+    def _optimize(self) -> None:
+        assert self._table is not None
+        self._table.compact()
+        self._table.drop_old_versions()
 
 
 def _document_identity(row: DocumentRow) -> tuple[str, str, str]:
@@ -198,7 +182,7 @@ def _describe_schema_mismatch(location: TableLocation, columns: Any) -> str | No
     if location.store_id is not None and metadata.get(STORE_ID_KEY) != location.store_id:
         return "belongs to another log"
     if not columns.equals(
-        document_rows.build_schema(location.arrow, _read_embedding_space(columns), location.store_id)
+        document_rows.build_schema(location.database.arrow, _read_embedding_space(columns), location.store_id)
     ):
         return "has other columns"
     return None

@@ -17,8 +17,10 @@ import numpy.typing as npt
 
 from engram.projections.lance.document_feed import DocumentFeed
 from engram.projections.lance.document_rows import SearchDataBuilder
+from engram.projections.lance.indexes import UNINDEXED_ROWS_MAX, LanceHit
 from engram.projections.lance.rows import LanceErasure, SearchScope
-from engram.projections.lance.store import LanceError, LanceHit, LanceStore
+from engram.projections.lance.store import LanceError, LanceStore
+from engram.projections.lance.table import VERSION_RETENTION
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.util.clock import Clock
@@ -27,18 +29,20 @@ ERASURES_MAX = 256
 """Erasures taken together: one sweep of the disk serves all of them. It also bounds those that wait here."""
 
 SEARCH_TIMEOUT_S = 2.0
-"""How long a search waits for the store, which may be merging files: 10 us for each of its rows."""
+"""How long a search waits for the store, which may be building an index, or be far away."""
 
 _log = logging.getLogger(__name__)
 
 
 class NearestChunks(NamedTuple):
-    """What the long-term store finds near a vector."""
+    """What the long-term store finds for a query."""
 
     hits: Sequence[LanceHit]
-    """Best first."""
+    """Near its vector, best first."""
     cursor: int
     """The search covered all vectors that were logged at or below this index."""
+    word_hits: Sequence[LanceHit] = ()
+    """With its words, best first."""
 
 
 class FeedOptions(NamedTuple):
@@ -52,7 +56,9 @@ class FeedOptions(NamedTuple):
     """Each write leaves a file, and a search opens them all: 3 ms with 5 of them, 60 ms with several hundred."""
     optimize_period_s: float = 30.0
     optimize_share: float = 0.05
-    """At most this part of the time goes into merging files, which costs more the larger the table is."""
+    """At most this part of the time goes into merging files, and as much into indexing while rows are written."""
+    idle_index_share: float = 0.5
+    """The part of the time for indexing while nothing is written, or if searches are about to leave rows out."""
     retry_s: float = 1.0
     retry_max_s: float = 60.0
 
@@ -69,6 +75,8 @@ class LanceStatus(NamedTuple):
     """The last error; None after the next success."""
     ready: bool
     """It is open, and nothing has failed since."""
+    rows_to_index: int = 0
+    """Rows that wait for the indexes. The last rows, too few for a segment, do not."""
 
 
 class LongTermStore(Protocol):
@@ -90,8 +98,10 @@ class LongTermStore(Protocol):
     ) -> None:
         """Erase what was logged of a message, or of a record, at or before `up_to_index`; return once it is gone from all files."""
 
-    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
+    async def search_nearest(
+        self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
+    ) -> NearestChunks | None:
+        """Return the `k` chunks of `scope` nearest to `vector`, and `k` with words of `text`; None if the store cannot answer in time."""
 
     def switch_space(self, space: EmbeddingSpace) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
@@ -107,7 +117,7 @@ class FeedObserver(Protocol):
         """Rows were written in one batch."""
 
     def optimized(self, seconds: float) -> None:
-        """Files were merged."""
+        """Files were merged, or a part was indexed."""
 
     def failed(self, operation: str) -> None:
         """LanceDB failed in `operation`."""
@@ -157,7 +167,9 @@ class LanceFeed:
         self._may_have_legacy_table = True
         self._adds_since_optimize = 0
         self._optimized_s = clock.monotonic_s()
-        self._optimize_took_s = 0.0
+        self._optimize_took_s = self._index_took_s = 0.0
+        self._indexed_s = clock.monotonic_s()
+        self._has_old_versions = False
         self._retry_s = self._options.retry_s
 
     @property
@@ -167,7 +179,10 @@ class LanceFeed:
 
     def status(self) -> LanceStatus:
         """Return its state."""
-        return LanceStatus(self._store.cursor, self._lag_rows, len(self._erasures), self._last_error, self._ready)
+        store = self._store
+        return LanceStatus(
+            store.cursor, self._lag_rows, len(self._erasures), self._last_error, self._ready, store.backlog.waiting_rows
+        )
 
     async def forget(
         self, session_id: str, tenant: str, message_id: str | None, up_to_index: int, record: str | None = None
@@ -182,14 +197,19 @@ class LanceFeed:
             self._wake.set()
             await done
 
-    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
+    async def search_nearest(
+        self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
+    ) -> NearestChunks | None:
+        """Return the `k` chunks of `scope` nearest to `vector`, and `k` with words of `text`; None if the store cannot answer in time."""
         if not self._ready or self._is_stopping or len(vector) != self._store.space.dimension:
             return None
-        cursor = self._store.cursor
+        cursor, backlog = self._store.cursor, self._store.backlog
+        if backlog.is_too_large_to_read and not backlog.has_segments:
+            return None
         try:
             async with asyncio.timeout(SEARCH_TIMEOUT_S):
-                return NearestChunks(await self._store.search(vector, scope, k), cursor)
+                hits = await self._store.search(vector, scope, k)
+                return NearestChunks(hits, cursor, await self._store.search_words(text, scope, k))
         except TimeoutError:
             return None
         except LanceError as error:
@@ -247,11 +267,13 @@ class LanceFeed:
         if self._may_have_legacy_table:
             await self._drop_legacy_table()
         await self._apply_queued_erasures()
+        cursor = self._store.cursor
         is_full = await self._write_messages()
         is_behind = await self._write_documents()
         if not (is_full or is_behind):
             self._is_refilling = self._must_clear
         await self._optimize_if_due()
+        await self._index_if_due(is_idle=self._store.cursor == cursor)
         self._last_error = None
         self._retry_s = self._options.retry_s
         if not (is_full or is_behind):
@@ -331,6 +353,8 @@ class LanceFeed:
             return
         started_s = self._clock.monotonic_s()
         await self._store.optimize()
+        await self._documents.optimize()
+        self._has_old_versions = self._adds_since_optimize > 0
         self._optimized_s = self._clock.monotonic_s()
         self._optimize_took_s = self._optimized_s - started_s
         self._adds_since_optimize = 0
@@ -339,9 +363,23 @@ class LanceFeed:
     def _is_optimize_due(self) -> bool:
         options = self._options
         idle_s = self._clock.monotonic_s() - self._optimized_s
-        if not self._adds_since_optimize or idle_s * options.optimize_share < self._optimize_took_s:
+        if idle_s * options.optimize_share < self._optimize_took_s:
             return False
+        if not self._adds_since_optimize:  # once more, for the files that the last merge replaced
+            return self._has_old_versions and idle_s > VERSION_RETENTION.total_seconds()
         return self._adds_since_optimize >= options.optimize_adds or idle_s >= options.optimize_period_s
+
+    async def _index_if_due(self, *, is_idle: bool) -> None:
+        """Index one part, if one is full and the last one was long enough ago. A failure counts as one of `optimize`."""
+        backlog, started_s = self._store.backlog, self._clock.monotonic_s()
+        is_urgent = is_idle or backlog.unindexed_rows > UNINDEXED_ROWS_MAX // 2
+        share = self._options.idle_index_share if is_urgent else self._options.optimize_share
+        if not backlog.parts or (started_s - self._indexed_s) * share < self._index_took_s:
+            return
+        self._indexed_s = started_s
+        await self._store.index_next_part()
+        self._index_took_s = self._clock.monotonic_s() - started_s
+        self._observer.optimized(self._index_took_s)
 
     async def _handle_failure(self, error: LanceError) -> None:
         self._ready = False

@@ -4,10 +4,11 @@ Values are written into filters as SQL literals, since LanceDB takes no paramete
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 import numpy as np
 
+from engram.projections.lance.table import Database, LanceTable, fragment_ids_of
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 
 FORMAT = "1"
@@ -17,14 +18,8 @@ STORE_ID_KEY = "engram.store"
 """In a table's metadata: the store id of the log that it follows. Tables of 0.1.0 do not have it."""
 
 UNCOMPRESSED = {"lance-encoding:compression": "none"}
-"""Metadata of a column that is not compressed. Compressing takes 5 of 8 us a row, and makes the files 15 % smaller."""
-
-FRAGMENT_BITS = 32
-"""A row id is the number of the row's fragment and, in this many lower bits, its offset in the fragment."""
-
-
-ORDINAL_CACHE_SESSIONS_MAX = 20_000
-"""Sessions that `HighestOrdinalCache` keeps: a few megabytes. An evicted one costs a query of the table."""
+"""Metadata of a column that is not compressed, so that a search of the files shows whether a text is gone. Compressing would save a tenth:
+Lance stores vectors as they are. They are float32, although half of that would do, because DuckDB refuses a table with float16."""
 
 TABLE: Final = "memories"
 
@@ -52,26 +47,35 @@ class StoredChunk(NamedTuple):
     vector: bytes
 
 
+class ColumnValues(NamedTuple):
+    """The condition that a column has one of some values."""
+
+    column: Literal["session_id", "agent_id", "user_id", "role", "name"]
+    values: Sequence[str]
+
+
 class SearchScope(NamedTuple):
-    """Where to search: everything of a tenant, or of some of its sessions, one agent or one user."""
+    """Where to search: the rows of a tenant that match every field that is set."""
 
     tenant: str
     session_ids: Collection[str] | None = None
     agent_id: str | None = None
     user_id: str | None = None
+    session_prefix: str | None = None
+    conditions: Sequence[ColumnValues] = ()
+    first_ms: int | None = None
+    last_ms: int | None = None
+    """The earliest and the latest time of a message."""
 
 
 class TableLocation(NamedTuple):
-    """The connection and naming through which a node's tables are reached."""
+    """The place and naming through which a node's tables are reached."""
 
-    connection: Any
-    arrow: Any
+    database: Database
     suffix: str
     """What the names of its tables end with; empty in the node's own data folder."""
     store_id: str | None
     """That of the log which feeds them; None: any."""
-    is_local: bool
-    """Whether the tables are on a local disk, so that a read error cannot be a network failure."""
 
 
 class LanceErasure(NamedTuple):
@@ -84,42 +88,6 @@ class LanceErasure(NamedTuple):
     up_to_index: int
     record: str | None = None
     """The name of a document; None: a message or the whole session."""
-
-
-class HighestOrdinalCache:
-    """Caches the highest stored ordinal of each recently written session.
-
-    A row up to that ordinal may belong to a message that is already in the table; a later one cannot.
-    """
-
-    def __init__(self) -> None:
-        self._highest: dict[tuple[str, str], int] = {}
-
-    def uncached_rows(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
-        """Return the rows of sessions that are not noted here."""
-        return [row for row in rows if (row.tenant, row.session_id) not in self._highest]
-
-    def load_from_table(self, rows: Iterable[EmbeddedRow], stored: Iterable[tuple[str, str, int]], lowest: int) -> None:
-        """Note what the table holds of the sessions of `rows`: `stored`, and nothing else from the ordinal `lowest` on."""
-        for row in rows:
-            self._highest.setdefault((row.tenant, row.session_id), lowest - 1)
-        for tenant, session_id, ordinal in stored:
-            if (tenant, session_id) in self._highest:
-                self._raise_ordinal((tenant, session_id), ordinal)
-
-    def possibly_stored_rows(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
-        """Return the rows whose messages may be in the table already."""
-        return [row for row in rows if row.ordinal <= self._highest[row.tenant, row.session_id]]
-
-    def record_written(self, rows: Iterable[EmbeddedRow]) -> None:
-        """Note that `rows` are in the table now. The sessions written longest ago are evicted."""
-        for row in rows:
-            self._raise_ordinal((row.tenant, row.session_id), row.ordinal)
-        while len(self._highest) > ORDINAL_CACHE_SESSIONS_MAX:
-            del self._highest[next(iter(self._highest))]
-
-    def _raise_ordinal(self, session: tuple[str, str], ordinal: int) -> None:
-        self._highest[session] = max(self._highest.pop(session, -1), ordinal)
 
 
 def build_schema(arrow: Any, space: EmbeddingSpace, store_id: str | None = None) -> Any:
@@ -235,6 +203,13 @@ def scope_filter(scope: SearchScope) -> str:
         parts.append(f"agent_id = {quote_sql_string(scope.agent_id)}")
     if scope.user_id is not None:
         parts.append(f"user_id = {quote_sql_string(scope.user_id)}")
+    if scope.session_prefix is not None:
+        parts.append(f"starts_with(session_id, {quote_sql_string(scope.session_prefix)})")
+    parts += [in_list_filter(*condition) for condition in scope.conditions]
+    if scope.first_ms is not None:
+        parts.append(f"CAST(`when` AS BIGINT) >= {scope.first_ms:d}")
+    if scope.last_ms is not None:
+        parts.append(f"CAST(`when` AS BIGINT) <= {scope.last_ms:d}")
     return " AND ".join(parts)
 
 
@@ -243,29 +218,16 @@ def erasures_filter(erasures: Iterable[LanceErasure]) -> str:
     return " OR ".join(f"({_erasure_filter(erasure)})" for erasure in erasures)
 
 
+def find_erased_rows(table: LanceTable, erasures: Collection[LanceErasure], where: str) -> list[int]:
+    """Return the ids of the rows that match `where`, the filter of `erasures`. It is slow, so only their sessions' fragments are asked."""
+    fragment_ids = fragment_ids_of(table.find_row_ids(sessions_filter(erasures))) if erasures else set()
+    return table.find_row_ids(where, fragment_ids) if fragment_ids else []
+
+
 def messages_filter(rows: Iterable[EmbeddedRow]) -> str:
     """Return a filter for all rows of the messages of `rows`, and of some messages with the same ids in other sessions."""
     rows = list(rows)
-    return f"{_sessions_filter(rows)} AND {in_list_filter('message_id', {row.message_id for row in rows})}"
-
-
-def min_ordinal_filter(rows: Collection[EmbeddedRow], lowest: int) -> str:
-    """Return the filter for the rows of the sessions of `rows` from the ordinal `lowest` on."""
-    return f"{_sessions_filter(rows)} AND ordinal >= {lowest}"
-
-
-def row_ids_filter(row_ids: Collection[int]) -> str:
-    """Return the filter for exactly these rows."""
-    return f"_rowid IN ({', '.join(map(str, row_ids))})"
-
-
-def same_fragment_filter(row_ids: Iterable[int]) -> str:
-    """Return the filter for every row of the fragments that hold one of these rows."""
-    fragments = sorted({row_id >> FRAGMENT_BITS for row_id in row_ids})
-    return " OR ".join(
-        f"(_rowid >= {fragment << FRAGMENT_BITS} AND _rowid < {(fragment + 1) << FRAGMENT_BITS})"
-        for fragment in fragments
-    )
+    return f"{sessions_filter(rows)} AND {in_list_filter('message_id', {row.message_id for row in rows})}"
 
 
 def _erasure_filter(erasure: LanceErasure) -> str:
@@ -279,7 +241,7 @@ def _erasure_filter(erasure: LanceErasure) -> str:
     return " AND ".join(parts)
 
 
-def _sessions_filter(rows: Collection[EmbeddedRow]) -> str:
+def sessions_filter(rows: Collection[EmbeddedRow] | Collection[LanceErasure]) -> str:
     """Return the filter for the sessions of `rows`; with several tenants, also for sessions with the same ids in another of them."""
     return f"{in_list_filter('tenant', {row.tenant for row in rows})} AND {in_list_filter('session_id', {row.session_id for row in rows})}"
 
@@ -295,12 +257,10 @@ def quote_sql_string(value: str) -> str:
     return "'" + value.replace("'", "''") + "'"
 
 
-def sample_legacy_table(connection: Any, arrow: Any) -> list[tuple[int, str, str, str]]:
+def sample_legacy_table(database: Database) -> list[tuple[int, str, str, str]]:
     """Return `SAMPLE_COLUMNS` of some rows of the table of 0.1.0; none if it does not exist, or if its metadata names its log."""
-    if TABLE not in connection.list_tables().tables:
+    table = database.open_table(TABLE)
+    if table is None or describe_schema_mismatch(database.arrow, table.schema) or STORE_ID_KEY in table.metadata:
         return []
-    table = connection.open_table(TABLE)
-    if describe_schema_mismatch(arrow, table.schema) or STORE_ID_KEY.encode() in table.schema.metadata:
-        return []
-    columns = table.search().select(list(SAMPLE_COLUMNS)).limit(SAMPLE_ROWS).to_arrow().to_pydict()
+    columns = table.dataset.to_table(columns=list(SAMPLE_COLUMNS), limit=SAMPLE_ROWS).to_pydict()
     return list(zip(*(columns[name] for name in SAMPLE_COLUMNS), strict=True))

@@ -1,68 +1,40 @@
-"""The long-term store: every message with its vectors in LanceDB, open to other tools. Only this package calls lancedb.
+"""The long-term store: every message with its vectors in LanceDB, open to other tools. Only this package calls Lance.
 
 It follows the primary store and can be dropped at any time. Its cursor is not stored separately: it is
 the highest `log_index` in the table. A batch is one commit of LanceDB, so rows and cursor cannot disagree, and
 a crash at any point neither loses nor doubles a row.
 
-Measured behaviour of LanceDB 0.40, and how it is handled here:
-
-* `optimize()` reads the whole table as long as it has less than a million rows: 10 us a row. The feed spaces the
-  calls by what they cost.
-* It drops deleted rows from disk only where they are more than a tenth of a fragment, or the fragment has small
-  neighbours. So an update first moves all other rows out of the fragments of what is deleted: then the delete removes
-  whole files.
-* Its reads buffer up to 2 GiB, and its threads keep what they freed: bounded in `lazy_import.py`.
-* Importing it takes more than a second and 120 MB, so that happens here, in the store's own thread, when it opens.
+Lance's reads buffer up to 2 GiB, and its threads keep what they freed: bounded in `lazy_import.py`. Importing it is slow, so that happens
+here, in the store's own thread, when it opens.
 """
 
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from functools import partial
+from typing import ParamSpec, TypeVar
 
 import numpy as np
 import numpy.typing as npt
 
 from engram.errors import ConfigError
+from engram.projections.lance import indexes
 from engram.projections.lance import rows as lance_rows
-from engram.projections.lance.lazy_import import import_lancedb
-from engram.projections.lance.removal import SWEEP_FAILED_MESSAGE, remove_rows, sweep_old_files
-from engram.projections.lance.rows import (
-    TABLE,
-    HighestOrdinalCache,
-    LanceErasure,
-    SearchScope,
-    StoredChunk,
-    TableLocation,
-    log_range_filter,
-    sample_legacy_table,
-)
+from engram.projections.lance.indexes import IndexBacklog, LanceHit
+from engram.projections.lance.lazy_import import import_lance
+from engram.projections.lance.rows import TABLE, LanceErasure, SearchScope, StoredChunk, TableLocation, log_range_filter
+from engram.projections.lance.table import Database, LanceTable
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 from engram.util.allocator import trim_memory
-
-INDEXED_COLUMN = "session_id"
-INDEX_NAME = "session_id_idx"
-
-INDEX_ROWS_MIN = 20_000
-"""In larger tables a scan for one session costs more than 5 ms; with the bitmap index it stays at 5 ms."""
-
-VERSION_RETENTION = timedelta(minutes=1)
-"""Other tools may still read an old version that they opened; the first `optimize` after this time deletes it."""
-
-ORDINAL_CACHE_COLUMNS = ("tenant", "session_id", "ordinal")
 
 TRIM_ROWS = 20_000
 """Freed memory is returned to the system after this many new rows: without that the process would take 60 MB more."""
 
 ERROR_CHARACTERS_MAX = 300
 
-CACHE_BYTES = 16 * 1024 * 1024
-"""Each of LanceDB's two caches, which would take gigabytes if there were enough rows; searches here are rare."""
-
 STOP_TIMEOUT_S = 1.0
-"""How long shutdown waits for LanceDB: merging a large table takes longer."""
+"""How long shutdown waits for LanceDB: splitting the table of an earlier version takes longer."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -72,17 +44,6 @@ _log = logging.getLogger(__name__)
 
 class LanceError(Exception):
     """The long-term store failed; opening it again and repeating the call is safe."""
-
-
-class LanceHit(NamedTuple):
-    """A chunk found by its vector."""
-
-    session_id: str
-    message_id: str
-    chunk: int
-    log_index: int
-    similarity: float
-    """Cosine, -1 to 1."""
 
 
 class LanceStore:
@@ -113,12 +74,13 @@ class LanceStore:
         self._accepts_other_space = accepts_other_space
         self.space = EmbeddingSpace(model, dimension)
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="engram-lance")
-        self._lancedb: Any = None
-        self._arrow: Any = None
-        self._connection: Any = None
-        self._table: Any = None
-        self._is_stopped = self._is_swept = False
-        self._highest_ordinals = HighestOrdinalCache()
+        self._database: Database | None = None
+        self._open_table: LanceTable | None = None
+        self._is_stopped = self._has_search_failed = False
+        self._highest_log_indexes: dict[int, int] = {}
+        """By the id of a fragment."""
+        self.backlog = IndexBacklog()
+        """What the indexes lack."""
         self._untrimmed_rows = 0
         self.cursor = 0
         """The table has every row whose vectors were logged at or below this index."""
@@ -148,17 +110,25 @@ class LanceStore:
         await self._run_in_thread(self._forget, erasures)
 
     async def optimize(self) -> None:
-        """Merge small files, drop old versions, bring the index up to date; costs up to 10 us for each row."""
+        """Merge small files, split large ones, and drop old versions."""
         await self._run_in_thread(self._optimize)
 
+    async def index_next_part(self) -> None:
+        """Index the first part of the backlog, if there is one."""
+        await self._run_in_thread(self._index_next_part)
+
     async def search(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> list[LanceHit]:
-        """Return the `k` chunks of `scope` nearest to `vector`, best first; exact, it compares every row."""
-        return await self._run_in_thread(self._search, vector, scope, k)
+        """Return the `k` chunks of `scope` nearest to `vector`, best first. Among indexed rows it may miss some."""
+        return await self._run_in_thread(self._search, partial(indexes.search_vectors, vector=vector), scope, k)
+
+    async def search_words(self, text: str, scope: SearchScope, k: int) -> list[LanceHit]:
+        """Return the `k` chunks of `scope` that match the words of `text` best, best first."""
+        return await self._run_in_thread(self._search, partial(indexes.search_words, text=text), scope, k)
 
     async def read_range(self, after: int, up_to: int) -> list[StoredChunk]:
         """Return the rows with log indexes above `after`, up to and including `up_to`; scans that column of all rows."""
         return await self._run_in_thread(
-            lambda: lance_rows.from_arrow_table(self._table.search().where(log_range_filter(after, up_to)).to_arrow())
+            lambda: lance_rows.from_arrow_table(self._table.read(log_range_filter(after, up_to)))
         )
 
     async def sample_legacy_table(self) -> list[tuple[int, str, str, str]]:
@@ -166,12 +136,12 @@ class LanceStore:
         return (
             []
             if self._table_name == TABLE
-            else await self._run_in_thread(lambda: sample_legacy_table(self._connection, self._arrow))
+            else await self._run_in_thread(lambda: lance_rows.sample_legacy_table(self._table.database))
         )
 
     async def drop_legacy_table(self) -> None:
         """Drop that table, if it is still there."""
-        await self._run_in_thread(lambda: self._connection.drop_table(TABLE, ignore_missing=True))
+        await self._run_in_thread(lambda: self._table.database.drop_table(TABLE))
 
     async def open_existing(self) -> str | None:
         """Open the existing table, and change nothing; return the reason if it cannot be read, else None."""
@@ -179,7 +149,7 @@ class LanceStore:
 
     async def count(self) -> int:
         """Return the number of rows."""
-        return await self._run_in_thread(lambda: int(self._table.count_rows()))
+        return await self._run_in_thread(lambda: int(self._table.dataset.count_rows()))
 
     async def run_with_location(self, work: Callable[[TableLocation], T]) -> T:
         """Call `work` with the location of this table, in the store's thread, and return its result. The store must be open."""
@@ -205,7 +175,7 @@ class LanceStore:
         either made or is made again. The import of the driver is not waited for: nothing is open before it ends.
         """
         self._is_stopped = True
-        if self._lancedb is not None:
+        if self._database is not None:
             try:
                 await asyncio.wait_for(self.close(), STOP_TIMEOUT_S)
             except TimeoutError:
@@ -216,54 +186,63 @@ class LanceStore:
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._thread, lambda: _call_wrapping_errors(function, *arguments, **options))
 
+    @property
+    def _table(self) -> LanceTable:
+        if self._open_table is None:
+            raise LanceError("the table is not open")
+        return self._open_table
+
     def _open(self, log_last_index: int) -> None:
-        self._connect()
-        if self._table_name not in self._connection.list_tables().tables:
-            self._create_table()
-            return
+        database = self._connect()
         try:
-            self._table = self._connection.open_table(self._table_name)
-            mismatch = lance_rows.describe_schema_mismatch(self._arrow, self._table.schema)
-            self.cursor = 0 if mismatch else self._highest_log_index()
+            self._open_table = database.open_table(self._table_name)
+            mismatch = self._open_table and lance_rows.describe_schema_mismatch(database.arrow, self._table.schema)
+            if self._open_table and not mismatch:
+                self._read_state()
         except Exception as error:
-            if not self._is_local():
+            if not database.is_local:
                 raise
             _log.warning("long-term store unreadable, rebuilding it", extra={"error": type(error).__name__})
             self._recreate_table()
             return
-        if mismatch is not None:
+        if mismatch:
             _log.warning("the table of the long-term store %s, rebuilding it", mismatch)
+        if mismatch or self._open_table is None:
             self._recreate_table()
-            return
-        self._check_log_and_space(log_last_index)
+        else:
+            self._check_log_and_space(log_last_index)
+
+    def _read_state(self) -> None:
+        """Find the cursor and the backlog. If a search failed on a local disk, an index may be damaged: all are built again."""
+        self.cursor = self._find_cursor()
+        is_suspect, self._has_search_failed = self._has_search_failed and self._table.database.is_local, False
+        self._table.drop_indexes(keep=() if is_suspect else indexes.INDEX_NAMES)
+        self.backlog = indexes.find_backlog(self._table)
 
     def _open_existing(self) -> str | None:
-        self._connect()
-        if self._table_name not in self._connection.list_tables().tables:
+        database = self._connect()
+        self._open_table = database.open_table(self._table_name)
+        if self._open_table is None:
             return "it has no table yet"
-        self._table = self._connection.open_table(self._table_name)
-        mismatch = lance_rows.describe_schema_mismatch(self._arrow, self._table.schema)
+        mismatch = lance_rows.describe_schema_mismatch(database.arrow, self._table.schema)
         if mismatch is not None:
             return f"its table {mismatch}"
-        metadata = self._metadata()
+        metadata = self._table.metadata
         stored_space = EmbeddingSpace(metadata["engram.model"], int(metadata["engram.dimension"]))
         if stored_space != self.space:
             return f"its vectors are of {stored_space.model}, {stored_space.dimension} dimensions"
-        self.cursor = self._highest_log_index()
+        self.cursor = self._find_cursor()
         return None
 
-    def _metadata(self) -> dict[str, str]:
-        return {key.decode(): value.decode() for key, value in (self._table.schema.metadata or {}).items()}
-
     def _check_log_and_space(self, log_last_index: int) -> None:
-        metadata = self._metadata()
+        metadata = self._table.metadata
         if self.cursor > log_last_index or not self._matches_store_id(metadata):
             _log.warning("long-term store belongs to another log, rebuilding it", extra={"cursor": self.cursor})
             self._recreate_table()
             return
         model, dimension = metadata["engram.model"], int(metadata["engram.dimension"])
         if (model, dimension) != self.space:
-            if self._table.count_rows() == 0:  # made before anything was written, and nothing can be lost
+            if self._table.dataset.count_rows() == 0:  # made before anything was written, and nothing can be lost
                 self._recreate_table()
                 return
             if self._accepts_other_space:
@@ -278,70 +257,68 @@ class LanceStore:
     def _matches_store_id(self, metadata: Mapping[str, str]) -> bool:
         return self._store_id is None or metadata.get(lance_rows.STORE_ID_KEY, self._store_id) == self._store_id
 
-    def _connect(self) -> None:
+    def _connect(self) -> Database:
         self._release_table()
         self._table_name = self._get_table_name()
-        self._lancedb, self._arrow = import_lancedb()
+        self._database = Database(self._uri, *import_lance())
         if self._is_stopped:
             raise LanceError("the node stopped meanwhile")
-        session = self._lancedb.Session(index_cache_size_bytes=CACHE_BYTES, metadata_cache_size_bytes=CACHE_BYTES)
-        self._connection = self._lancedb.connect(self._uri, session=session)
+        return self._database
 
     def _release_table(self) -> None:
-        self._table = self._connection = None
-        self._is_swept = False
-        self._highest_ordinals = HighestOrdinalCache()
+        self._open_table = None
+        self._highest_log_indexes = {}
+        self.backlog = IndexBacklog()
         self.cursor = 0
-
-    def _create_table(self) -> None:
-        columns = lance_rows.build_schema(self._arrow, self.space, self._store_id)
-        self._table = self._connection.create_table(self._table_name, schema=columns)
-        self._is_swept = True
 
     def _recreate_table(self) -> None:
-        self._table = None
-        self._highest_ordinals = HighestOrdinalCache()
-        self.cursor = 0
-        self._connection.drop_table(self._table_name)
-        self._create_table()
+        assert self._database is not None
+        self._release_table()
+        self._database.drop_table(self._table_name)
+        columns = lance_rows.build_schema(self._database.arrow, self.space, self._store_id)
+        self._open_table = self._database.create_table(self._table_name, columns)
 
     def _clear(self) -> None:
         self._connect()
-        if self._table_name in self._connection.list_tables().tables:
-            self._connection.drop_table(self._table_name)
-        self._create_table()
+        self._recreate_table()
 
     def _table_location(self) -> TableLocation:
-        suffix = self._table_name.removeprefix(TABLE)
-        return TableLocation(self._connection, self._arrow, suffix, self._store_id, self._is_local())
+        assert self._database is not None
+        return TableLocation(self._database, self._table_name.removeprefix(TABLE), self._store_id)
 
-    def _is_local(self) -> bool:
-        """Return whether the table is on a local disk, so that a read error cannot be a network failure."""
-        return "://" not in self._uri or self._uri.startswith("file:")
+    def _find_cursor(self) -> int:
+        return max(self._read_highest_log_indexes().values(), default=0)
 
-    def _highest_log_index(self) -> int:
-        column = self._table.search().select(["log_index"]).to_arrow()["log_index"]
-        return self._arrow.compute.max(column).as_py() or 0
+    def _read_highest_log_indexes(self) -> Mapping[int, int]:
+        """Return the highest log index of each fragment. That one column is read, once for each fragment."""
+        known, fragment_ids = self._highest_log_indexes, set(self._table.dataset.fragment_ids())
+        if unread := fragment_ids - known.keys():
+            known |= self._table.find_maxima("log_index", unread)
+        self._highest_log_indexes = {fragment_id: known.get(fragment_id, 0) for fragment_id in fragment_ids}
+        return self._highest_log_indexes
 
     def _add(self, rows: Sequence[EmbeddedRow]) -> None:
-        in_space = [row for row in rows if self.space.contains(row)]
-        if in_space:
-            self._remove_replaced_rows(in_space)
-            self._table.add(lance_rows.to_arrow_table(self._arrow, self._table.schema, in_space))
-            self._highest_ordinals.record_written(in_space)
+        if in_space := [row for row in rows if self.space.contains(row)]:
+            self._table.remove(self._find_replaced_rows(in_space))
+            self._table.append(lance_rows.to_arrow_table(self._table.database.arrow, self._table.schema, in_space))
+            self.backlog = indexes.find_backlog(self._table)
             self._trim_memory_if_due(len(in_space))
         self.cursor = rows[-1].log_index
 
-    def _remove_replaced_rows(self, rows: Sequence[EmbeddedRow]) -> None:
-        """Delete older rows of these messages, if any; most calls need no read."""
-        if uncached := self._highest_ordinals.uncached_rows(rows):
-            lowest = min(row.ordinal for row in uncached)
-            stored = self._select_columns(lance_rows.min_ordinal_filter(uncached, lowest), *ORDINAL_CACHE_COLUMNS)
-            self._highest_ordinals.load_from_table(
-                uncached, zip(*(stored[name] for name in ORDINAL_CACHE_COLUMNS), strict=True), lowest
-            )
-        if possibly_stored := self._highest_ordinals.possibly_stored_rows(rows):
-            self._remove_rows(self._find_message_row_ids(possibly_stored))
+    def _find_replaced_rows(self, rows: Sequence[EmbeddedRow]) -> list[int]:
+        """Return the ids of older rows of these messages. None is older than its message, so most calls read nothing, or the last files."""
+        rows = [row for row in rows if row.message_index <= self.cursor]
+        if not rows:
+            return []
+        oldest = min(row.message_index for row in rows)
+        fragment_ids = [each for each, highest in self._read_highest_log_indexes().items() if highest >= oldest]
+        if not fragment_ids:
+            return []
+        columns = ("tenant", "session_id", "message_id")
+        stored = self._table.select(columns, lance_rows.messages_filter(rows), fragment_ids).to_pydict()
+        message_keys = {(row.tenant, row.session_id, row.message_id) for row in rows}
+        keys = zip(*(stored[name] for name in columns), strict=True)
+        return [row_id for key, row_id in zip(keys, stored["_rowid"], strict=True) if key in message_keys]
 
     def _trim_memory_if_due(self, rows: int) -> None:
         self._untrimmed_rows += rows
@@ -349,57 +326,29 @@ class LanceStore:
             self._untrimmed_rows = 0
             trim_memory()
 
-    def _find_message_row_ids(self, rows: Sequence[EmbeddedRow]) -> list[int]:
-        message_keys = {(row.tenant, row.session_id, row.message_id) for row in rows}
-        stored = self._select_columns(lance_rows.messages_filter(rows), "tenant", "session_id", "message_id")
-        keys = zip(stored["tenant"], stored["session_id"], stored["message_id"], strict=True)
-        return [row_id for key, row_id in zip(keys, stored["_rowid"], strict=True) if key in message_keys]
-
-    def _select_columns(self, where: str, *columns: str) -> dict[str, list[Any]]:
-        query = self._table.search().where(where).select(list(columns)).with_row_id(True)  # noqa: FBT003  its only parameter
-        return query.to_arrow().to_pydict()  # type: ignore[no-any-return]
-
-    def _remove_rows(self, row_ids: Sequence[int]) -> None:
-        if row_ids:
-            remove_rows(self._table, row_ids, "chunk")
-            self._is_swept = False
-
     def _forget(self, erasures: Sequence[LanceErasure]) -> None:
         erasures = [erasure for erasure in erasures if erasure.record is None]
-        row_ids = self._select_columns(lance_rows.erasures_filter(erasures), "chunk")["_rowid"] if erasures else []
-        if not row_ids and self._is_swept:
-            return
-        if self._is_indexed():
-            self._table.drop_index(INDEX_NAME)
-        self._remove_rows(row_ids)
-        self._sweep_old_files()
-        self._create_index_if_large()
-
-    def _sweep_old_files(self) -> None:
-        if not sweep_old_files(self._table):
-            raise LanceError(SWEEP_FAILED_MESSAGE)
-        self._is_swept = True
+        self._table.remove(lance_rows.find_erased_rows(self._table, erasures, lance_rows.erasures_filter(erasures)))
+        self._table.sweep()
+        self.backlog = indexes.find_backlog(self._table)
 
     def _optimize(self) -> None:
-        self._create_index_if_large()
-        self._table.optimize(cleanup_older_than=VERSION_RETENTION)
-        trim_memory()
+        self._table.compact()
+        self._table.drop_old_versions()
+        self.backlog = indexes.find_backlog(self._table)
 
-    def _create_index_if_large(self) -> None:
-        if not self._is_indexed() and self._table.count_rows() >= INDEX_ROWS_MIN:
-            self._table.create_index(INDEXED_COLUMN, config=self._lancedb.index.Bitmap(), name=INDEX_NAME)
+    def _index_next_part(self) -> None:
+        if self.backlog.parts:
+            indexes.index_part(self._table, self.backlog.parts[0])
+            self.backlog = indexes.find_backlog(self._table)
+            trim_memory()
 
-    def _is_indexed(self) -> bool:
-        return any(index.name == INDEX_NAME for index in self._table.list_indices())
-
-    def _search(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> list[LanceHit]:
-        columns = ["session_id", "message_id", "chunk", "log_index"]
-        query = self._table.search(vector, vector_column_name="vector").distance_type("cosine")
-        filtered = query.where(lance_rows.scope_filter(scope), prefilter=True).limit(k).select([*columns, "_distance"])
-        return [
-            LanceHit(hit["session_id"], hit["message_id"], hit["chunk"], hit["log_index"], 1.0 - hit["_distance"])
-            for hit in filtered.to_arrow().to_pylist()
-        ]
+    def _search(self, search: Callable[..., list[LanceHit]], scope: SearchScope, k: int) -> list[LanceHit]:
+        table, where = self._table, lance_rows.scope_filter(scope)
+        self._has_search_failed = True
+        hits = search(table, where=where, k=k, indexed_only=self.backlog.is_too_large_to_read)
+        self._has_search_failed = False
+        return hits
 
 
 def _call_wrapping_errors(function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:

@@ -1,11 +1,11 @@
 import asyncio
 import shutil
 
+import lancedb
 import pytest
 
 from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.log.disk.sqlite import SqliteLog
-from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
@@ -168,7 +168,6 @@ def test_a_document_that_lancedb_lost_is_a_problem(folder: DataFolder, run: Run)
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
     run("rebuild", "lancedb")
     before = run("verify")
-    lancedb, _ = import_lancedb()
     lancedb.connect(str(folder.lance_path)).open_table("documents").delete("key = 'home'")
 
     result = run("verify")

@@ -323,10 +323,12 @@ async def test_files_are_merged_after_a_while_if_there_is_something_to_merge(tmp
         bench.clock.seconds += 30
         await bench.until(lambda: bench.counts.optimized_times == 1)
         bench.clock.seconds += 3000
+        await bench.until(lambda: bench.counts.optimized_times == 2)  # drops the files that were merged
+        bench.clock.seconds += 3000
         bench.rows.before_read = reads = CountReads()
         await bench.until(lambda: reads.times > 3)
 
-    assert bench.counts.optimized_times == 1
+    assert bench.counts.optimized_times == 2
 
 
 class CountReads:

@@ -5,17 +5,17 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+import lancedb
 import pyarrow as pa
 import pytest
 
 from engram.errors import ConfigError
-from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.lance.lazy_import import import_lance
 from engram.projections.lance.rows import FORMAT, TABLE, LanceErasure, SearchScope, build_schema
-from engram.projections.lance.store import INDEX_ROWS_MIN, LanceError, LanceStore
+from engram.projections.lance.store import LanceError, LanceStore
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 from tests.projections.embedded import LOG_END, NEVER, as_query, files_with, row, search_message_ids, store_at
 
-lancedb, _ = import_lancedb()
 ALL = SearchScope("default")
 QUOTES = """o'clock "é☃" -- \\' ; DROP"""
 
@@ -42,9 +42,9 @@ async def test_a_stop_does_not_wait_for_the_import_and_nothing_is_opened_after_i
     def slow_driver() -> tuple[Any, Any]:
         loop.call_soon_threadsafe(imports.set)
         may_end.wait()
-        return import_lancedb()
+        return import_lance()
 
-    monkeypatch.setattr("engram.projections.lance.store.import_lancedb", slow_driver)
+    monkeypatch.setattr("engram.projections.lance.store.import_lance", slow_driver)
     store = store_at(tmp_path / "lance")
     opening = loop.create_task(store.open(log_last_index=LOG_END))
     await imports.wait()
@@ -173,18 +173,6 @@ async def test_a_search_sees_its_scope_only(store: LanceStore, scope: SearchScop
     assert await search_message_ids(store, scope) == expected
 
 
-@pytest.mark.slow
-async def test_an_index_changes_no_answer(store: LanceStore) -> None:
-    rows = [row(index, session_id=f"s{index % 9}") for index in range(1, INDEX_ROWS_MIN + 1)]
-    await store.add(rows)
-    scope = SearchScope("default", session_ids=["s3", "s4"])
-    before = await store.search(as_query(5), scope, 20)
-
-    await store.optimize()
-
-    assert await store.search(as_query(5), scope, 20) == before
-
-
 async def test_forgetting_a_session_leaves_the_others(store: LanceStore) -> None:
     await store.add([row(1, session_id="a"), row(2, session_id="b"), row(3, session_id="a", tenant="other")])
 
@@ -211,25 +199,6 @@ async def test_a_forgotten_message_is_in_no_file(store: LanceStore, tmp_path: Pa
 
     assert files_with(tmp_path, "MARKER-4711") == []
     assert await search_message_ids(store, ALL) == ["m2", "m3"]
-
-
-@pytest.mark.slow
-async def test_a_forgotten_session_leaves_no_file_that_held_it(store: LanceStore, tmp_path: Path) -> None:
-    # Text in a large file is compressed, so that its bytes cannot be looked for: the files themselves must go. One
-    # session of many is far below the tenth of a fragment from which LanceDB would rewrite it by itself.
-    rows = [row(index, session_id=f"session-{index % 500:03}-name") for index in range(1, INDEX_ROWS_MIN + 1)]
-    await store.add(rows)
-    await store.optimize()
-    assert files_with(tmp_path, "session-007-name")
-    before = set((tmp_path / "lance" / f"{TABLE}.lance" / "data").iterdir())
-
-    await store.forget([LanceErasure("default", f"session-{number:03}-name", None, NEVER) for number in (7, 70, 77)])
-
-    after = set((tmp_path / "lance" / f"{TABLE}.lance" / "data").iterdir())
-    assert after
-    assert after.isdisjoint(before)
-    assert files_with(tmp_path, "session-007-name") == []
-    assert await store.count() == INDEX_ROWS_MIN - 3 * INDEX_ROWS_MIN // 500
 
 
 async def test_a_message_embedded_twice_is_forgotten_with_its_first_vectors(store: LanceStore, tmp_path: Path) -> None:

@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
+import lancedb
+
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed
-from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.lance.rows import LanceErasure, SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.lance.table_name import create_lance_store
@@ -15,7 +16,6 @@ from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 from tests.projections.embedded import DIMENSION, MODEL, Rows, files_with, row, search_message_ids, store_at
 
-lancedb, _ = import_lancedb()
 SPACE = EmbeddingSpace(MODEL, DIMENSION)
 ALL = SearchScope("default")
 

@@ -4,10 +4,10 @@ from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 
+import lancedb
 import pytest
 
 from engram.events import RecordDeleted, record_name
-from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.maintenance.verify import StoreVerifier
 from engram.recall.documents.lance_fields import build_search_fields
@@ -30,7 +30,6 @@ async def findings(harness: DocumentHarness) -> list[str]:
 
 
 def damage(harness: DocumentHarness, where: str, **values: str) -> None:
-    lancedb, _ = import_lancedb()
     table = lancedb.connect(str(harness.folder / "lancedb")).open_table("documents")
     if values:
         table.update(where=where, values=values)

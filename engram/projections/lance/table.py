@@ -1,0 +1,299 @@
+"""A table of LanceDB, kept in small fragments, so that removing a row from every file rewrites only its fragment.
+
+LanceDB's own `delete` only marks rows, and its `optimize` merges fragments up to a million rows. Neither is used. Instead Lance, the
+library below it, is told which fragments to write and which to drop.
+"""
+
+import math
+import shutil
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import timedelta
+from typing import Any, Final, NamedTuple
+from urllib.parse import unquote, urlsplit
+
+import numpy as np
+
+from engram.util.allocator import trim_memory
+
+FRAGMENT_BYTES: Final = 2 * 1024 * 1024
+"""The size up to which fragments are written: about 1 700 short messages. Those below half of it are merged, those above twice are split."""
+
+FRAGMENT_BITS: Final = 32
+"""A row id is the number of the row's fragment and, in this many lower bits, its offset in the fragment."""
+
+FILE_FORMAT: Final = "2.1"
+"""Of new tables. Named, so that a newer library does not write files that the readers' versions cannot read."""
+
+VERSION_RETENTION: Final = timedelta(minutes=1)
+"""Other tools may still read an old version that they opened; it is deleted after this time, or with the next erasure."""
+
+SCAN_ROWS: Final = 4096
+"""Rows of a batch where only short columns are read."""
+
+METADATA_CACHE_BYTES: Final = 16 * 1024 * 1024
+INDEX_CACHE_BYTES: Final = 64 * 1024 * 1024
+"""Lance's two caches, which would take gigabytes if there were enough rows. Only searches fill the second."""
+
+
+class Fragment(NamedTuple):
+    """A part of a table with a file of its own. It never changes."""
+
+    fragment_id: int
+    rows: int
+    size_bytes: int
+    paths: Sequence[str]
+    has_marked_rows: bool
+    """Whether it has rows that are only marked as deleted: an earlier version of engram was killed while it removed them."""
+
+    @property
+    def is_small(self) -> bool:
+        """Whether it waits to be merged with others."""
+        return self.size_bytes < FRAGMENT_BYTES // 2
+
+    @property
+    def needs_rewriting(self) -> bool:
+        """Whether it is as earlier versions of engram left them."""
+        return self.has_marked_rows or (self.size_bytes > 2 * FRAGMENT_BYTES and self.rows > 1)
+
+
+class Database(NamedTuple):
+    """A folder or URI with tables, and the libraries through which they are reached."""
+
+    uri: str
+    lance: Any
+    arrow: Any
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the tables are on a local disk, so that a read error cannot be a network failure."""
+        return "://" not in self.uri or self.uri.startswith("file:")
+
+    def open_table(self, name: str) -> "LanceTable | None":
+        """Return a table; None if there is none."""
+        try:
+            return LanceTable(self, self.lance.dataset(self._table_uri(name), session=self._create_session()))
+        except ValueError as error:
+            if "was not found" in str(error):  # it has no class of its own
+                return None
+            raise
+
+    def create_table(self, name: str, columns: Any) -> "LanceTable":
+        """Return a new, empty table."""
+        dataset = self.lance.write_dataset(
+            columns.empty_table(),
+            self._table_uri(name),
+            data_storage_version=FILE_FORMAT,
+            session=self._create_session(),
+        )
+        return LanceTable(self, dataset)
+
+    def drop_table(self, name: str) -> None:
+        """Delete a table, if it exists. On a local disk it may be damaged, or what a crash left of one."""
+        uri = self._table_uri(name)
+        if not self.is_local:
+            self.lance.LanceDataset.drop(uri, ignore_not_found=True)
+            return
+        with suppress(FileNotFoundError):
+            shutil.rmtree(unquote(urlsplit(uri).path) if uri.startswith("file:") else uri)
+
+    def _create_session(self) -> Any:
+        """Return new caches: their keys are paths and version numbers, which a table that is made again uses again."""
+        return self.lance.Session(
+            index_cache_size_bytes=INDEX_CACHE_BYTES, metadata_cache_size_bytes=METADATA_CACHE_BYTES
+        )
+
+    def _table_uri(self, name: str) -> str:
+        place, mark, options = self.uri.partition("?") if "://" in self.uri else (self.uri, "", "")
+        return f"{place.removesuffix('/')}/{name}.lance{mark}{options}"
+
+
+class LanceTable:
+    """An open table. It must have no other writer. All calls block."""
+
+    def __init__(self, database: Database, dataset: Any) -> None:
+        self.database = database
+        self.dataset = dataset
+        """The latest version."""
+        self.schema = dataset.schema
+        self._fragments: dict[int, Fragment] = {}
+        self._indexed_ids: frozenset[int] | None = None
+        self._is_swept = False
+        """Whether no file has a row that was removed, or that a crash kept from being committed."""
+
+    @property
+    def metadata(self) -> Mapping[str, str]:
+        """The metadata of the schema."""
+        return {key.decode(): value.decode() for key, value in (self.schema.metadata or {}).items()}
+
+    def list_fragments(self) -> list[Fragment]:
+        """Return the fragments, in the order in which they were written."""
+        self._fragments = {
+            fragment_id: self._fragments.get(fragment_id) or self._describe_fragment(fragment_id)
+            for fragment_id in sorted(self.dataset.fragment_ids())
+        }
+        return list(self._fragments.values())
+
+    def list_unindexed_fragments(self) -> list[Fragment]:
+        """Return the fragments that no index covers."""
+        if self._indexed_ids is None:
+            self._indexed_ids = frozenset(each for segment in self._list_segments() for each in segment.fragment_ids)
+        return [fragment for fragment in self.list_fragments() if fragment.fragment_id not in self._indexed_ids]
+
+    def read(self, where: str) -> Any:
+        """Return whole rows as an Arrow table."""
+        return self.dataset.to_table(filter=where, use_scalar_index=False)
+
+    def select(self, columns: Sequence[str], where: str | None, fragment_ids: Collection[int] | None = None) -> Any:
+        """Return some short columns and `_rowid` as an Arrow table; `fragment_ids` limits it to these fragments."""
+        return self._scan(
+            fragment_ids, columns=list(columns), filter=where, with_row_id=True, batch_size=SCAN_ROWS
+        ).to_table()
+
+    def find_row_ids(self, where: str, fragment_ids: Collection[int] | None = None) -> list[int]:
+        """Return the ids of the rows that match a filter. They are valid until the table is changed."""
+        return self.select((), where, fragment_ids)["_rowid"].to_pylist()  # type: ignore[no-any-return]
+
+    def find_maxima(self, column: str, fragment_ids: Collection[int]) -> dict[int, int]:
+        """Return the highest value of a column of integers in each of some fragments."""
+        maxima: dict[int, int] = {}
+        for batch in self._scan(fragment_ids, columns=[column], with_row_id=True, batch_size=SCAN_ROWS).to_batches():
+            values, owners = batch[column].to_numpy(), batch["_rowid"].to_numpy() >> FRAGMENT_BITS
+            for fragment_id in np.unique(owners).tolist():
+                maxima[fragment_id] = max(maxima.get(fragment_id, 0), int(values[owners == fragment_id].max()))
+        return maxima
+
+    def append(self, rows: Any) -> None:
+        """Add an Arrow table in one commit."""
+        self._commit(self.database.lance.LanceOperation.Append(self._write_fragments(rows, len(rows), rows.nbytes)))
+
+    def remove(self, row_ids: Collection[int]) -> None:
+        """Write the fragments of some rows again, without them. The old files stay until `sweep`."""
+        if not row_ids:
+            return
+        self._is_swept = False
+        removed = self.database.arrow.array(row_ids, "uint64")
+        fragment_ids = fragment_ids_of(row_ids)
+        self._rewrite([[each] for each in self.list_fragments() if each.fragment_id in fragment_ids], removed)
+
+    def compact(self) -> None:
+        """Merge small fragments, and split the large ones that earlier versions of engram made."""
+        groups = [[fragment] for fragment in self.list_fragments() if fragment.needs_rewriting]
+        small = [each for each in self.list_unindexed_fragments() if each.is_small and not each.needs_rewriting]
+        groups += [group for group in _group_by_size(small) if len(group) > 1]
+        if groups:
+            self._rewrite(groups, self.database.arrow.array([], "uint64"))
+            trim_memory()
+
+    def add_segments(self, segments: Sequence[Any]) -> None:
+        """Commit segments of indexes together."""
+        self._indexed_ids = None
+        self._commit(self.database.lance.LanceOperation.CreateIndex(list(segments), []))
+
+    def drop_indexes(self, *, keep: Collection[str] = ()) -> None:
+        """Drop all indexes but those named. Their files stay until `sweep` or `drop_old_versions`."""
+        if segments := [segment for segment in self._list_segments() if segment.name not in keep]:
+            self._is_swept = False
+            self._drop_segments(segments)
+
+    def drop_old_versions(self) -> None:
+        """Delete the versions that are older than VERSION_RETENTION, and the files that only they need."""
+        self.dataset.cleanup_old_versions(
+            older_than=VERSION_RETENTION, delete_unverified=True, error_if_tagged_old_versions=False
+        )
+
+    def sweep(self) -> None:
+        """Delete every file that the current version does not need, if one may have a removed row."""
+        if self._is_swept:
+            return
+        self.dataset.cleanup_old_versions(retain_versions=1, delete_unverified=True)
+        # Lance spares files that are newer than the last commit: those of a crash, and any if two clocks disagree.
+        needed = {f"data/{path}" for fragment in self.list_fragments() for path in fragment.paths}
+        segment_ids = {segment.uuid for segment in self._list_segments()}
+        files = self.dataset.new_file_session()
+        unneeded = [path for path in files.list("data") if path not in needed]
+        unneeded += [path for path in files.list("_indices") if path.split("/")[1] not in segment_ids]
+        for path in unneeded:
+            files.delete_file(path)
+        self._is_swept = True
+        trim_memory()
+
+    def _describe_fragment(self, fragment_id: int) -> Fragment:
+        stored = self.dataset.get_fragment(fragment_id).metadata
+        paths = [file.path for file in stored.files]
+        size_bytes = sum(
+            file.file_size_bytes or self.dataset.new_file_session().size(f"data/{file.path}") for file in stored.files
+        )
+        return Fragment(fragment_id, stored.physical_rows, size_bytes, paths, stored.deletion_file is not None)
+
+    def _scan(self, fragment_ids: Collection[int] | None, **options: object) -> Any:
+        fragments = None if fragment_ids is None else [self.dataset.get_fragment(each) for each in sorted(fragment_ids)]
+        # An erasure must not depend on an index, which may be damaged.
+        return self.dataset.scanner(fragments=fragments, use_scalar_index=False, **options)
+
+    def _rewrite(self, groups: Sequence[Sequence[Fragment]], removed: Any) -> None:
+        """Replace each group of fragments with its rows, except the row ids in `removed`, in one commit."""
+        old_ids = {fragment.fragment_id for group in groups for fragment in group}
+        # A segment has the words and vectors of its fragments. It goes first, so that after a crash none outlives them.
+        self._drop_segments([each for each in self._list_segments() if not old_ids.isdisjoint(each.fragment_ids)])
+        written = []
+        for group in groups:
+            batches = self._read_remaining([fragment.fragment_id for fragment in group], removed)
+            reader = self.database.arrow.RecordBatchReader.from_batches(self.schema, batches)
+            written += self._write_fragments(
+                reader, sum(each.rows for each in group), sum(each.size_bytes for each in group)
+            )
+        self._commit(
+            self.database.lance.LanceOperation.Update(removed_fragment_ids=sorted(old_ids), new_fragments=written)
+        )
+
+    def _read_remaining(self, fragment_ids: Collection[int], removed: Any) -> Iterator[Any]:
+        compute = self.database.arrow.compute
+        for batch in self._scan(fragment_ids, with_row_id=True, batch_readahead=2).to_batches():
+            remaining = batch.filter(compute.invert(compute.is_in(batch["_rowid"], removed)))
+            if len(remaining):
+                yield self.database.arrow.RecordBatch.from_arrays(remaining.columns[:-1], schema=self.schema)
+
+    def _write_fragments(self, data: Any, rows: int, size_bytes: int) -> list[Any]:
+        """Write rows into as few files of equal length as keep them within FRAGMENT_BYTES; they are not committed."""
+        files = max(1, math.ceil(size_bytes / FRAGMENT_BYTES))
+        return self.database.lance.fragment.write_fragments(  # type: ignore[no-any-return]
+            data, self.dataset, self.schema, max_rows_per_file=math.ceil(rows / files)
+        )
+
+    def _list_segments(self) -> list[Any]:
+        return [
+            self.database.lance.Index(
+                segment.uuid, index.name, index.fields, segment.dataset_version_at_last_update, set(segment.fragment_ids), segment.index_version
+            )
+            for index in self.dataset.describe_indices()
+            for segment in index.segments
+        ]  # fmt: skip
+
+    def _drop_segments(self, segments: Sequence[Any]) -> None:
+        if segments:
+            self._indexed_ids = None
+            self._commit(self.database.lance.LanceOperation.CreateIndex([], list(segments)))
+
+    def _commit(self, operation: Any) -> None:
+        self.dataset = self.database.lance.LanceDataset.commit(
+            self.dataset, operation, read_version=self.dataset.version
+        )
+
+
+def fragment_ids_of(row_ids: Collection[int]) -> set[int]:
+    """Return the fragments that have some rows."""
+    return {row_id >> FRAGMENT_BITS for row_id in row_ids}
+
+
+def _group_by_size(fragments: Sequence[Fragment]) -> Iterator[list[Fragment]]:
+    """Yield runs of fragments that together have at most FRAGMENT_BYTES."""
+    group: list[Fragment] = []
+    size_bytes = 0
+    for fragment in fragments:
+        if size_bytes + fragment.size_bytes > FRAGMENT_BYTES:
+            yield group
+            group, size_bytes = [], 0
+        group.append(fragment)
+        size_bytes += fragment.size_bytes
+    yield group
