@@ -168,6 +168,8 @@ async def _fill_stores(folder: Path, size: ScopeSize) -> None:
     searcher.close()
     lance = _open_lance_store(folder, embedder)
     await rebuild(lance, store, lambda _: None)
+    while lance.backlog.parts:
+        await lance.index_next_part()
     await lance.stop()
     await store.close()
 

@@ -1,46 +1,57 @@
-"""Which index of LanceDB pays? Searches in one session and in everything, without an index and with each kind.
+"""What do LanceDB's indexes cost and save? Disk, searches without and with them, and what forgetting a user writes.
 
-    python -m benchmarks.storage.bench_lance            10 000 and 100 000 rows, some minutes; writes results/lance.json
-    python -m benchmarks.storage.bench_lance --quick    2 000 rows; writes nothing
+    python -m benchmarks.storage.bench_lance            12 000 and 120 000 messages, a minute; writes results/lance.json
+    python -m benchmarks.storage.bench_lance --quick    12 000 messages; writes nothing
 
-The columns are those of the long-term store, in one merged file. A search takes the 10 nearest rows by cosine. Vectors have
-256 dimensions and form a few hundred clusters, as texts do by subject; "found" is the recall: the share of the exact 10 nearest.
+The long-term store alone, with generated texts and vectors of the built-in embedder. Times are processor time. Each search asks for
+the rows that a wide search asks for, by vector and by words, and looks for a planted message. The forgotten user has three sessions far
+apart; what is written is counted until the indexes are whole again (Linux only).
 """
 
 import argparse
+import asyncio
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+import uuid
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
-import lancedb
-import lancedb.index
 import msgspec
-import numpy as np
-import numpy.typing as npt
-import pyarrow as pa
 from rich.console import Console
-from rich.progress import Progress
+from rich.progress import track
 from rich.table import Table
 
-from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.measurement.timing import describe_machine
+from benchmarks.scale.population import AGENT, AT_MS, PLANTED
 from engram import __version__
-from engram.projections.lance.rows import build_schema
-from engram.projections.primary.rows import EmbeddingSpace
+from engram.events import TENANT_DEFAULT
+from engram.inference.builtin_embedder import BuiltinEmbedder
+from engram.projections.lance.feed import FeedOptions
+from engram.projections.lance.rows import LanceErasure, SearchScope
+from engram.projections.lance.store import LanceStore
+from engram.projections.primary.rows import EmbeddedRow
+from engram.recall.scope_pruning import WIDE_NEAREST_ROWS
 
 RESULTS = Path(__file__).parents[1] / "results"
-SIZES, QUICK_SIZES = (10_000, 100_000), (2_000,)
-SEARCHES, QUICK_SEARCHES = 60, 5
-DIMENSION = 256
-CENTRES = 300
-SESSION_ROWS = 100
-NEAREST = 10
-PARTITION_ROWS = 400
-PROBES, REFINE = 20, 10
+SIZES, QUICK_SIZES = (12_000, 120_000), (12_000,)
+SESSION_ROWS = 3
+QUERIES = PLANTED[::5]
 
-Floats = npt.NDArray[np.float32]
+
+class SizeResult(msgspec.Struct, kw_only=True):
+    """The figures for one size of the table."""
+
+    messages: int
+    bytes_per_message: float
+    index_bytes_per_message: float
+    index_us_per_message: float
+    unindexed_search_ms: float
+    indexed_search_ms: float
+    found: float
+    """The share of planted messages that the indexes found."""
+    forget_mb: float
 
 
 class Report(msgspec.Struct, kw_only=True):
@@ -48,7 +59,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[BenchmarkResult]
+    results: list[SizeResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -56,25 +67,15 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="bench_lance", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="once, small, and keep nothing")
     options = parser.parse_args(arguments)
-    sizes, searches = (QUICK_SIZES, QUICK_SEARCHES) if options.quick else (SIZES, SEARCHES)
-    console = Console()
-    results: list[BenchmarkResult] = []
-    with Progress(console=console) as progress:
-        task = progress.add_task("LanceDB", total=5 * len(sizes))
-        for rows in sizes:
-            with tempfile.TemporaryDirectory() as name:
-                bench = _IndexBenchmark(Path(name), rows, searches)
-                for kind in (
-                    bench.measure_unindexed,
-                    bench.measure_bitmap,
-                    bench.measure_btree,
-                    bench.measure_ivf_flat,
-                    bench.measure_ivf_pq,
-                ):
-                    progress.update(task, description=f"{rows} rows, {kind.__name__}")
-                    results += kind()
-                    progress.advance(task)
-    console.print(_build_table(results))
+    results = []
+    for messages in QUICK_SIZES if options.quick else SIZES:
+        with tempfile.TemporaryDirectory() as name:
+            results.append(asyncio.run(_measure(Path(name), messages)))
+    table = Table()
+    for field in SizeResult.__struct_fields__:
+        table.add_row(field.replace("_", " "), *(f"{getattr(result, field):.6g}" for result in results))
+    table.show_header = False
+    Console().print(table)
     if not options.quick:
         report = Report(version=__version__, machine=describe_machine(), results=results)
         RESULTS.mkdir(exist_ok=True)
@@ -82,133 +83,83 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-class _IndexBenchmark:
-    """A table, and the searches in it."""
-
-    def __init__(self, folder: Path, rows: int, searches: int) -> None:
-        self._rows = rows
-        self._searches = searches
-        self._partitions = max(1, rows // PARTITION_ROWS)
-        self._rng = np.random.default_rng(1)
-        self._centres = _normalized(self._rng.normal(size=(CENTRES, DIMENSION)))
-        columns = build_schema(pa, EmbeddingSpace("bench", DIMENSION))
-        self._table: Any = lancedb.connect(folder).create_table("memories", schema=columns)
-        self._table.add(self._generate_rows(columns))
-        self._table.optimize()
-        self._queries = self._sample_vectors(searches)
-        self._exact = [self._search_ids(query, None) for query in self._queries]
-
-    def measure_unindexed(self) -> list[BenchmarkResult]:
-        """Measure without an index."""
-        return [self._time_session_searches("no index"), self._time_global_searches("no index")]
-
-    def measure_bitmap(self) -> list[BenchmarkResult]:
-        """Measure with a bitmap on the session."""
-        return self._measure_scalar_index("bitmap", lancedb.index.Bitmap())
-
-    def measure_btree(self) -> list[BenchmarkResult]:
-        """Measure with a B-tree on the session."""
-        return self._measure_scalar_index("btree", lancedb.index.BTree())
-
-    def measure_ivf_flat(self) -> list[BenchmarkResult]:
-        """Measure with whole vectors in partitions."""
-        return self._measure_vector_index(
-            "IVF_FLAT", lancedb.index.IvfFlat(distance_type="cosine", num_partitions=self._partitions)
-        )
-
-    def measure_ivf_pq(self) -> list[BenchmarkResult]:
-        """Measure with quantized vectors in partitions, and the best ones compared exactly."""
-        config = lancedb.index.IvfPq(
-            distance_type="cosine", num_partitions=self._partitions, num_sub_vectors=DIMENSION // 8
-        )
-        return self._measure_vector_index("IVF_PQ", config)
-
-    def _measure_scalar_index(self, name: str, config: Any) -> list[BenchmarkResult]:
-        built_s = _time_call_s(lambda: self._table.create_index("session_id", config=config, name="by_session"))
-        result = self._time_session_searches(name)
-        self._table.drop_index("by_session")
-        return [msgspec.structs.replace(result, value=round(built_s, 2), unit="s to build")]
-
-    def _measure_vector_index(self, name: str, config: Any) -> list[BenchmarkResult]:
-        built_s = _time_call_s(lambda: self._table.create_index("vector", config=config, name="by_vector"))
-        result = self._time_global_searches(name)
-        self._table.drop_index("by_vector")
-        return [msgspec.structs.replace(result, unit=f"{result.unit}, {built_s:.1f} s to build")]
-
-    def _time_session_searches(self, case: str) -> BenchmarkResult:
-        session_numbers = [int(number) for number in self._rng.integers(0, self._rows // SESSION_ROWS, self._searches)]
-        took_s = [
-            _time_call_s(lambda query=query, number=number: self._search_ids(query, number))  # type: ignore[misc]
-            for query, number in zip(self._queries, session_numbers, strict=True)
-        ]
-        return summarize_timing("in one session", self._case_label(case), Timing(took_s, sum(took_s)))
-
-    def _time_global_searches(self, case: str) -> BenchmarkResult:
-        took_s: list[float] = []
-        hit_count = 0
-        for query, exact in zip(self._queries, self._exact, strict=True):
-            started_s = time.perf_counter()
-            hit_ids = self._search_ids(query, None)
-            took_s.append(time.perf_counter() - started_s)
-            hit_count += len(hit_ids & exact)
-        result = summarize_timing("in everything", self._case_label(case), Timing(took_s, sum(took_s)))
-        share = hit_count / sum(map(len, self._exact))
-        return msgspec.structs.replace(result, value=round(share, 3), unit="found")
-
-    def _case_label(self, case: str) -> str:
-        return f"{self._rows} rows, {case}"
-
-    def _search_ids(self, query: Floats, session: int | None) -> frozenset[str]:
-        search = self._table.search(query, vector_column_name="vector").distance_type("cosine")
-        search = search.nprobes(PROBES).refine_factor(REFINE).limit(NEAREST).select(["message_id", "_distance"])
-        if session is not None:
-            search = search.where(f"session_id = 's{session}'", prefilter=True)
-        return frozenset(search.to_arrow()["message_id"].to_pylist())
-
-    def _sample_vectors(self, count: int) -> Floats:
-        around = self._centres[self._rng.integers(0, CENTRES, count)]
-        return _normalized(around + 0.06 * self._rng.normal(size=(count, DIMENSION)))
-
-    def _generate_rows(self, columns: Any) -> Any:
-        numbers = range(self._rows)
-        text = ["some text of about the length that a message has, one or two sentences in all"] * self._rows
-        vectors = pa.FixedSizeListArray.from_arrays(pa.array(self._sample_vectors(self._rows).ravel()), DIMENSION)
-        values = {
-            "session_id": [f"s{number // SESSION_ROWS}" for number in numbers],
-            "message_id": [f"m{number}" for number in numbers],
-            "ordinal": list(numbers),
-            "chunk": [0] * self._rows,
-            "tenant": ["default"] * self._rows,
-            "agent_id": [None] * self._rows,
-            "user_id": [None] * self._rows,
-            "role": ["user"] * self._rows,
-            "name": [None] * self._rows,
-            "text": text,
-            "when": list(numbers),
-            "log_index": list(numbers),
-            "vector": vectors,
-        }
-        return pa.table(values, schema=columns)
+async def _measure(folder: Path, messages: int) -> SizeResult:
+    embedder = BuiltinEmbedder()
+    store = LanceStore(str(folder), model=embedder.model, dimension=embedder.dimension)
+    await store.open(log_last_index=messages)
+    await _fill(store, embedder, messages)
+    unindexed_ms, _ = await _search(store, embedder, messages)
+    began_s = time.process_time()
+    await _index_all(store)
+    index_s = time.process_time() - began_s
+    await store.forget([])  # removes the old versions
+    sizes = _count_bytes(folder, "**/*"), _count_bytes(folder, "*/_indices/**/*")
+    indexed_ms, found = await _search(store, embedder, messages)
+    written = _read_written_bytes()
+    sessions = [f"chat-{messages * part // 7 // SESSION_ROWS}" for part in (1, 3, 5)]
+    await store.forget([LanceErasure(TENANT_DEFAULT, session_id, None, messages) for session_id in sessions])
+    await _index_all(store)
+    written = _read_written_bytes() - written
+    await store.stop()
+    return SizeResult(
+        messages=messages,
+        bytes_per_message=round(sizes[0] / messages),
+        index_bytes_per_message=round(sizes[1] / messages),
+        index_us_per_message=round(1e6 * index_s / messages),
+        unindexed_search_ms=round(unindexed_ms),
+        indexed_search_ms=round(indexed_ms),
+        found=found,
+        forget_mb=round(written / 1e6, 1),
+    )
 
 
-def _normalized(rows: npt.NDArray[Any]) -> Floats:
-    return np.asarray(rows / np.linalg.norm(rows, axis=1, keepdims=True), np.float32)
+def _planted_index(number: int, messages: int) -> int:
+    return 1 + number * messages // len(QUERIES)
 
 
-def _time_call_s(call: Callable[[], object]) -> float:
-    started_s = time.perf_counter()
-    call()
-    return time.perf_counter() - started_s
+async def _fill(store: LanceStore, embedder: BuiltinEmbedder, messages: int) -> None:
+    generator, batch_rows = ConversationGenerator(seed=1), FeedOptions().batch_rows_max
+    planted = {_planted_index(number, messages): each.text for number, each in enumerate(QUERIES)}
+    batches = range(1, messages + 1, batch_rows)
+    for first in track(batches, f"{messages} messages", console=Console(stderr=True), transient=True):
+        log_indexes = range(first, min(first + batch_rows, messages + 1))
+        texts = [planted.get(index) or generator.text() for index in log_indexes]
+        await store.add(
+            [
+                EmbeddedRow(
+                    TENANT_DEFAULT, f"chat-{index // SESSION_ROWS}", AGENT, f"user-{index // 6}", str(uuid.uuid4()), index % SESSION_ROWS, 0, 0,
+                    len(text), "user", None, AT_MS + index, text, embedder.model, vector.tobytes(), index, index,
+                )
+                for index, text, vector in zip(log_indexes, texts, embedder.embed(texts).astype("<f2"), strict=True)
+            ]
+        )  # fmt: skip
 
 
-def _build_table(results: Sequence[BenchmarkResult]) -> Table:
-    table = Table(title="LanceDB")
-    for heading in ("search", "case", "p50 ms", "p99 ms", "besides"):
-        table.add_column(heading, justify="left" if heading in {"search", "case"} else "right")
-    for each in results:
-        besides = "" if each.value is None else f"{each.value} {each.unit}"
-        table.add_row(each.question, each.case, f"{each.p50_ms:,.1f}", f"{each.p99_ms:,.1f}", besides)
-    return table
+async def _index_all(store: LanceStore) -> None:
+    await store.optimize()
+    while store.backlog.parts:
+        await store.index_next_part()
+
+
+async def _search(store: LanceStore, embedder: BuiltinEmbedder, messages: int) -> tuple[float, float]:
+    """Return the mean time of a search in milliseconds, and the share of planted messages that were found."""
+    scope, vectors = SearchScope(TENANT_DEFAULT, agent_id=AGENT), embedder.embed([each.query for each in QUERIES])
+    found, began_s = 0, time.process_time()
+    for number, (planted, vector) in enumerate(zip(QUERIES, vectors, strict=True)):
+        hits = await store.search(vector, scope, WIDE_NEAREST_ROWS)
+        hits += await store.search_words(planted.query, scope, WIDE_NEAREST_ROWS)
+        found += _planted_index(number, messages) in {hit.log_index for hit in hits}
+    return 1000 * (time.process_time() - began_s) / len(QUERIES), found / len(QUERIES)
+
+
+def _count_bytes(folder: Path, pattern: str) -> int:
+    return sum(path.stat().st_size for path in folder.glob(pattern) if path.is_file())
+
+
+def _read_written_bytes() -> int:
+    """Return what this process has written so far, temporary files included; 0 where the system does not tell."""
+    counters = Path("/proc/self/io")
+    return int(counters.read_text().partition("wchar:")[2].split()[0]) if counters.exists() else 0
 
 
 if __name__ == "__main__":

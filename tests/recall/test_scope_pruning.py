@@ -18,15 +18,18 @@ from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.lance.feed import FeedOptions, LanceFeed, NearestChunks
-from engram.projections.lance.rows import SearchScope
-from engram.projections.lance.store import LanceHit, LanceStore
+from engram.projections.lance.indexes import LanceHit
+from engram.projections.lance.rows import ColumnValues, SearchScope
+from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSIONS_MAX
 from engram.recall.ranking.filters import Comparison
-from engram.recall.scope_pruning import NEAREST_ROWS, ScopePruner
+from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner
 from engram.recall.search import NO_CUTS, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import SystemClock
+from tests.projections.embedded import Rows
 from tests.recall import rows
 from tests.recall.stored import AT_MS, ImmediateRecorder
 
@@ -267,9 +270,16 @@ class StubLanceFeed(LanceFeed):
         self.calls: list[tuple[SearchScope, int]] = []
         self._nearest = NearestChunks([LanceHit(name, "m", 0, LOG_END, 0.5) for name in session_ids], cursor)
 
-    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks:
+    async def search_nearest(
+        self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
+    ) -> NearestChunks:
         self.calls.append((scope, k))
         return self._nearest
+
+
+def make_pruner(neighbours: LanceFeed | None, rows_max: int) -> ScopePruner:
+    """Return a pruner for scopes that were read whole: it reads nothing."""
+    return ScopePruner(Rows(), neighbours, rows_max)
 
 
 def make_sessions(*sizes: int, user_id: str | None = "ann") -> list[SessionRow]:
@@ -284,13 +294,16 @@ def make_sessions(*sizes: int, user_id: str | None = "ann") -> list[SessionRow]:
 async def chosen_session_ids(
     chooser: ScopePruner, sessions: Sequence[SessionRow], where: Comparison | None = None
 ) -> list[str]:
-    return [session.session_id for session in (await chooser.choose_sessions(sessions, TOWARDS, where)).sessions]
+    return [
+        session.session_id
+        for session in (await chooser.choose_sessions(sessions, PruningQuery(QUERY, TOWARDS, where))).sessions
+    ]
 
 
 async def test_half_of_the_limit_is_for_the_nearest_sessions_and_the_rest_for_the_latest() -> None:
     sessions = make_sessions(*[10] * 8)
 
-    assert await chosen_session_ids(ScopePruner(StubLanceFeed("s3", "s1", "s3", "s2"), 40), sessions) == [
+    assert await chosen_session_ids(make_pruner(StubLanceFeed("s3", "s1", "s3", "s2"), 40), sessions) == [
         "s1",
         "s3",
         "s7",
@@ -302,19 +315,27 @@ async def test_sessions_not_yet_in_the_store_come_before_the_latest() -> None:
     sessions = make_sessions(*[10] * 8)
     sessions[3] = sessions[3]._replace(vectors_index=99)
 
-    assert await chosen_session_ids(ScopePruner(StubLanceFeed("s1", cursor=50), 30), sessions) == ["s1", "s4", "s8"]
+    assert await chosen_session_ids(make_pruner(StubLanceFeed("s1", cursor=50), 30), sessions) == ["s1", "s4", "s8"]
+
+
+async def test_a_user_with_too_many_sessions_gets_the_nearest_and_the_latest() -> None:
+    sessions = make_sessions(*[1] * (SCOPE_SESSIONS_MAX + 1))
+
+    chosen = await chosen_session_ids(make_pruner(StubLanceFeed("s1", cursor=LOG_END), 10**6), sessions)
+
+    assert chosen == ["s1", *(session.session_id for session in sessions[1 - CHOSEN_SESSIONS :])]
 
 
 async def test_one_session_is_searched_however_long_it_is() -> None:
-    assert await chosen_session_ids(ScopePruner(StubLanceFeed("s1"), 40), make_sessions(1000, 10, 10)) == ["s1"]
-    assert not ScopePruner(None, 40).needs_pruning(make_sessions(1000))
-    assert not ScopePruner(None, 40).needs_pruning(make_sessions(30, 10))
-    assert ScopePruner(None, 40).needs_pruning(make_sessions(30, 11))
+    assert await chosen_session_ids(make_pruner(StubLanceFeed("s1"), 40), make_sessions(1000, 10, 10)) == ["s1"]
+    assert not make_pruner(None, 40).needs_pruning(make_sessions(1000))
+    assert not make_pruner(None, 40).needs_pruning(make_sessions(30, 10))
+    assert make_pruner(None, 40).needs_pruning(make_sessions(30, 11))
 
 
 async def test_the_store_is_asked_about_the_agent_or_user_that_all_have() -> None:
     neighbours = StubLanceFeed()
-    chooser = ScopePruner(neighbours, 10)
+    chooser = make_pruner(neighbours, 10)
     where = Comparison("session_id", "in", ["s1", "s2"])
 
     await chosen_session_ids(chooser, make_sessions(10, 10))
@@ -324,7 +345,7 @@ async def test_the_store_is_asked_about_the_agent_or_user_that_all_have() -> Non
     assert neighbours.calls == [
         (SearchScope("default", user_id="ann"), NEAREST_ROWS),
         (SearchScope("default", session_ids=["s1", "s2"]), NEAREST_ROWS),
-        (SearchScope("default", session_ids=["s1", "s2"]), NEAREST_ROWS),
+        (SearchScope("default", ["s1", "s2"], conditions=(ColumnValues("session_id", ["s1", "s2"]),)), NEAREST_ROWS),
     ]
 
 
@@ -333,7 +354,9 @@ def test_pruning_respects_and_fills_the_row_limit(sizes: list[int], rows_max: in
     sessions = make_sessions(*sizes)
     near = data.draw(st.lists(st.sampled_from([session.session_id for session in sessions])))
 
-    chosen = asyncio.run(ScopePruner(StubLanceFeed(*near), rows_max).choose_sessions(sessions, TOWARDS, None))
+    chosen = asyncio.run(
+        make_pruner(StubLanceFeed(*near), rows_max).choose_sessions(sessions, PruningQuery(QUERY, TOWARDS))
+    )
 
     message_count = sum(session.message_count for session in chosen.sessions)
     assert message_count <= rows_max or len([session for session in chosen.sessions if session.message_count]) == 1

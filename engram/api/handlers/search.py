@@ -44,7 +44,7 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     body = await context.read_body(_owner_query_decoder)
     owner = _parse_search_owner(body)
     parsed = await _parse_search(context, body)
-    scope = await context.memory.owner_sessions(agent_id=owner.agent_id, user_id=owner.user_id)
+    scope = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
     return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, scope))
 
 
@@ -130,9 +130,9 @@ async def _sessions_in_scope(context: RequestContext, session_id: str, scope: Sc
     if session is None:
         return ()
     if scope == "agent" and session.agent_id is not None:
-        return await context.memory.owner_sessions(agent_id=session.agent_id)
+        return await context.memory.search_scope(agent_id=session.agent_id)
     if scope == "user" and session.user_id is not None:
-        return await context.memory.owner_sessions(user_id=session.user_id)
+        return await context.memory.search_scope(user_id=session.user_id)
     return (session,)
 
 

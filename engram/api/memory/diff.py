@@ -3,9 +3,10 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
+from engram.events import SessionRestriction
 from engram.projections.primary.rows import SessionRow
 from engram.recall.as_of import AsOfReader, AsOfServices
-from engram.recall.context.reader import ContextRequest
+from engram.recall.context.reader import ALL_SESSIONS, ContextRequest
 from engram.recall.context.response import Context
 from engram.recall.diff import DocumentsDiff, SessionDiff, diff_documents, diff_session
 
@@ -19,8 +20,8 @@ class MemoryComparison(NamedTuple):
     after: AsOfServices
     is_visible: Callable[[SessionRow], bool] | None = None
     """Which sessions contexts may be made of; None: all."""
-    visible_user_id: str | None = None
-    """The user that all of these belong to, if there is one."""
+    reach: SessionRestriction = ALL_SESSIONS
+    """The same sessions, in a form by which they can be looked up."""
 
     @classmethod
     def between(cls, as_of_reader: AsOfReader, tenant: str, from_index: int, to_index: int) -> "MemoryComparison":
@@ -56,7 +57,7 @@ class MemoryComparison(NamedTuple):
             NotFoundError: The session did not exist.
         """
         return await past.context_reader.read(
-            request._replace(now_ms=await past.at_ms(), visible_user_id=self.visible_user_id),
+            request._replace(now_ms=await past.at_ms(), reach=self.reach),
             self.tenant,
             is_visible=self.is_visible,
         )

@@ -123,7 +123,7 @@ class TenantMemory(MemoryWriter):
         await self._check_session_visible(session_id)
         assert self._services.as_of_reader is not None, "the indexes were found by it"
         return MemoryComparison.between(self._services.as_of_reader, self.tenant, from_index, to_index)._replace(
-            is_visible=self._is_visible, visible_user_id=self._access.reach.user_id
+            is_visible=self._is_visible, reach=self._access.reach
         )
 
     async def create_session(

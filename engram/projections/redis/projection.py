@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
+from engram.events import SessionRestriction
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
@@ -68,6 +69,10 @@ class ShortTermMemory:
     ) -> list[SessionRow]:
         """Return every session of an agent or user."""
         return await self._primary.owner_sessions(tenant, agent_id=agent_id, user_id=user_id)
+
+    async def scope_sessions(self, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
+        """Return the sessions within `reach`, or a WideScope if they are many."""
+        return await self._primary.scope_sessions(tenant, reach)
 
     async def session(self, session_id: str, tenant: str) -> SessionRow | None:
         """Return a session; None when it is unknown."""

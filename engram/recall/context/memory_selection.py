@@ -97,8 +97,8 @@ class MemorySelector(NamedTuple):
     """Of the conversation; None: there is none."""
     own_sessions: Collection[int]
     """Keys of the sessions of the user who asks: only these are selected by time, as the previous conversation, or as later messages."""
-    foreign_sessions: Collection[int]
-    """Keys of the sessions of other users."""
+    has_other_users: bool
+    """Whether the scope may have sessions of other users than the one who asks."""
     now_ms: int
     max_tokens: int
     matches_max: int
@@ -107,7 +107,7 @@ class MemorySelector(NamedTuple):
 
     def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
         """Return the rows to read, each once, the most important first."""
-        if self.foreign_sessions:
+        if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
@@ -146,7 +146,7 @@ class MemorySelector(NamedTuple):
 
     def _penalize_other_users(self, candidates: RankedCandidates) -> Sequence[Candidate]:
         """Return the candidates with less fit for other users' messages: no question is personal for them."""
-        is_foreign = candidates.timeline.session_mask(self.foreign_sessions)
+        is_foreign = candidates.timeline.other_users_mask(self.own_sessions)
         if self.question.period or self.question.may_resume:
             # Without a subject, they could only match by their date, or by being as vague.
             return [each for each in candidates.ranked if not is_foreign[each.row]]

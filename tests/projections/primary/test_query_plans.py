@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from engram.projections.primary import record_queries, row_scan
+from engram.events import SessionRestriction
+from engram.projections.primary import record_queries, row_scan, wide_scope
 from engram.projections.primary.recent_activity import FIRST_WALK_ROWS
 from engram.projections.primary.schema import CREATE_TABLES_SQL
 from tests.api.node import Node
@@ -30,7 +31,9 @@ INTENDED_SCANS = {
     "it ends with a page of a list of all users": (
         "_walk has_more_rows_than list_users:sessions_by_user selected_sessions:sessions_of_clients"
     ),
-    "the request is about all of these sessions": "selected_sessions:sessions_by_agent shared_sessions:sessions_shared",
+    "the request is about all of these sessions": (
+        "read_scope selected_sessions:sessions_by_agent shared_sessions:sessions_shared"
+    ),
     "a tenant is deleted": "find_tenant_keys sample_session_ids",
     "keys are kept in memory": "read_keyring",
     "the parameters are the slots of one entry": "_apply_deletions:vectors",
@@ -55,6 +58,10 @@ async def run_background_queries(node: Node) -> None:
     await store.abandoned_embeddings(limit=1)
     await store.chunks_embedded_after(0, 1)
     await store.run_query(partial(record_queries.documents_changed_after, cursor=0, limit=1))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(wide_scope, "SCOPE_SESSIONS_MAX", 1)
+        patch.setattr(wide_scope, "CHOSEN_SESSIONS", 1)
+        await store.scope_sessions("default", SessionRestriction(agent_id="bot"))
     await store.digest()
     await store.run_query(row_scan.count_rows)
     await store.run_query(partial(row_scan.find_client_ids, session_key=1, ordinal=0))

@@ -77,7 +77,16 @@ def test_neither_the_conversation_nor_a_repeat_of_the_question_is_the_measure_fo
 
 @pytest.mark.slow
 def test_of_many_related_documents_only_the_first_are_read() -> None:
-    selector = MemorySelector(ContextQuery("tea", None, is_personal=True), None, (), (), 0, 0, 200, 0)
+    selector = MemorySelector(
+        ContextQuery("tea", None, is_personal=True),
+        None,
+        (),
+        has_other_users=False,
+        now_ms=0,
+        max_tokens=0,
+        matches_max=200,
+        unrelated_max=0,
+    )
 
     selected = selector.select(make_candidates(*[9.0] * 60, messages=60, text="tea " * (READ_TERMS_MAX // 40)))
 

@@ -1,0 +1,225 @@
+"""Searches and contexts over more sessions than are searched together, through the API, with a real LanceDB."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import pytest
+
+from engram.api.app import build_application
+from engram.api.server import HttpServer
+from engram.commands import MessageDraft, MessageVectors, append_messages, create_session
+from engram.events import Chunk, encode
+from engram.observability.metrics import Metrics
+from engram.projections.lance.feed import FeedOptions, LanceFeed
+from engram.projections.lance.store import LanceStore
+from engram.projections.primary import wide_scope
+from engram.recall import scope_pruning
+from engram.recall.context.reader import ContextReader
+from engram.recall.search import Searcher
+from engram.util.clock import SystemClock
+from tests.api.auth.keyed import KeyedClient
+from tests.api.node import NOW_MS, Letters, Node, Words, running_node
+from tests.cluster.waiting import wait_until
+
+pytestmark = pytest.mark.slow
+
+SESSIONS_MAX, CHOSEN, SESSIONS = 10, 6, 30
+QUERY = "Where is ZX-48213?"
+NEEDLE = "Parcel ZX-48213 lost, a tattoo of a cattle boat"
+HAY = "Where is the weather?"
+"""By its letters it is nearer to the query than the needle is."""
+
+
+class Service:
+    """A node with many users, of whom the first one said the needle."""
+
+    def __init__(self, node: Node, feed: LanceFeed, feeding: asyncio.Task[None], client: KeyedClient) -> None:
+        self.node, self.feed, self.feeding, self.client = node, feed, feeding, client
+        self.key: str | None = None
+
+    async def say(self, session_id: str, text: str, *, role: str = "user", **owner: str) -> None:
+        body = {"role": role, "content": text, "session": {"user_id": f"of-{session_id}", "agent_id": "bot", **owner}}
+        assert (await self.client.request("POST", f"/sessions/{session_id}/messages", json=body))[0] in {200, 204}
+
+    async def bury(self, prefix: str) -> None:
+        """Write so many sessions that none from before is among the latest, and wait for LanceDB."""
+        for number in range(SESSIONS):
+            await self.say(f"{prefix}{number}", HAY)
+
+        async def has_caught_up() -> bool:
+            return not await self.node.store.chunks_embedded_after(self.feed.status().cursor, 1)
+
+        await wait_until(has_caught_up, "LanceDB has all vectors", within_s=60, every_s=0.01)
+
+    async def use_key(self, **limits: str) -> None:
+        operator = (await self.client.create_key(None, rights=["operator"]))[1]["key"]
+        self.key = (await self.client.create_key(operator, rights=["read"], **limits))[1]["key"]
+
+    async def search(self, **body: object) -> Any:
+        body = {
+            "query": QUERY,
+            "explain": True,
+            "repeats": True,
+            "top_k": 50,
+            **(body if "agent_id" in body else {"everybody": True, **body}),
+        }
+        status, response = await self.client.request("POST", "/search", self.key, json=body)
+        assert status == 200, response
+        return response
+
+    async def context(self, path: str, **params: str) -> Any:
+        status, response = await self.client.request(
+            "GET", path, self.key, params={"query": QUERY, "explain": "true", **params}
+        )
+        assert status == 200, response
+        return response
+
+
+@pytest.fixture
+async def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Service]:
+    for module in (wide_scope, scope_pruning):
+        monkeypatch.setattr(module, "SCOPE_SESSIONS_MAX", SESSIONS_MAX)
+        monkeypatch.setattr(module, "CHOSEN_SESSIONS", CHOSEN)
+    monkeypatch.setattr(scope_pruning, "WIDE_NEAREST_ROWS", 3)
+    async with running_node(tmp_path) as node, asyncio.TaskGroup() as tasks:
+        metrics, store = Metrics(version="0"), LanceStore(str(tmp_path / "wide"), model="letters", dimension=8)
+        feed = LanceFeed(
+            store, node.store, clock=SystemClock(), observer=metrics, log_last_index=0, options=FeedOptions(0.05)
+        )
+        feeding = tasks.create_task(feed.run())
+        searcher = Searcher(node.store, Letters(), feed, cache_bytes_max=1 << 20, metrics=metrics)
+        reader = ContextReader(node.store, searcher, Words(), short_term_count=20)
+        application = build_application(replace(node.services(), searcher=searcher, context_reader=reader))
+        server = HttpServer(application, host="127.0.0.1", port=0, stop_s=1)
+        await server.start()
+        try:
+            async with aiohttp.ClientSession(server.url) as http:
+                service = Service(node, feed, feeding, KeyedClient(http, {}))
+                await service.say("first", NEEDLE)
+                await service.bury("a")
+                yield service
+        finally:
+            feeding.cancel()
+            await server.stop()
+            searcher.close()
+
+
+def found_sessions(response: Any) -> list[str]:
+    return [hit["session_id"] for hit in response["results"]]
+
+
+@pytest.mark.parametrize("owner", [{}, {"agent_id": "bot"}])
+async def test_an_old_message_is_found_by_its_words_among_few_sessions(service: Service, owner: dict[str, str]) -> None:
+    response = await service.search(**owner)
+
+    assert found_sessions(response)[0] == "first"
+    assert response["sessions_left_out"] == response["explain"]["messages_left_out"] == SESSIONS + 1 - CHOSEN
+    assert (response["explain"]["sessions"], response["explain"]["chosen_by"]) == (CHOSEN, "nearest")
+
+
+async def test_what_lancedb_lacks_is_searched_too(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def read_nothing(*_: int) -> list[object]:
+        return []
+
+    monkeypatch.setattr(service.node.store, "chunks_embedded_after", read_nothing)
+    await service.say("a3", "ZX-48213 came after all")
+    for number in range(CHOSEN):
+        await service.say(f"new{number}", HAY)
+
+    assert {"first", "a3"} <= set(found_sessions(await service.search()))
+
+
+async def test_without_lancedb_the_latest_sessions_are_searched(service: Service) -> None:
+    service.feeding.cancel()
+    await asyncio.wait([service.feeding])
+
+    response = await service.search()
+
+    assert set(found_sessions(response)) == {f"a{number}" for number in range(SESSIONS - SESSIONS_MAX, SESSIONS)}
+    assert response["explain"]["chosen_by"] == "latest"
+
+
+async def test_better_matches_of_other_tenants_and_agents_take_no_place(service: Service) -> None:
+    for number in range(4):
+        where = {"tenant": "other", "session_id": f"a{number}", "at_ms": NOW_MS}
+        chunk = Chunk(start=0, end=len(QUERY), vector=Letters().embed([QUERY]).astype("<f2").tobytes())
+        draft, vectors = (
+            MessageDraft("m", "user", QUERY, None, None, {}, tokens=3),
+            MessageVectors("letters", 8, [chunk]),
+        )
+        events = create_session(agent_id="bot", user_id=None, metadata={}, **where)
+        service.node.log.propose(encode(events + append_messages(drafts=[draft], vectors=[vectors], **where)))
+        await service.say(f"theirs{number}", QUERY, agent_id="other")
+    await service.bury("b")
+
+    response = await service.search(agent_id="bot")
+
+    assert await service.node.store.session("a0", "other") is not None
+    assert (found_sessions(response)[0], response["results"][0]["text"]) == ("first", NEEDLE)
+    assert QUERY not in {hit["text"] for hit in response["results"]}
+
+
+async def test_a_key_with_a_prefix_finds_and_counts_its_own_sessions_only(service: Service) -> None:
+    await service.say("a-mine", "ZX-48213 is mine, and so is that little cattle boat")
+    for number in range(4):
+        await service.say(f"theirs{number}", QUERY)
+    await service.bury("ab")
+    await service.use_key(session_prefix="a")
+
+    response, context = await service.search(), await service.context("/sessions/a0/context", scope="agent")
+
+    assert found_sessions(response)[0] == "a-mine"
+    assert all(session_id.startswith("a") for session_id in found_sessions(response))
+    assert (
+        response["sessions_left_out"] == context["explain"]["search"]["sessions_left_out"] == 2 * SESSIONS + 1 - CHOSEN
+    )
+    assert "is mine" in str(context)
+    assert NEEDLE not in str(context)
+
+
+async def test_a_key_of_another_agent_learns_nothing(service: Service) -> None:
+    await service.use_key(agent_id="other")
+
+    response, context = await service.search(agent_id="bot"), await service.context("/context", agent_id="bot")
+
+    assert (response["results"], response.get("sessions_left_out", 0)) == ([], 0)
+    assert NEEDLE not in str(context)
+    assert "sessions_left_out" not in str(context)
+
+
+@pytest.mark.parametrize(
+    "where",
+    [
+        {"eq": {"user_id": "of-a7"}},
+        {"in": {"session_id": ["a7", "unknown"]}},
+        {"or": [{"eq": {"user_id": user}} for user in ("of-a7", "x")]},
+    ],
+)
+async def test_sessions_that_a_filter_names_are_searched_without_lancedb(service: Service, where: object) -> None:
+    service.feeding.cancel()
+    await asyncio.wait([service.feeding])
+
+    assert found_sessions(await service.search(filter=where)) == ["a7"]
+
+
+async def test_lancedb_applies_a_filter_on_the_role(service: Service) -> None:
+    await service.say("answer", "No idea about that cattle", role="assistant")
+    await service.bury("b")
+
+    assert found_sessions(await service.search(filter={"roles": ["assistant"]})) == ["answer"]
+
+
+async def test_a_context_has_old_matches_and_the_old_instructions_of_its_user(service: Service) -> None:
+    await service.say("earlier", "From now on, always answer in French.", user_id="ann")
+    await service.bury("b")
+    await service.say("now", "Hello", user_id="ann")
+
+    context = await service.context("/sessions/now/context", scope="agent")
+
+    assert context["explain"]["search"]["sessions"] == CHOSEN
+    assert NEEDLE in str(context)
+    assert "always answer in French" in context["context"]
