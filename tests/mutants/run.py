@@ -26,6 +26,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.mutants import (
     of_access,
+    of_cells,
     of_client,
     of_consensus,
     of_history,
@@ -46,6 +47,7 @@ MUTANTS: Sequence[Mutant] = (
     *of_learning.MUTANTS,
     *of_client.MUTANTS,
     *of_access.MUTANTS,
+    *of_cells.MUTANTS,
 )
 
 TEST_S = 20

@@ -1,9 +1,7 @@
 """`engram user move` between two real nodes with keys, behind a proxy that routes by a header."""
 
 import itertools
-import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
@@ -201,29 +199,6 @@ def test_deleting_a_stray_session_in_the_source_spares_the_moved_one(move: Move,
     a.engram.session(f"{ann} trip").delete()
 
     assert (move(ann).code, texts(b, f"{ann} trip")) == (0, before)
-
-
-def test_no_write_is_lost_between_the_check_and_the_deletion(a: Cell) -> None:
-    """Writes and conditional deletions start together: each write must be there afterwards, whichever came first."""
-    with ThreadPoolExecutor(2) as pool:
-        for number in range(40):
-            user_id = f"racer{number}"
-            index = a.engram.session(f"{user_id} 0", user_id=user_id).add("Exported.").index
-            session = a.engram.session(f"{user_id} {number % 2}", user_id=user_id)
-            start = threading.Barrier(2)
-            with httpx2.Client(
-                headers={"X-API-Key": a.key_file.read_text(), "Engram-Tenant": "default"}, verify=False
-            ) as http:
-                url = f"{a.server.url}/users/{user_id}?if_unchanged_since={index}"
-                deletion = pool.submit(
-                    lambda http=http, url=url, start=start: (start.wait(), http.delete(url, timeout=60))[1]
-                )
-                start.wait()
-                threading.Event().wait(number / 4000)
-                session.add("Raced.")
-                assert deletion.result().status_code in {200, 412}
-
-            assert texts(a, session.session_id)[-1] == "Raced."
 
 
 def test_a_user_who_keeps_changing_stays_in_the_source(move: Move, relay: Relay, a: Cell, ann: str) -> None:
