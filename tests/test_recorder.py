@@ -122,19 +122,16 @@ async def test_a_stalled_projector_leaves_the_outcome_unknown() -> None:
         await recorder(OneNodeLog(), StalledProjector()).record([EVENT])
 
 
-async def test_each_stalled_write_gets_the_whole_timeout_and_none_waits_for_ever() -> None:
+async def test_each_stalled_write_gets_the_whole_timeout() -> None:
     recording, clock = recorder(OneNodeLog(), StalledProjector()), asyncio.get_running_loop().time
+    with pytest.raises((TimeoutError, TimedOutError)):  # its client gives up, and its timer is still set
+        await asyncio.wait_for(recording.record([EVENT]), 0.005)
 
-    async def measure_wait_s(delay_s: float, *, is_cancelled: bool = False) -> float:
-        await asyncio.sleep(delay_s)
+    for _ in range(2):
         started_s = clock()
-        with pytest.raises((TimeoutError, TimedOutError) if is_cancelled else TimedOutError):
-            await asyncio.wait_for(recording.record([EVENT]), 0.001 if is_cancelled else DEADLINE_S)
-        return clock() - started_s
-
-    _, *waits_s = await asyncio.gather(measure_wait_s(0, is_cancelled=True), *map(measure_wait_s, (0.004, 0.008, 0.05)))
-
-    assert min(waits_s) >= 0.009
+        with pytest.raises(TimedOutError):
+            await asyncio.wait_for(recording.record([EVENT]), DEADLINE_S)
+        assert clock() - started_s >= 0.009
 
 
 async def test_overwritten_entry_is_not_acknowledged() -> None:

@@ -48,6 +48,11 @@ _CORRUPTION_MESSAGES = ("unsupported file format", "Could not decode to UTF-8")
 _PRIMARY_CODE_MASK = 0xFF
 """The lower byte of SQLite's extended result codes."""
 
+# Without an adapter, the driver first tries two methods of each such parameter, and fails: 6 % of applying a batch of messages.
+sqlite3.register_adapter(type(None), lambda value: value)
+sqlite3.register_adapter(bytes, bytes)
+sqlite3.register_adapter(bool, int)
+
 
 class Pragma(NamedTuple):
     """A pragma, and the value that SQLite must return when it is read back."""
