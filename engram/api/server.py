@@ -71,7 +71,8 @@ class ConnectionServer(web.Server):
         try:
             if self._excess_connections and request.protocol in self._excess_connections:
                 return await self._application.reject_excess_connection(request)
-            return await self._application(request)
+            with self._application.activity:
+                return await self._application(request)
         except ConnectionError:
             return _AbortedResponse()
         finally:

@@ -68,6 +68,16 @@ def parse_port(value: str) -> int:
     return int(value)
 
 
+def parse_duration_s(value: str) -> int:
+    """Return the seconds of a whole number with a unit."""
+    match = re.fullmatch(r"([0-9]{1,6})([smhd])", value)
+    if match is None or not int(match[1]):
+        raise argparse.ArgumentTypeError(
+            f"{value!r} is not a duration: expected a whole number from 1 to 999999 and s, m, h or d, as in 30m"
+        )
+    return int(match[1]) * {"s": 1, "m": 60, "h": 3600, "d": 86400}[match[2]]
+
+
 def parse_index_or_zero(value: str) -> int:
     """Return a log index, or 0, which is before the first entry."""
     return 0 if value == "0" else parse_positive_int(value)

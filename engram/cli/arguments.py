@@ -279,6 +279,12 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         action="store_true",
         help="also stop when standard input closes, as it does when the parent process exits or is killed",
     )
+    serve.add_argument(
+        "--idle-exit",
+        type=argument_types.parse_duration_s,
+        metavar="DURATION",
+        help="also stop after this long without a request, as in 90s, 30m or 2h; not for a member of a cluster",
+    )
 
 
 def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:

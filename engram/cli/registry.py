@@ -32,11 +32,16 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
     from engram.cli import parent_watch
     from engram.node import server
 
+    if arguments.idle_exit is not None and config.node_id is not None:
+        raise ConfigError(
+            f"--idle-exit is for a standalone node, and this is member {config.node_id} of a cluster: the others rely on it"
+        )
+
     async def serve() -> int:
         if arguments.while_stdin:
             parent_watch.stop_when_stdin_closes()
         try:
-            await server.serve(config, _print_serving_address)
+            await server.serve(config, _print_serving_address, arguments.idle_exit)
         except FatalError as error:
             if config.log_format == "pretty":
                 raise

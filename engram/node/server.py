@@ -48,6 +48,7 @@ from engram.node.event_loop import watch_loop_lag
 from engram.node.frontends.factory import create_frontend_pool
 from engram.node.frontends.pool import FrontendPool
 from engram.node.frontends.server import DispatchingServer
+from engram.node.idle_exit import wait_until_idle
 from engram.node.sighup import SighupHandler
 from engram.node.storage import (
     NodeStorage,
@@ -193,8 +194,8 @@ long as ten flushes: with 0.5 ms, 8 to 64 clients wrote a third more messages a 
 another tenant has long texts processed all the time, it waits less with 0.1 ms."""
 
 
-async def serve(config: Config, on_ready: Callable[[str], None]) -> None:
-    """Serve until SIGTERM or SIGINT; `on_ready` gets the address once the node answers.
+async def serve(config: Config, on_ready: Callable[[str], None], idle_exit_s: float | None = None) -> None:
+    """Serve until SIGTERM or SIGINT, or until there was no request for `idle_exit_s`; `on_ready` gets the address once the node answers.
 
     Raises:
         FatalError: The node could not start, or had to stop.
@@ -205,13 +206,15 @@ async def serve(config: Config, on_ready: Callable[[str], None]) -> None:
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signal_number, stopping.set)
     try:
-        await run_node(config, stopping, on_ready)
+        await run_node(config, stopping, on_ready, idle_exit_s)
     except ExceptionGroup as errors:
         raise _find_fatal_error(errors) from errors
 
 
-async def run_node(config: Config, stopping: asyncio.Event, on_ready: Callable[[str], None]) -> None:
-    """Run a node until `stopping` is set."""
+async def run_node(
+    config: Config, stopping: asyncio.Event, on_ready: Callable[[str], None], idle_exit_s: float | None = None
+) -> None:
+    """Run a node until `stopping` is set, or until there was no request for `idle_exit_s`."""
     configure_malloc()
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     sighup_handler = SighupHandler(stopping.set)
@@ -243,7 +246,7 @@ async def run_node(config: Config, stopping: asyncio.Event, on_ready: Callable[[
         )
         sighup_handler.on_reload = certificates.request_reload
         node = _Node(config, storage, embedder_factory, models, auth, certificates, metrics, clock)
-        await node.run(stopping, on_ready)
+        await node.run(stopping, on_ready, idle_exit_s)
     _log.info("stopped")
 
 
@@ -360,7 +363,7 @@ class _Node:
             authenticator=self._auth.authenticator,
         )
 
-    async def run(self, stopping: asyncio.Event, on_ready: Callable[[str], None]) -> None:
+    async def run(self, stopping: asyncio.Event, on_ready: Callable[[str], None], idle_exit_s: float | None) -> None:
         """Serve until `stopping` is set."""
         self._metrics.set_state_reader(self._collect_node_state)
         self._frontends = create_frontend_pool(
@@ -378,6 +381,8 @@ class _Node:
         with publish_address(self._config.data_dir, server.url):
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(background) for background in (server.run(), *self._background_tasks())]
+                if idle_exit_s is not None:
+                    tasks.append(group.create_task(self._stop_when_idle(idle_exit_s, stopping)))
                 _log.info("serving", extra={"address": server.url})
                 on_ready(server.url)
                 await stopping.wait()
@@ -391,6 +396,23 @@ class _Node:
         self._searcher.close()
         for embedder in (self._embedders.target, *self._embedders.others):
             await self._embedder_factory.close(embedder)
+
+    async def _stop_when_idle(self, idle_s: float, stopping: asyncio.Event) -> None:
+        frontends = () if self._frontends is None else self._frontends.request_activities
+        await wait_until_idle(idle_s, [self._services.activity, *frontends], self._has_unfinished_work, self._clock)
+        _log.info("idle", extra={"seconds": idle_s})
+        stopping.set()
+
+    async def _has_unfinished_work(self) -> bool:
+        """Return whether deleted data is still on disk, or a verification or rebuild runs. Other work continues at the next start."""
+        if any(
+            job and job.state == "running" for job in (self._maintenance.last_verify, self._maintenance.last_rebuild)
+        ):
+            return True
+        for log_is_clean in (False, True):
+            if await self._storage.store.pending_erasures(limit=1, log_is_clean=log_is_clean):
+                return True
+        return False
 
     def _background_tasks(self) -> list[Coroutine[Any, Any, None]]:
         storage, store, clock = self._storage, self._storage.store, self._clock

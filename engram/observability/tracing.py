@@ -33,6 +33,7 @@ OPERATIONS: Final[Mapping[str, str]] = {
     "POST /import": "create_memory",
     "GET /sessions/{session_id}/context": "search_memory",
     "GET /context": "search_memory",
+    "POST /context": "search_memory",
     "POST /sessions/{session_id}/search": "search_memory",
     "POST /search": "search_memory",
     "DELETE /sessions/{session_id}": "delete_memory",

@@ -11,12 +11,15 @@ from engram.api.http.parameters import TextParam, TimeParam
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.query_params import AgentIdParam, AsOfQuery, UserIdParam
-from engram.api.request_context import QueryContext
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
+from engram.api.schemas.context import DEFAULT_TURNS, ContextBody, ContextTurns, ContextWithout
 from engram.errors import InvalidError
-from engram.limits import check_id
+from engram.limits import check_id, check_text
+from engram.recall.context.exclusions import NO_EXCLUSIONS, Exclusions
 from engram.recall.context.reader import ContextOwner, ContextRequest, Scope
 from engram.recall.context.response import Context, ContextFormat
+from engram.recall.context.turns import TurnOptions
 
 
 class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
@@ -62,19 +65,84 @@ class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
     user_id: UserIdParam | None = None
 
 
+class PostedContextQuery(OwnerContextQuery, frozen=True, kw_only=True):
+    """The body and the query string of a `POST`, with the defaults of a `GET`."""
+
+    without: ContextWithout | None = None
+    turns: ContextTurns | None = None
+
+
+_body_decoder = msgspec.json.Decoder(ContextBody)
+
+
 async def get_context(ctx: QueryContext[SessionContextQuery]) -> Reply:
     """Return the context for a session: its most relevant memories, within an exact token budget."""
-    return await _build_context_reply(ctx, ctx.path_params[0], ctx.query.scope)
+    return await _build_context_reply(ctx, ctx.query, ctx.path_params[0], ctx.query.scope, _get_top_k(ctx))
 
 
 async def get_context_of_owner(ctx: QueryContext[OwnerContextQuery]) -> Reply:
     """Return a context from all sessions of a user or an agent, for a conversation that has not begun."""
     owner = parse_owner(ctx.query.user_id, ctx.query.agent_id)
-    return await _build_context_reply(ctx, owner, "agent" if owner.user_id is None else "user")
+    return await _build_context_reply(ctx, ctx.query, owner, _get_scope(owner), _get_top_k(ctx))
 
 
-async def _build_context_reply(ctx: QueryContext[ContextQuery], subject: str | ContextOwner, scope: Scope) -> Reply:
-    metrics, clock, query = ctx.node.metrics, ctx.node.clock, ctx.query
+async def build_context_of_owner(ctx: QueryContext[AsOfQuery]) -> Reply:
+    """Return a context like `GET /context`, without what the caller has already, and on request in whole turns."""
+    body = await ctx.read_body(_body_decoder)
+    owner = parse_owner(body.user_id, body.agent_id)
+    if body.query is not None:
+        check_text("query", body.query)
+    if body.turns is not None and body.long_term_top_k is not None:
+        raise InvalidError("turns and long_term_top_k both limit the memories; it takes one or the other")
+    given = {name: value for name, value in msgspec.structs.asdict(body).items() if value is not None}
+    query = PostedContextQuery(**given, as_of=ctx.query.as_of)
+    return await _build_context_reply(
+        ctx,
+        query,
+        owner,
+        _get_scope(owner),
+        body.long_term_top_k,
+        _parse_without(body.without),
+        _parse_turns(body.turns),
+    )
+
+
+def _get_scope(owner: ContextOwner) -> Scope:
+    return "agent" if owner.user_id is None else "user"
+
+
+def _get_top_k(ctx: QueryContext[ContextQuery]) -> int | None:
+    return ctx.query.long_term_top_k if "long_term_top_k" in ctx.request.query else None
+
+
+def _parse_without(without: ContextWithout | None) -> Exclusions:
+    if without is None:
+        return NO_EXCLUSIONS
+    return Exclusions(
+        frozenset(check_id("without.sessions", each) for each in without.sessions or ()),
+        frozenset(
+            (check_id("without.messages.session_id", each.session_id), check_id("without.messages.id", each.id))
+            for each in without.messages or ()
+        ),
+        frozenset(check_id("without.facts", each) for each in without.facts or ()),
+        frozenset(check_id("without.statements", each) for each in without.statements or ()),
+    )
+
+
+def _parse_turns(turns: ContextTurns | None) -> TurnOptions | None:
+    return None if turns is None else TurnOptions(turns.count or DEFAULT_TURNS, bool(turns.strict))
+
+
+async def _build_context_reply(
+    ctx: RequestContext,
+    query: ContextQuery,
+    subject: str | ContextOwner,
+    scope: Scope,
+    top_k: int | None,
+    without: Exclusions = NO_EXCLUSIONS,
+    turns: TurnOptions | None = None,
+) -> Reply:
+    metrics, clock = ctx.node.metrics, ctx.node.clock
     metrics.memory_context_requests_total.inc()
     started_s = clock.monotonic_s()
     now_ms = await ctx.memory.now_ms() if query.now is None else parse_time("now", query.now)
@@ -89,13 +157,15 @@ async def _build_context_reply(ctx: QueryContext[ContextQuery], subject: str | C
             now_ms=now_ms,
             utc_offset_min=None if query.now is None else parse_utc_offset(query.now),
             similarity_threshold=query.similarity_threshold,
-            long_term_top_k=query.long_term_top_k if "long_term_top_k" in ctx.request.query else None,
+            long_term_top_k=top_k,
             scope=scope,
             format=query.format,
             explain=query.explain,
             rerank=query.rerank,
             include_date=bool(query.today),
             include_profile=query.profile,
+            without=without,
+            turns=turns,
         )
     )
     took_s = clock.monotonic_s() - started_s
@@ -140,4 +210,8 @@ ROUTES: Sequence[Route] = (
         problems=["session_not_found", *READ_PROBLEMS],
     ),
     Route("GET", "/context", get_context_of_owner, needs="read", tag="memory", response=Context, problems=READ_PROBLEMS),
+    Route(
+        "POST", "/context", build_context_of_owner, needs="read", tag="memory", request=[ContextBody], response=Context, on_any_node=True,
+        problems=READ_PROBLEMS, example={"user_id": "ann", "query": "where does Ann live?", "without": {"sessions": ["trip"]}},
+    ),
 )  # fmt: skip

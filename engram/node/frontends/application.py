@@ -7,7 +7,7 @@ from aiohttp import web
 from engram.api.app import Application
 from engram.api.auth.origin_guard import is_cross_origin
 from engram.api.handlers import facts, messages, search, sessions, summaries
-from engram.api.handlers.context import get_context, get_context_of_owner
+from engram.api.handlers.context import build_context_of_owner, get_context, get_context_of_owner
 from engram.api.http.responses import build_problem_response
 from engram.api.http.router import split_target
 from engram.api.middleware import names_other_cluster
@@ -27,6 +27,7 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         facts.list_facts,
         messages.get_message,
         messages.list_messages,
+        build_context_of_owner,
         get_context,
         get_context_of_owner,
         search.search,

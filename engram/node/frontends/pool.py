@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Final, Never, Protocol
 
 from engram.api.auth.authenticator import Authenticator
+from engram.api.request_activity import RequestActivity
 from engram.api.server import HttpConnectionRunner
 from engram.errors import EngramError
 from engram.inference.builtin_embedder import get_token_matrix
@@ -105,6 +106,11 @@ class FrontendPool:
     def connections(self) -> int:
         """Number of open connections of all frontends."""
         return sum(map(self._open_connections, self._running))
+
+    @property
+    def request_activities(self) -> Sequence[RequestActivity]:
+        """The request counters of each frontend."""
+        return [self._shared_state.request_activity(number) for number in range(self._count)]
 
     @property
     def can_serve_tls(self) -> bool:
@@ -263,6 +269,7 @@ class FrontendPool:
         finally:
             self._running = [other for other in self._running if other is not frontend]
             self._aggregated_metrics.retire_frontend(frontend.number)
+            self._shared_state.request_activity(frontend.number).abandon_requests()
 
     async def _call_all_frontends(
         self,

@@ -172,6 +172,7 @@ class _Frontend:
             reads=reads,
             core_memory=reads,
             applied=AppliedIndexStub(channel, shared_state),
+            activity=shared_state.request_activity(self._config.number),
             erased=main_only,
             searcher=self._searcher,
             context_reader=ContextReader(reads, self._searcher, tokens, short_term_count=config.short_term_count),

@@ -1,4 +1,4 @@
-"""Shared memory of all processes of a node: applied index, leadership, versions of the keys, cluster tag, closed connections.
+"""Shared memory of all processes of a node: applied index, leadership, versions of the keys, cluster tag, connections and requests.
 
 An acknowledged write must be visible to the next read on every frontend. SQLite makes the rows visible; the index that an answer
 reports is here, written after the commit and before the acknowledgement. Reading it costs no system call and no query.
@@ -8,6 +8,7 @@ import socket
 from mmap import mmap
 from typing import Final, Self
 
+from engram.api.request_activity import COUNTERS, RequestActivity
 from engram.node.frontends.fd_passing import send_fd
 from engram.processes.shared_memory import create_shared_memory
 
@@ -20,7 +21,8 @@ _KEYS: Final = 3
 _ISSUER_KEYS: Final = 4
 _CLUSTER_TAG: Final = 5
 _CLOSED: Final = 6
-_VALUES: Final = _CLOSED + FRONTENDS_MAX
+_REQUESTS: Final = _CLOSED + FRONTENDS_MAX
+_VALUES: Final = _REQUESTS + COUNTERS * FRONTENDS_MAX
 _VALUE_BYTES: Final = 8
 
 
@@ -94,6 +96,11 @@ class SharedState:
     @cluster_tag.setter
     def cluster_tag(self, tag: str) -> None:
         self._values[_CLUSTER_TAG] = int.from_bytes(tag.encode("ascii"))
+
+    def request_activity(self, frontend: int) -> RequestActivity:
+        """Return the request counters of a frontend."""
+        start = _REQUESTS + COUNTERS * frontend
+        return RequestActivity(self._values[start : start + COUNTERS])
 
     def closed_connections(self, frontend: int) -> int:
         """Return how many connections that were handed to a frontend have ended."""

@@ -5,7 +5,7 @@ The lines are not stored: they are derived from the statements, and cached until
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple, Protocol, TypeVar
 
@@ -79,16 +79,18 @@ class KnowledgeSnapshot(NamedTuple):
     """For each term, the rows in which it occurs and its weight in each."""
 
     def select_for_question(
-        self, question: str, remaining_tokens: int, count_tokens: Callable[[str], int]
+        self, question: str, remaining_tokens: int, count_tokens: Callable[[str], int], without: Collection[str] = ()
     ) -> Sequence[KnowledgeLine]:
         """Return the rows that fit into `remaining_tokens`, and a few more: further ones would cost time and not be shown.
 
         Rows that share words with the question come first: rare words, short rows and above all changed values score higher. The others
-        follow, newest first.
+        follow, newest first. `without` has the ids of statements that are skipped.
         """
         chosen: list[KnowledgeLine] = []
         overflow_left = OVERFLOW_ROWS_MAX
-        for position in self._rank_rows(question)[: remaining_tokens + overflow_left].tolist():
+        for position in self._rank_rows(question)[: remaining_tokens + overflow_left + len(without)].tolist():
+            if self.rows[position].statement_id in without:
+                continue
             row = self._row_with_token_count(position, count_tokens)
             if row.tokens <= remaining_tokens:
                 remaining_tokens -= row.tokens
