@@ -16,7 +16,7 @@ DEFAULT_TURNS: Final = 2
 WithoutIds = Annotated[list[Id], Meta(max_length=WITHOUT_IDS_MAX)]
 
 
-class MessageReference(Struct, kw_only=True):
+class ExcludedMessage(Struct, kw_only=True):
     """A message of a session."""
 
     session_id: Id
@@ -27,7 +27,7 @@ class ContextWithout(Struct, kw_only=True, forbid_unknown_fields=True):
     """What the caller has already. It is left out before the budget is spent; unknown ids are ignored."""
 
     sessions: Annotated[WithoutIds, Meta(description="all messages of these sessions")] | None = None
-    messages: Annotated[list[MessageReference], Meta(max_length=WITHOUT_IDS_MAX)] | None = None
+    messages: Annotated[list[ExcludedMessage], Meta(max_length=WITHOUT_IDS_MAX)] | None = None
     facts: WithoutIds | None = None
     statements: WithoutIds | None = None
 
