@@ -4,7 +4,7 @@ import random
 from pathlib import Path
 from typing import Any
 
-from tests.projections.index_files import dictionary_has_word
+from tests.projections.index_files import dictionary_has_word, list_files
 
 MESSAGES = 40
 
@@ -24,7 +24,7 @@ class Subject:
 def find_marker_locations(folder: Path, marker: str) -> set[str]:
     """Return the top-level folders and files in `folder` that contain `marker`, also as a word of a full-text index."""
     locations = set()
-    for path in folder.rglob("*"):
+    for path in list_files(folder):
         try:
             if path.is_file() and (marker.encode() in path.read_bytes() or dictionary_has_word(path, marker)):
                 locations.add(path.relative_to(folder).parts[0])

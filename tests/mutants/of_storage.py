@@ -289,4 +289,20 @@ MUTANTS = (
         "if self._database is None:",
         (_LOG,),
     ),
+    Mutant(
+        "index-outlives-its-fragment",
+        "the words of a deleted message stay in LanceDB's full-text index",
+        "engram/projections/lance/table.py",
+        "if not old_ids.isdisjoint(each.fragment_ids)",
+        "if old_ids.issuperset(each.fragment_ids)",
+        ("tests/projections/lance/test_indexes.py",),
+    ),
+    Mutant(
+        "uncommitted-index-is-not-swept",
+        "an index that a crash kept from being committed keeps the words of a deleted message",
+        "engram/projections/lance/table.py",
+        "retain_versions=1, delete_unverified=True",
+        "retain_versions=1",
+        ("tests/projections/lance/test_indexes.py",),
+    ),
 )

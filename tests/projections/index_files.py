@@ -3,6 +3,7 @@
 Searching their bytes would find nothing: the dictionary is a compressed finite state transducer, of the Rust crate `fst`.
 """
 
+import os
 from pathlib import Path
 
 from lance.file import LanceFileReader
@@ -29,6 +30,11 @@ def dictionary_has_word(path: Path, word: str) -> bool:
     return any(states in dictionary for dictionary in dictionaries)
 
 
+def list_files(folder: Path) -> list[Path]:
+    """Return the files below `folder`. Unlike `rglob`, it does not fail if the node removes the folder of an index meanwhile."""
+    return [Path(parent, name) for parent, _, names in os.walk(folder) for name in names]
+
+
 def index_files_with(folder: Path, word: str) -> list[Path]:
     """Return the dictionaries below `folder` that have `word`."""
-    return [path for path in folder.rglob("*tokens.lance") if dictionary_has_word(path, word)]
+    return [path for path in list_files(folder) if dictionary_has_word(path, word)]

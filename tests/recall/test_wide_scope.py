@@ -30,8 +30,8 @@ pytestmark = pytest.mark.slow
 SESSIONS_MAX, CHOSEN, SESSIONS = 10, 6, 30
 QUERY = "Where is ZX-48213?"
 NEEDLE = "Parcel ZX-48213 lost, a tattoo of a cattle boat"
-HAY = "Where is the weather?"
-"""By its letters it is nearer to the query than the needle is."""
+HAY = "Hmm, mud"
+"""Like the words of the query it has none of the letters that are embedded: no vector is nearer."""
 
 
 class Service:

@@ -4,6 +4,7 @@ Importing Lance also loads a client for catalogue servers: generated code with a
 of the processor time, at each start of a node, while it begins to serve.
 """
 
+import logging
 import os
 import sys
 from collections.abc import Iterator
@@ -67,5 +68,6 @@ def import_lance() -> tuple[Any, Any]:
         import pyarrow as pa  # noqa: PLC0415
         import pyarrow.compute  # noqa: PLC0415
 
+    logging.getLogger("pylance").setLevel(logging.NOTSET)  # it sets INFO itself, and then reports each segment
     pa.set_memory_pool(pa.system_memory_pool())
     return lance, pa

@@ -42,7 +42,6 @@ class Fragment(NamedTuple):
     fragment_id: int
     rows: int
     size_bytes: int
-    paths: Sequence[str]
     has_marked_rows: bool
     """Whether it has rows that are only marked as deleted: an earlier version of engram was killed while it removed them."""
 
@@ -203,28 +202,19 @@ class LanceTable:
         )
 
     def sweep(self) -> None:
-        """Delete every file that the current version does not need, if one may have a removed row."""
+        """Delete every file that the current version does not need, leftovers of a crash included, if one may have a removed row."""
         if self._is_swept:
             return
         self.dataset.cleanup_old_versions(retain_versions=1, delete_unverified=True)
-        # Lance spares files that are newer than the last commit: those of a crash, and any if two clocks disagree.
-        needed = {f"data/{path}" for fragment in self.list_fragments() for path in fragment.paths}
-        segment_ids = {segment.uuid for segment in self._list_segments()}
-        files = self.dataset.new_file_session()
-        unneeded = [path for path in files.list("data") if path not in needed]
-        unneeded += [path for path in files.list("_indices") if path.split("/")[1] not in segment_ids]
-        for path in unneeded:
-            files.delete_file(path)
         self._is_swept = True
         trim_memory()
 
     def _describe_fragment(self, fragment_id: int) -> Fragment:
         stored = self.dataset.get_fragment(fragment_id).metadata
-        paths = [file.path for file in stored.files]
         size_bytes = sum(
             file.file_size_bytes or self.dataset.new_file_session().size(f"data/{file.path}") for file in stored.files
         )
-        return Fragment(fragment_id, stored.physical_rows, size_bytes, paths, stored.deletion_file is not None)
+        return Fragment(fragment_id, stored.physical_rows, size_bytes, stored.deletion_file is not None)
 
     def _scan(self, fragment_ids: Collection[int] | None, **options: object) -> Any:
         fragments = None if fragment_ids is None else [self.dataset.get_fragment(each) for each in sorted(fragment_ids)]

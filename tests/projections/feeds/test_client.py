@@ -119,6 +119,15 @@ async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> No
         assert node.metrics.registry.get_sample_value("engram_memory_long_term_store_rows_total") == 2
 
 
+async def test_what_a_killed_process_left_of_an_unfinished_index_is_removed(tmp_path: Path) -> None:
+    left = tmp_path / ".tmpAb12Cd"
+    left.mkdir()
+    (left / "shuffle_data.lance").write_text("codes of vectors")
+
+    async with running_feeds(tmp_path):
+        assert not left.exists()
+
+
 async def test_erasure_sent_to_a_killed_process_is_done_by_the_next_one(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -223,6 +223,27 @@ async def test_an_unreadable_table_is_built_afresh(harness: DocumentHarness) -> 
     assert document_keys(harness.rows()) == ["a"]
 
 
+async def test_forgetting_a_document_rewrites_only_its_fragment(
+    harness: DocumentHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engram.projections.lance.table.FRAGMENT_BYTES", 16 * 1024)
+    await harness.put("doomed", {"a": MARKER}, namespace_session_id(["users", "bob"]))
+    for number in range(60):
+        await harness.put(f"k{number}", {"a": f"number {number}"})
+    await harness.after(HOUR_S)
+    await harness.feed.optimize()
+    data = harness.folder / "lancedb" / "documents.lance" / "data"
+    before = set(data.iterdir())
+
+    await harness.feed.forget([LanceErasure("default", namespace_session_id(["users", "bob"]), None, LOG_END)])
+
+    after = set(data.iterdir())
+    assert len(after) > 3
+    assert len(before - after) == 1
+    assert files_with(harness.folder / "lancedb", MARKER) == []
+    assert len(document_keys(harness.rows())) == 60
+
+
 async def test_rebuild_writes_all_stable_documents(harness: DocumentHarness) -> None:
     for key in "abc":
         await harness.put(key, {"a": "x"})

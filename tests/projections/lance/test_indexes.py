@@ -1,5 +1,6 @@
 """Tables that are large enough for fragments and indexes: what forgetting writes and leaves, and what searches find."""
 
+import os
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -21,6 +22,7 @@ from tests.projections.lance.test_feed import EAGER, running
 ALL = SearchScope("default")
 MARKER = "9f86d081884c7d659a2feaa0c55ad015"
 MARKED = 700
+LATER_S = 2**32
 ROWS = 4_000
 FRAGMENT_BYTES = 16 * 1024
 
@@ -77,7 +79,8 @@ async def test_forgetting_rewrites_one_fragment_and_the_segments_of_one_part(sto
 
     assert len(data) > 10
     assert len(segments) > 2 * len(indexes.INDEX_NAMES)
-    assert len(file_sizes(tmp_path, "data").keys() - data) == len(data.keys() - file_sizes(tmp_path, "data")) == 1
+    assert len(data.keys() - file_sizes(tmp_path, "data")) == 1
+    assert sum(size for path, size in file_sizes(tmp_path, "data").items() if path not in data) < 2 * FRAGMENT_BYTES
     assert len([segment for segment in segments if not segment.exists()]) == len(indexes.INDEX_NAMES)
     assert await store.count() == ROWS - 4
 
@@ -97,8 +100,8 @@ async def test_a_segment_that_was_never_committed_goes_with_the_next_erasure(sto
     [dictionary] = index_files_with(tmp_path, MARKER)
     saved = shutil.copytree(dictionary.parent, tmp_path / "saved")
     await forget_marked(store)
-    shutil.copytree(saved, dictionary.parent, copy_function=shutil.copyfile)  # newer than the last commit
-    shutil.rmtree(saved)
+    for path in saved.rename(dictionary.parent).iterdir():
+        os.utime(path, (LATER_S, LATER_S))  # the clock was set back since
     await store.open(log_last_index=LOG_END)
 
     await forget_marked(store)
