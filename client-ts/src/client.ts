@@ -12,11 +12,11 @@ import { newId } from "./identifiers.ts";
 import { Learning } from "./learning.ts";
 import { Pages } from "./pagination.ts";
 import {
-  buildContextCall,
+  buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
-  type ContextOptions,
   type ModelContext,
+  type OwnerContextOptions,
   type OwnerIds,
   SEARCH_OPTIONS,
   type SearchOptions,
@@ -117,15 +117,12 @@ export class Engram {
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
   context(
     query: string | undefined,
-    options: OwnerIds & ContextOptions & { format: "openai" | "anthropic" },
+    options: OwnerContextOptions & { format: "openai" | "anthropic" },
   ): Promise<ModelContext>;
-  context(query?: string, options?: OwnerIds & ContextOptions): Promise<wire.Context>;
-  async context(query?: string, options: OwnerIds & ContextOptions = {}): Promise<wire.Context | ModelContext> {
-    options = checkOptions("engram.context", options, [...OWNER_IDS, ...CONTEXT_OPTIONS]);
-    return toModelContext(
-      options,
-      await this.#transport.request(buildContextCall(routes.GET_CONTEXT_OF_OWNER, [], query, options)),
-    );
+  context(query?: string, options?: OwnerContextOptions): Promise<wire.Context>;
+  async context(query?: string, options: OwnerContextOptions = {}): Promise<wire.Context | ModelContext> {
+    options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", ...CONTEXT_OPTIONS]);
+    return toModelContext(options, await this.#transport.request(buildOwnerContextCall(query, options)));
   }
 
   /**

@@ -36,6 +36,7 @@ export const DELETE_MESSAGE: Route = ["DELETE", "/sessions/{}/messages/{}", true
 export const GET_DIFFERENCE: Route = ["GET", "/sessions/{}/diff", false];
 export const GET_CONTEXT: Route = ["GET", "/sessions/{}/context", false];
 export const GET_CONTEXT_OF_OWNER: Route = ["GET", "/context", false];
+export const BUILD_CONTEXT_OF_OWNER: Route = ["POST", "/context", false];
 export const SEARCH_OF_OWNER: Route = ["POST", "/search", false];
 export const SEARCH: Route = ["POST", "/sessions/{}/search", false];
 export const GET_DOCUMENTS_DIFFERENCE: Route = ["GET", "/namespaces/{}/diff", false];

@@ -2,7 +2,7 @@
 
 import { CALL_OPTIONS, checkType, fieldNames, READ_OPTIONS } from "./arguments.ts";
 import { type ApiCall, type AsOf, type CallOptions, formatTime, type Time, truncateQuery } from "./call.ts";
-import type { Route } from "./routes.ts";
+import { BUILD_CONTEXT_OF_OWNER, GET_CONTEXT_OF_OWNER, type Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
 
 /** Which sessions memories come from: this one, or all of its agent or user. */
@@ -42,6 +42,14 @@ export interface ContextOptions extends CallOptions {
   rerank?: boolean;
   /** False: without what a model has noted about the user. */
   profile?: boolean;
+}
+
+/** The options of a context from all sessions of a user or an agent. */
+export interface OwnerContextOptions extends ContextOptions, OwnerIds {
+  /** What you have already: it is left out before the budget is spent. */
+  without?: wire.ContextWithout;
+  /** Asks for memories as whole turns, each a prompt with its final answer. */
+  turns?: wire.ContextTurns;
 }
 
 export const SEARCH_OPTIONS: readonly string[] = [
@@ -109,6 +117,16 @@ export function buildContextCall(
   const { signal, timeoutMs, ...rest } = options;
   const profile = options.profile === false ? false : undefined; // older nodes do not know the parameter
   return { route, pathParams, query: { query: truncateQuery(query), ...rest, profile }, signal, timeoutMs };
+}
+
+/** Return the call for an owner's context: a GET, which older nodes know too, unless it needs a body. */
+export function buildOwnerContextCall(query: string | undefined, options: OwnerContextOptions): ApiCall {
+  const { without, turns, ...others } = options;
+  const call = buildContextCall(GET_CONTEXT_OF_OWNER, [], query, others);
+  if (!without && !turns) return call;
+  const { as_of, min_index, consistency, ...fields } = call.query!;
+  const body = { ...fields, now: options.now ? formatTime(options.now) : undefined, without, turns };
+  return { ...call, route: BUILD_CONTEXT_OF_OWNER, query: { as_of, min_index, consistency }, body };
 }
 
 /** Adapt a context for model APIs, which reject null as a system prompt. */

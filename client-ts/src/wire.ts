@@ -586,6 +586,51 @@ export interface ScopeExplained {
   chosen_by?: "latest" | "nearest" | null;
 }
 
+/** The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed. */
+export interface ContextBody {
+  user_id?: string | null;
+  agent_id?: string | null;
+  /** What to recall. */
+  query?: string | null;
+  /** The budget; default 8000. */
+  max_tokens?: number | null;
+  similarity_threshold?: number | null;
+  /** Most memories to include. */
+  long_term_top_k?: number | null;
+  /** RFC 3339, with an offset. */
+  now?: string | null;
+  today?: boolean | null;
+  explain?: boolean | null;
+  format?: "anthropic" | "openai" | "text" | null;
+  rerank?: boolean | null;
+  profile?: boolean | null;
+  without?: ContextWithout | null;
+  turns?: ContextTurns | null;
+}
+
+/** What the caller has already. It is left out before the budget is spent; unknown ids are ignored. */
+export interface ContextWithout {
+  /** All messages of these sessions. */
+  sessions?: Array<string> | null;
+  messages?: Array<ExcludedMessage> | null;
+  facts?: Array<string> | null;
+  statements?: Array<string> | null;
+}
+
+/** A message of a session. */
+export interface ExcludedMessage {
+  session_id: string;
+  id: string;
+}
+
+/** Asks for memories as whole turns, each a prompt with its final answer. */
+export interface ContextTurns {
+  /** Most turns to include. */
+  count?: number | null;
+  /** True: only turns that are clearly related. */
+  strict?: boolean | null;
+}
+
 /** What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed. */
 export interface OwnersQuery {
   /** Not blank; at most 256 KiB in UTF-8. */

@@ -1,9 +1,10 @@
 """Searches and contexts over all sessions of a user or an agent. Pure."""
 
 from collections.abc import Mapping
+from datetime import datetime
 
 from engram_client import routes
-from engram_client.call import ApiCall, QueryValue, encode_json, make_json_reader
+from engram_client.call import ApiCall, QueryValue, encode_json, format_time, make_json_reader
 from engram_client.wire import Context, SearchResults
 
 Owner = Mapping[str, str]
@@ -24,6 +25,20 @@ def build_owner_search_call(owner: Owner, params: Mapping[str, object], as_of: Q
     return ApiCall(route=routes.SEARCH_OF_OWNER, read_response=_read_search_results, query={"as_of": as_of}, body=body)
 
 
-def build_owner_context_call(owner: Owner, params: Mapping[str, QueryValue]) -> ApiCall[Context]:
-    """Return the call for a context from all sessions of an owner."""
-    return ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})
+def build_owner_context_call(
+    owner: Owner, params: Mapping[str, QueryValue], *, without: object = None, turns: object = None
+) -> ApiCall[Context]:
+    """Return the call for a context from all sessions of an owner: a GET, which older nodes know too, unless it needs a body."""
+    if without is None and turns is None:
+        return ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})
+    fields = {
+        name: format_time(value, name) if isinstance(value, datetime) else value
+        for name, value in params.items()
+        if name != "as_of"
+    }
+    return ApiCall(
+        route=routes.BUILD_CONTEXT_OF_OWNER,
+        read_response=_read_context,
+        query={"as_of": params.get("as_of")},
+        body=encode_json({**fields, **owner, "without": without, "turns": turns}),
+    )

@@ -633,6 +633,55 @@ class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the others were chosen by: `nearest` messages, then `latest`; or `latest` alone."""
 
 
+class ContextBody(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
+
+    user_id: str | None = None
+    agent_id: str | None = None
+    query: str | None = None
+    """What to recall."""
+    max_tokens: int | None = None
+    """The budget; default 8000."""
+    similarity_threshold: float | None = None
+    long_term_top_k: int | None = None
+    """Most memories to include."""
+    now: str | None = None
+    """RFC 3339, with an offset."""
+    today: bool | None = None
+    explain: bool | None = None
+    format: Format | None = None
+    rerank: bool | None = None
+    profile: bool | None = None
+    without: "ContextWithout | None" = None
+    turns: "ContextTurns | None" = None
+
+
+class ContextWithout(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What the caller has already. It is left out before the budget is spent; unknown ids are ignored."""
+
+    sessions: list[str] | None = None
+    """All messages of these sessions."""
+    messages: "list[ExcludedMessage] | None" = None
+    facts: list[str] | None = None
+    statements: list[str] | None = None
+
+
+class ExcludedMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A message of a session."""
+
+    session_id: str
+    id: str
+
+
+class ContextTurns(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Asks for memories as whole turns, each a prompt with its final answer."""
+
+    count: int | None = 2
+    """Most turns to include."""
+    strict: bool | None = False
+    """True: only turns that are clearly related."""
+
+
 class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed."""
 

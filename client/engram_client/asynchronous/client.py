@@ -40,6 +40,8 @@ from engram_client.wire import (
     ClusterView,
     Consistency,
     Context,
+    ContextTurns,
+    ContextWithout,
     Filter,
     Format,
     Imported,
@@ -80,6 +82,7 @@ class AsyncEngram:
         verify: Verify | None = None,
         http: httpx2.AsyncClient | None = None,
         headers: Mapping[str, str] | None = None,
+        redact: bool = False,
     ) -> None:
         """`url`: the address of a node, or those of several of a cluster; else ENGRAM_URL, with commas; else 127.0.0.1:3000.
 
@@ -87,6 +90,7 @@ class AsyncEngram:
         `sees_own_writes`: reads see what this client wrote and read before, on every node. `verify`: the certificate authorities
         to trust, as a file or an `ssl.SSLContext`; else ENGRAM_CA_FILE, else those of this machine. `http`: your own HTTP client,
         for example with proxies; you close it. `headers`: sent with every request, for example for a proxy that routes by one.
+        `redact`: remove secrets and `<private>` parts from texts and queries before they are sent.
 
         Raises:
             InvalidError: A value cannot be used.
@@ -103,20 +107,21 @@ class AsyncEngram:
             sees_own_writes=sees_own_writes,
             verify=verify,
             http=http,
+            redact=redact,
         )
         self._constructor_options: dict[str, Any] | None = None
         """Arguments for an equivalent synchronous or asynchronous client; None if the caller supplied the HTTP client."""
         if http is None:
             self._constructor_options = {
                 "url": urls, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
-                "sees_own_writes": sees_own_writes, "verify": verify, "headers": dict(headers or {}),
+                "sees_own_writes": sees_own_writes, "verify": verify, "headers": dict(headers or {}), "redact": redact,
             }  # fmt: skip
         self.admin = AsyncAdmin(self._transport)
         self.learning = AsyncLearning(self._transport)
         self.shared = AsyncSharedGraph(self._transport)
 
     @classmethod
-    def local(cls, folder: str | Path | None = None, **settings: str) -> Self:
+    def local(cls, folder: str | Path | None = None, *, redact: bool = False, **settings: str) -> Self:
         """Return a client of a local node, which the first call starts, and which ends with this program.
 
         Data is stored in `folder`; without one it is deleted at the end. If another program has started a node for the folder,
@@ -125,7 +130,7 @@ class AsyncEngram:
         Raises:
             UnavailableError: The package of the node, engram-server, is not installed.
         """
-        engram = cls(DEFAULT_URL)
+        engram = cls(DEFAULT_URL, redact=redact)
         engram._transport.local_node = LocalNode(None if folder is None else Path(folder), settings)
         return engram
 
@@ -220,11 +225,14 @@ class AsyncEngram:
         profile: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
+        without: ContextWithout | Mapping[str, Any] | None = None,
+        turns: ContextTurns | Mapping[str, Any] | None = None,
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
         `today` says whether it begins with the weekday and date; by default it does if `now` is given without `as_of`.
         `profile=False` leaves out what a model has noted about the user.
+        `without` names what you have already, as in `{"sessions": ["s1"]}`; `turns={"count": 2}` asks for whole turns as memories.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -234,7 +242,8 @@ class AsyncEngram:
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
             "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
         }  # fmt: skip
-        return await self._transport.request(build_owner_context_call(build_owner(user_id, agent_id), params))
+        call = build_owner_context_call(build_owner(user_id, agent_id), params, without=without, turns=turns)
+        return await self._transport.request(call)
 
     def sessions(
         self, *, user_id: str | None = None, agent_id: str | None = None, prefix: str | None = None

@@ -123,6 +123,23 @@ export interface Context {
   explain?: ContextExplained | null;
 }
 
+export interface ContextBody {
+  user_id?: string | null;
+  agent_id?: string | null;
+  query?: string | null;
+  max_tokens?: number | null;
+  similarity_threshold?: number | null;
+  long_term_top_k?: number | null;
+  now?: string | null;
+  today?: boolean | null;
+  explain?: boolean | null;
+  format?: "anthropic" | "openai" | "text" | null;
+  rerank?: boolean | null;
+  profile?: boolean | null;
+  without?: ContextWithout | null;
+  turns?: ContextTurns | null;
+}
+
 export interface ContextChange {
   query: string;
   before: string | null;
@@ -136,6 +153,18 @@ export interface ContextExplained {
   candidates: CandidateExplained[];
   search: ScopeExplained | null;
   took_ms: Record<string, number>;
+}
+
+export interface ContextTurns {
+  count?: number | null;
+  strict?: boolean | null;
+}
+
+export interface ContextWithout {
+  sessions?: string[] | null;
+  messages?: ExcludedMessage[] | null;
+  facts?: string[] | null;
+  statements?: string[] | null;
 }
 
 export interface Counts {
@@ -364,6 +393,11 @@ export interface EventView {
   expected_index?: number;
   last_index?: number;
   user_digest?: string;
+}
+
+export interface ExcludedMessage {
+  session_id: string;
+  id: string;
 }
 
 export interface FactList {
