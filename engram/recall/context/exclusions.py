@@ -1,9 +1,9 @@
 """What the caller of a context has already, and so does not get again. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.search_types import SearchHit
 
@@ -27,6 +27,10 @@ class Exclusions(NamedTuple):
         if not self.sessions or isinstance(scope, WideScope):
             return scope
         return [row for row in scope if row.session_id not in self.sessions]
+
+    def filter_messages(self, messages: Sequence[MessageRow], session_ids: Mapping[int, str]) -> Sequence[MessageRow]:
+        """Return the messages that are not left out; `session_ids` are theirs, by log index."""
+        return [row for row in messages if not self.has_message(session_ids[row.log_index], row.message_id)]
 
     def filter_hits(self, hits: Sequence[SearchHit]) -> Sequence[SearchHit]:
         """Return the hits that are not left out."""

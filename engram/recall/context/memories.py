@@ -44,14 +44,15 @@ def prepare_memories(
         if hit.characters_max is None:  # in the conversation
             memories.append(hit)
         elif remaining_tokens > 0 or len(hit.message.text) <= hit.characters_max:
-            memories.append(_cut_to_passage(hit, hit.characters_max, finder, count_tokens))
+            memories.append(cut_to_passage(hit, hit.characters_max, finder, count_tokens))
             remaining_tokens -= memories[-1].message.tokens
     return memories, [hit for hit in uninformative if hit.reason == "match"]
 
 
-def _cut_to_passage(
+def cut_to_passage(
     hit: SearchHit, characters_max: int, finder: PassageFinder, count_tokens: Callable[[str], int]
 ) -> SearchHit:
+    """Return a hit whose text is cut to what matches the question, if it is too long."""
     if len(hit.message.text) <= characters_max:
         return hit
     text = finder.extract_passage(hit.message.text, characters_max)

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Sequence
 from typing import Literal, NamedTuple
 
+from engram.recall.ranking.rank import ParsedQuery, ScoredScope
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.similarity_baseline import Baseline
 from engram.recall.ranking.timeline import Timeline
@@ -36,6 +37,9 @@ class RankedCandidates(NamedTuple):
     """Whether the query names one of the speakers in the scope."""
     is_about_assistant: bool
     """Whether it asks what the assistant said."""
+    scope: ScoredScope
+    """All rows, for a selector with a score of its own."""
+    query: ParsedQuery
 
 
 class SelectedRow(NamedTuple):

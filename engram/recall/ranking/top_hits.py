@@ -188,6 +188,8 @@ def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankReques
             baseline,
             query_names_speaker(indexes, query),
             query.is_about_assistant,
+            scope,
+            query,
         )
     )
     repeats_by_row = dict(zip(rows.tolist(), repeat_counts.tolist(), strict=True))

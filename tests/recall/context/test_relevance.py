@@ -8,6 +8,7 @@ from engram.recall.context.memory_selection import READ_TERMS_MAX, MemorySelecto
 from engram.recall.context.query import ContextQuery
 from engram.recall.context.relevance import find_relevant_matches
 from engram.recall.ranking.candidates import Candidate, RankedCandidates
+from engram.recall.ranking.rank import parse_query, score_scope
 from engram.recall.ranking.scope_rows import build_scope_frame
 from engram.recall.ranking.timeline import Timeline
 from tests.recall.conversation import build_index, make_message
@@ -26,9 +27,11 @@ def make_candidates(
     index = build_index([make_message(n, text, name=("Ann", "Ben")[n % 2] if talk else None) for n in range(messages)])
     timeline = Timeline([session()], [index], build_scope_frame([index]))
     ranked = [Candidate(row, fit, repeats_query=row < repeats) for row, fit in enumerate(fits)]
+    query = parse_query("tea", 0)
     return RankedCandidates(
-        ranked, timeline, conversation, timeline.by_user, None, names_speaker=talk, is_about_assistant=False
-    )
+        ranked, timeline, conversation, timeline.by_user, None,
+        names_speaker=talk, is_about_assistant=False, scope=score_scope([index], query, lambda _: None), query=query,
+    )  # fmt: skip
 
 
 def relevant_rows(ranked: RankedCandidates, *, is_personal: bool = False) -> list[int]:
