@@ -8,6 +8,7 @@
 # make durations        how long the tests took: by folder, and the slowest
 # make coverage         all tests, and which lines of engram they reach
 # make frameworks       the client's adapters with the agent frameworks they are for, in an environment of their own
+# make hosts            the hooks with the real Claude Code and Codex and a mock model, in a network namespace without a network
 # make console          the console in Chromium, its scripts checked before; PICTURES=1: take the pictures of the manual
 # make client-ts        the TypeScript client: format, lint, types, package, and its tests under Deno and Node
 # make charts           the Helm chart by Helm and by the schemas of Kubernetes; ARGS=--write: write the manifests that it makes
@@ -58,7 +59,7 @@ MINUTES ?= 60
 export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
+.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
 	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality pins clean
 
 help:
@@ -97,7 +98,7 @@ $(VENV)/bench.stamp: requirements/bench.txt $(VENV)/dev.stamp
 
 # Environments for tools and frameworks that are large, or need other versions: each sees what $(VENV) has, and has its own besides.
 # OpenTelemetry has no `__init__.py`, so that its modules of two versions would be mixed.
-ENVIRONMENTS := frameworks peers charts browser typescript audit cells
+ENVIRONMENTS := frameworks peers charts browser typescript audit cells hosts
 $(ENVIRONMENTS:%=$(VENV)/%.stamp): $(VENV)/%.stamp: requirements/%.txt $(VENV)/dev.stamp
 	@echo 'installing requirements/$*.txt: up to a minute' >&2
 	@rm -rf $(VENV)/$* && $(BIN)/python -m venv --without-pip $(VENV)/$*
@@ -127,7 +128,7 @@ verify: $(VENV)/dev.stamp
 		format-check lint types imports package $(filter-out drills,$(EXPENSIVE_CHECKS))
 	THOROUGH=1 $(BIN)/python -m pytest $(PARALLEL) $(if $(filter drills,$(EXPENSIVE_CHECKS)),tests,-m 'not drill')
 
-verify-all: EXPENSIVE_CHECKS = drills frameworks client-ts console charts bench-once
+verify-all: EXPENSIVE_CHECKS = drills frameworks hosts client-ts console charts bench-once
 verify-all: verify
 	$(BIN)/python -m tools.verified record
 
@@ -154,6 +155,9 @@ imports: $(VENV)/dev.stamp
 
 frameworks: $(VENV)/frameworks.stamp $(VENV)/peers.stamp
 	$(VENV)/frameworks/bin/python -m pytest tests/client/frameworks tests/examples/test_with_models.py $(ARGS)
+
+hosts: $(VENV)/hosts.stamp
+	$(VENV)/hosts/bin/python -m pytest tests/client/hooks/test_hosts.py $(ARGS)
 
 SCRIPTS := engram/api/static/console
 

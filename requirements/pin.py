@@ -87,6 +87,8 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
     with tempfile.TemporaryDirectory() as folder:
         typescript = _install_and_freeze(_create_venv(folder), groups["typescript"])
     with tempfile.TemporaryDirectory() as folder:
+        hosts = _install_and_freeze(_create_venv(folder), ["--no-deps", *groups["hosts"]])
+    with tempfile.TemporaryDirectory() as folder:
         audit = _install_and_freeze(_create_venv(folder), groups["audit"])
     with tempfile.TemporaryDirectory() as folder:
         cells = _install_and_freeze(_create_venv(folder), [*groups["cells"], *runtime])
@@ -99,6 +101,7 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         "browser": [pin for pin in browser if pin not in {*charts, *dev}],
         "cells": [pin for pin in cells if pin not in dev],
         "typescript": typescript,
+        "hosts": hosts,
         "audit": [pin for pin in audit if pin not in dev],
         "frameworks": [pin for pin in frameworks if pin not in bench],
         "peers": [pin for pin in peers if pin not in dev],

@@ -16,7 +16,7 @@ import pytest
 
 PROJECT = Path(__file__).parents[1]
 NODE = sorted((PROJECT / "engram").rglob("*.py"))
-CLIENT = sorted((PROJECT / "client" / "engram_client").rglob("*.py"))
+CLIENT = sorted((PROJECT / "client").glob("engram_*/**/*.py"))
 PRODUCT = [*NODE, *CLIENT]
 TESTS = sorted((PROJECT / "tests").rglob("*.py"))
 AROUND = sorted(path for folder in ("benchmarks", "examples", "tools") for path in (PROJECT / folder).rglob("*.py"))
@@ -27,6 +27,7 @@ IN_REAL_TIME = [path for path in TESTS if "simulation" not in path.parts]
 FUNCTION_LINES_MAX = 50
 
 LATE_IMPORTS = {
+    "client/engram_hooks/node.py": "subprocess takes a tenth of a hook's time to import, and few hooks start a node",
     "engram/__main__.py": "it must be able to end, when told to, while everything is imported",
     "engram/cli/registry.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
     "engram/cli/dispatch.py": "an HTTP client takes half a second to import, which --help need not wait for",
@@ -166,6 +167,7 @@ def test_what_is_imported_is_declared(package: str, folder: Path, paths: Sequenc
     """Require a direct declaration; being a transitive dependency is not enough."""
     imported = {name.partition(".")[0] for path in paths for node in nodes(path) for name in imported_names(node)} - {
         package,
+        *(path.name for path in folder.glob("engram_*")),
         *sys.stdlib_module_names,
     }
     project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]

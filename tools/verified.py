@@ -24,6 +24,7 @@ INPUTS: Final[Mapping[str, Sequence[str]]] = {
         "tests/projection_drill", "tests/simulation", "tests/soak", "engram/workers/learning", "tests/test_learning_cluster.py",
     ),
     "frameworks": ("client", "examples", "tests/client", "tests/examples", "requirements/frameworks.txt", "requirements/peers.txt"),
+    "hosts": ("client/engram_hooks", "client/engram_client/mcp", "tests/client/hooks", "requirements/hosts.txt"),
     "client-ts": ("client-ts", "tests/client/behaviours.json", "tests/client/test_typescript.py", "requirements/typescript.txt"),
     "console": ("engram/api/static", "tests/console", "requirements/browser.txt"),
     "charts": ("deploy", "tests/deployment", "requirements/charts.txt"),

@@ -52,6 +52,7 @@ from engram_client.synchronous.session import Session
 from engram_client.synchronous.user import User
 from engram_client.version import __version__
 from engram_client.wire import Filter, NewMessage, NewStatement
+from engram_hooks.redaction import redact
 
 __all__ = [
     "AsyncDocuments",
@@ -87,4 +88,5 @@ __all__ = [
     "UnavailableError",
     "User",
     "__version__",
+    "redact",
 ]

@@ -23,7 +23,10 @@ LogFormat = Literal["pretty", "json"]
 ENGRAM_PREFIX = "ENGRAM_"
 """A name with this prefix is meant for us, so a typo in it is an error."""
 
-CLIENT_NAMES: Final = frozenset({"ENGRAM_URL", "ENGRAM_KEY", "ENGRAM_CA_FILE", "ENGRAM_USER", "ENGRAM_SESSION"})
+CLIENT_NAMES: Final = frozenset(
+    {"ENGRAM_URL", "ENGRAM_KEY", "ENGRAM_CA_FILE", "ENGRAM_USER", "ENGRAM_SESSION"}
+    | {"ENGRAM_HOOKS", "ENGRAM_HOOKS_IDLE_EXIT"}
+)
 """Names that the client libraries read. A node ignores them."""
 
 COMMON_WRONG_NAMES: Final = {

@@ -11,7 +11,7 @@ from types import BuiltinMethodType, ModuleType
 from typing import Any, NamedTuple
 
 PROJECT = Path(__file__).parents[2]
-PACKAGES = (PROJECT / "engram", PROJECT / "client" / "engram_client")
+PACKAGES = (PROJECT / "engram", PROJECT / "client" / "engram_client", PROJECT / "client" / "engram_hooks")
 
 _ANCHORED = frozenset({"match", "fullmatch"})
 _FLAGS_POSITION = {"compile": 1, "split": 3, "sub": 4, "subn": 4} | dict.fromkeys(

@@ -87,7 +87,7 @@ def test_docker_link_variables_are_ignored() -> None:
 
 
 def test_client_library_variables_are_ignored() -> None:
-    names = ("ENGRAM_URL", "ENGRAM_KEY", "ENGRAM_CA_FILE", "ENGRAM_USER", "ENGRAM_SESSION")
+    names = ("ENGRAM_URL", "ENGRAM_KEY", "ENGRAM_CA_FILE", "ENGRAM_USER", "ENGRAM_SESSION", "ENGRAM_HOOKS")
 
     assert Config.from_env(dict.fromkeys(names, "x")) == Config.from_env({})
 

@@ -19,6 +19,7 @@ from engram_client.errors import StrangerError
 from engram_client.local import LocalNode
 from engram_client.log_position import LogPosition
 from engram_client.node_pool import LOOPBACK, NodePool, url_origin
+from engram_client.redacted_calls import redact_call
 from engram_client.responses import (
     CLUSTER_HEADER,
     INDEX_HEADER,
@@ -72,6 +73,7 @@ class AsyncTransport:
         sees_own_writes: bool,
         verify: Verify | None,
         http: httpx2.AsyncClient | None,
+        redact: bool = False,
     ) -> None:
         self.timeout_s = timeout_s
         self.local_node: LocalNode | None = None
@@ -83,6 +85,7 @@ class AsyncTransport:
         self._has_secrets = "authorization" in map(str.lower, headers) or "x-api-key" in map(str.lower, headers)
         self._read_headers = dict(read_headers)
         self._sees_own_writes = sees_own_writes
+        self._redact = redact
         has_tls = http is None and any(url.startswith("https:") for url in self._nodes.urls)
         self._verify = build_ssl_context(verify) if has_tls else False
         self._owns_http = http is None
@@ -114,6 +117,7 @@ class AsyncTransport:
         Raises:
             EngramError: The call failed.
         """
+        call = redact_call(call) if self._redact else call
         if self.local_node is not None and not self.local_node.url:
             await self._start_local_node(self.local_node, "")
         started_s = monotonic_s()

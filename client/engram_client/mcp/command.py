@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import hashlib
 import os
 import sys
 from collections.abc import Sequence
@@ -9,11 +10,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from engram_client.errors import EngramError
+from engram_client.errors import EngramError, InvalidError, UnavailableError
 from engram_client.local import LocalNode
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import MemoryTools
 from engram_client.version import __version__
+from engram_hooks.files import HookError
+from engram_hooks.hook import is_turned_off
+from engram_hooks.node import wait_for_node
+from engram_hooks.scope import find_repository, get_user
 
 try:
     from mcp.server.transport_security import TransportSecuritySettings
@@ -58,7 +63,13 @@ def _build_parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--version", action="version", version=f"engram-mcp {__version__}")
-    parser.add_argument(
+    source = parser.add_mutually_exclusive_group()
+    source.add_argument(
+        "--repository",
+        action="store_true",
+        help="use the memory that engram-hooks keeps for the git repository of the current folder",
+    )
+    source.add_argument(
         "--local",
         type=Path,
         metavar="FOLDER",
@@ -92,17 +103,33 @@ def _parse_address(value: str) -> tuple[str, int]:
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
-async def _serve(options: argparse.Namespace) -> None:
+def _find_hooks_node() -> str:
+    try:
+        return ",".join(wait_for_node().urls)
+    except HookError as error:
+        raise UnavailableError(str(error)) from None
+
+
+def _open_storage(options: argparse.Namespace) -> MemoryStorage:
+    if options.repository:
+        repository, user = find_repository("."), get_user()
+        if repository is None or is_turned_off():
+            raise InvalidError("memory is turned off here, by ENGRAM_HOOKS or `git config engram.off`")
+        session_id = f"mcp-{hashlib.sha256(os.fsencode(f'{user} {repository}')).hexdigest()[:12]}"
+        return MemoryStorage(session_id, user, agent_id=repository, find_url=_find_hooks_node, redact=True)
     if options.local is not None:
         LocalNode(
             options.local, {}
         )  # starts nothing, but fails now if engram-server is missing: hosts show that to the user
-    storage = MemoryStorage(
+    return MemoryStorage(
         os.environ.get("ENGRAM_SESSION") or "mcp",
         os.environ.get("ENGRAM_USER") or "me",
         folder=options.local,
     )
-    async with storage:
+
+
+async def _serve(options: argparse.Namespace) -> None:
+    async with _open_storage(options) as storage:
         server = build_server(MemoryTools(storage), prefix=options.prefix)
         if options.http is None:
             await server.run_stdio_async()

@@ -1,6 +1,7 @@
 """Where `engram-mcp` stores memories: in one session of one user, on a running node or on a local one that it starts."""
 
 import asyncio
+from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
@@ -15,11 +16,28 @@ REQUEST_TIMEOUT_S: Final = 10.0
 class MemoryStorage:
     """Connects to the node when it is first needed, so that a host can start its servers in any order."""
 
-    def __init__(self, session_id: str, user_id: str, *, url: str | None = None, folder: Path | None = None) -> None:
-        """`url`: as for the client. `folder` instead: the local node of this data folder, which is started if none runs."""
+    def __init__(
+        self,
+        session_id: str,
+        user_id: str,
+        *,
+        url: str | None = None,
+        folder: Path | None = None,
+        agent_id: str | None = None,
+        find_url: Callable[[], str] | None = None,
+        redact: bool = False,
+    ) -> None:
+        """`url`: as for the client. `folder` instead: the local node of this data folder, which is started if none runs.
+
+        `find_url` instead: returns the current address of a node that may move; it may block. `agent_id`: only the user's
+        sessions with this agent are read. `redact`: as for the client.
+        """
         self.session_id = session_id
         self.user_id = user_id
+        self.agent_id = agent_id
         self._url = url
+        self._find_url = find_url
+        self._redact = redact
         self._folder = folder
         self._client: AsyncEngram | None = None
         self._connect_lock = asyncio.Lock()
@@ -41,14 +59,18 @@ class MemoryStorage:
             UnavailableError: There is no node.
         """
         async with self._connect_lock:
+            if self._find_url and (url := await asyncio.to_thread(self._find_url)) != self._url:
+                moved, self._client, self._url = self._client, None, url
+                if moved is not None:
+                    await moved.aclose()
             if self._client is None:
                 client = (
-                    AsyncEngram(self._url, timeout_s=REQUEST_TIMEOUT_S)
+                    AsyncEngram(self._url, timeout_s=REQUEST_TIMEOUT_S, redact=self._redact)
                     if self._folder is None
-                    else AsyncEngram.local(self._folder.expanduser())
+                    else AsyncEngram.local(self._folder.expanduser(), redact=self._redact)
                 )
                 try:
-                    await client.create_session(self.session_id, user_id=self.user_id)
+                    await client.create_session(self.session_id, user_id=self.user_id, agent_id=self.agent_id)
                 except ConflictError as error:
                     await client.aclose()
                     raise ConflictError(

@@ -7,8 +7,9 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from secrets import token_hex
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.knowledge import AsyncKnowledge
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.errors import ConflictError, InvalidError, NotFoundError, TooLargeError
@@ -239,7 +240,9 @@ class MemoryTools:
             NotFoundError: There is none with this id, or it is another user's, which no id from a model may open.
         """
         client = await self._storage.get_client()
-        session = client.session(session_id or self._storage.session_id, user_id=self._storage.user_id)
+        session = client.session(
+            session_id or self._storage.session_id, user_id=self._storage.user_id, agent_id=self._storage.agent_id
+        )
         with suppress(ConflictError):
             if (
                 session.session_id == self._storage.session_id
@@ -248,11 +251,17 @@ class MemoryTools:
                 return session
         raise NotFoundError(f"there is no session {session_id!r} of this user", code="session_not_found")
 
+    async def _get_reader(self) -> tuple[AsyncSession | AsyncEngram, dict[str, Any]]:
+        """Return what searches the user's sessions, or only those with the storage's agent, and the arguments that say so."""
+        if self._storage.agent_id is None:
+            return await self._get_session(), {"scope": "user"}
+        return await self._storage.get_client(), {"user_id": self._storage.user_id, "agent_id": self._storage.agent_id}
+
     async def _fetch_context(self, about: str | None, max_tokens: int) -> Context:
         """Return a context that fits into a budget together with the ids and dates of its memories, which the node does not count."""
-        session = await self._get_session()
+        reader, scope = await self._get_reader()
         budget = max_tokens - max_tokens // 10
-        context = await session.context(about, max_tokens=budget, scope="user", now=local_now(), explain=True)
+        context = await reader.context(about, max_tokens=budget, now=local_now(), explain=True, **scope)
         for _ in range(LOAD_ATTEMPTS - 1):
             prefix_bytes = sum(
                 len(prefix) for prefixes in self._build_id_prefixes(context).values() for prefix in prefixes
@@ -261,7 +270,7 @@ class MemoryTools:
             if tokens <= max_tokens:
                 break
             budget = max(int(0.95 * context.tokens * max_tokens / tokens), max_tokens // 5)
-            context = await session.context(about, max_tokens=budget, scope="user", now=local_now(), explain=True)
+            context = await reader.context(about, max_tokens=budget, now=local_now(), explain=True, **scope)
         return context
 
     def _build_id_prefixes(self, context: Context) -> Mapping[str, Sequence[str]]:
@@ -325,7 +334,11 @@ class MemoryTools:
         """Return the facts that are pinned in any session of the user, in order of pinning."""
         client = await self._storage.get_client()
         context = await client.context(
-            user_id=self._storage.user_id, max_tokens=UNLIMITED_TOKENS, long_term_top_k=0, explain=True
+            user_id=self._storage.user_id,
+            agent_id=self._storage.agent_id,
+            max_tokens=UNLIMITED_TOKENS,
+            long_term_top_k=0,
+            explain=True,
         )
         items = [item for section in context.sections if section.name == "core" for item in section.items]
         full_texts: dict[tuple[str, str], str] = {}
@@ -370,7 +383,12 @@ class MemoryTools:
     async def _explain_empty_result(self, what: str, *, hint: str = "") -> str:
         """Explain an empty result: either nothing is stored, or nothing matches. `hint` is appended only in the second case."""
         client = await self._storage.get_client()
-        total = sum([each.counts.messages async for each in client.sessions(user_id=self._storage.user_id)])
+        total = sum(
+            [
+                each.counts.messages
+                async for each in client.sessions(user_id=self._storage.user_id, agent_id=self._storage.agent_id)
+            ]
+        )
         total += len(await self._fetch_pinned_facts()) + len(await self._fetch_statements())
         return f"Nothing {what}, of {total} memories. {hint}".rstrip() if total else EMPTY_MEMORY_TEXT
 
@@ -430,11 +448,11 @@ class MemoryTools:
         self, query: str, count: int, time_range: TimeRange = ALL_TIME, *, relevant_only: bool = False
     ) -> list[MemoryRecord]:
         """Return the memories that fit a question best."""
-        session = await self._get_session()
-        hits = await session.search(
+        reader, scope = await self._get_reader()
+        hits = await reader.search(
             fit_query(query),
             top_k=count,
-            scope="user",
+            **scope,
             filter=time_range.filter,
             relevant_only=relevant_only,
             now=local_now(),

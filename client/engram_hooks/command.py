@@ -1,0 +1,196 @@
+"""The command `engram-hooks`: install, status, import and uninstall."""
+
+import argparse
+import difflib
+import importlib.util
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from engram_hooks.files import ERROR_FILE, HookError, ensure_folder
+from engram_hooks.hook import EVENTS, is_turned_off
+from engram_hooks.importer import Importer
+from engram_hooks.installer import HOSTS, PROGRAM, Settings
+from engram_hooks.node import SERVER_MISSING, get_configured_urls, is_server_installed, wait_for_node
+from engram_hooks.scope import find_repository, get_user
+from engram_hooks.spool import list_spooled, send_spooled
+
+MCP_NAME: Final = "engram-repository"
+MCP_S_MAX: Final = 30
+BAR_WIDTH: Final = 30
+INTERRUPTED: Final = 130
+
+CODEX_TRUST: Final = "codex: it skips new or changed hooks until you trust them, at its next start or in /hooks"
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Run a subcommand; return 1 if it found a problem."""
+    parser = _build_parser()
+    options = parser.parse_args(arguments)
+    if unknown := sorted(set(options.hosts) - HOSTS.keys()):
+        parser.error(f"{unknown[0]!r} is not a host; the hosts are {' and '.join(HOSTS)}")
+    hosts = list(dict.fromkeys(options.hosts)) or [name for name, host in HOSTS.items() if host.folder.is_dir()]
+    try:
+        return int(options.run(hosts, options))
+    except (HookError, OSError) as error:
+        sys.stderr.write(f"engram-hooks: {error}\n")
+        return 1
+    except KeyboardInterrupt:
+        return INTERRUPTED
+
+
+def _build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="engram-hooks", description="Memory for Claude Code and Codex.")
+    commands = parser.add_subparsers(required=True, metavar="COMMAND")
+    for name, run, text in (
+        ("install", _install, "add the hook to the hosts' settings"),
+        ("status", _show_status, "check the hooks and the node; show the console's address and the last error"),
+        ("import", _import, "store the hosts' existing transcripts; nothing is stored twice"),
+        ("uninstall", _uninstall, "remove the hook from the hosts' settings; the memory stays"),
+    ):
+        command = commands.add_parser(name, help=text, description=text)
+        command.add_argument("hosts", nargs="*", metavar="HOST", help="claude or codex; default: those with a folder")
+        command.set_defaults(run=run)
+        if name.endswith("install"):
+            command.add_argument("--dry-run", action="store_true", help="print the changes, and make none")
+    return parser
+
+
+def _install(hosts: Sequence[str], options: argparse.Namespace) -> int:
+    if not hosts:
+        raise HookError("neither Claude Code nor Codex has a folder here; name them: engram-hooks install claude codex")
+    program = _find_program(PROGRAM)
+    for settings in [Settings(host) for host in hosts]:  # all are valid before one is changed
+        _change(settings, settings.with_hook(program), is_dry_run=options.dry_run)
+        if importlib.util.find_spec("mcp"):
+            server = ["--", str(_find_program("engram-mcp")), "--repository"]
+            _run_mcp_command(settings.host, "add", server, is_dry_run=options.dry_run)
+        else:
+            _say(
+                f"{settings.host}: for tools that search and forget, install the client's extra `mcp`, and repeat this"
+            )
+    if "codex" in hosts:
+        _say(CODEX_TRUST)
+    if not get_configured_urls() and not is_server_installed():
+        raise HookError(SERVER_MISSING)
+    if not options.dry_run and (count := len(Importer(hosts).transcripts)):
+        if sys.stdin.isatty() and input(f"Import {count} earlier conversations? [y/N] ").lower().startswith("y"):
+            return _import(hosts, options)
+        _say(f"earlier conversations: {count}; `engram-hooks import` stores them")
+    return 0
+
+
+def _uninstall(hosts: Sequence[str], options: argparse.Namespace) -> int:
+    for settings in [Settings(host) for host in hosts]:
+        if settings.find_programs():
+            _run_mcp_command(settings.host, "remove", [], is_dry_run=options.dry_run)
+        _change(settings, settings.without_hook(), is_dry_run=options.dry_run)
+    _say(f"the memory stays in {', '.join(get_configured_urls()) or ensure_folder()}")
+    return 0
+
+
+def _find_program(name: str) -> Path:
+    """Return the full path of a program that was installed with this one: hosts may have another PATH."""
+    path = shutil.which(name, path=Path(sys.argv[0]).parent) or shutil.which(name)
+    if path is None:
+        raise HookError(f"{name} is neither beside {sys.argv[0]} nor on the PATH; install the client again")
+    return Path(path).absolute()
+
+
+def _change(settings: Settings, text: str, *, is_dry_run: bool) -> None:
+    if text == settings.text:
+        _say(f"{settings.host}: {settings.path} needs no change")
+    elif is_dry_run:
+        name = str(settings.path)
+        _say("\n".join(difflib.unified_diff(settings.text.splitlines(), text.splitlines(), name, name, lineterm="")))
+    else:
+        settings.write(text)
+        _say(f"{settings.host}: changed {settings.path}")
+
+
+def _run_mcp_command(host: str, action: str, arguments: Sequence[str], *, is_dry_run: bool) -> None:
+    """Have the host itself change its list of MCP servers: that is in a file which it rewrites while it runs."""
+    command = [host, "mcp", action, *(["--scope", "user"] if host == "claude" else []), MCP_NAME, *arguments]
+    if is_dry_run or not shutil.which(host):
+        _say(f"{host}: to {action} the tools that search and forget, run: {shlex.join(command)}")
+        return
+    try:
+        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=MCP_S_MAX, check=False)  # noqa: S603
+        _say(f"{host}: {(done.stdout or done.stderr).strip()}")
+    except subprocess.TimeoutExpired:
+        _say(f"{host}: `{shlex.join(command)}` did not end within {MCP_S_MAX} s; run it yourself")
+
+
+def _show_status(hosts: Sequence[str], _options: argparse.Namespace) -> int:
+    is_healthy = all([_show_host(host) for host in hosts]) and bool(hosts)  # noqa: C419 - each is shown
+    repository = find_repository(".") or "off, by `git config engram.off`"
+    _say(f"user: {get_user()}\nrepository: {'off, by ENGRAM_HOOKS' if is_turned_off() else repository}")
+    _say(f"folder: {ensure_folder()}")
+    try:
+        node = wait_for_node()
+        node.request("GET", "/sessions?limit=1")
+        send_spooled(node, node.deadline_s)
+        _say(f"console: {node.urls[0]}/")
+    except HookError as error:
+        is_healthy = False
+        _say(f"node: {error}")
+    error_file = ensure_folder() / ERROR_FILE
+    _say(f"waiting messages: {len(list_spooled())}")
+    _say(f"last error: {error_file.read_text(errors='replace') if error_file.exists() else 'none'}")
+    return 0 if is_healthy else 1
+
+
+def _show_host(host: str) -> bool:
+    try:
+        programs = Settings(host).find_programs()
+    except HookError as error:
+        _say(f"{host}: {error}")
+        return False
+    if missing := [event for event in EVENTS if not os.access(programs.get(event, ""), os.X_OK)]:
+        _say(f"{host}: no working hook for {', '.join(missing)}; run `engram-hooks install {host}`")
+        return False
+    has_run = any(ensure_folder("sessions").glob(f"{host}-*"))
+    _say(f"{host}: installed" if has_run else f"{host}: installed, but has not run yet")
+    if host == "codex" and not has_run:
+        _say(CODEX_TRUST)
+    return True
+
+
+def _import(hosts: Sequence[str], _options: argparse.Namespace) -> int:
+    importer, done = Importer(hosts), 0
+    try:
+        for host, transcript in importer.transcripts:
+            _show_progress(done, len(importer.transcripts))
+            importer.store(host, transcript)
+            done += 1
+        _show_progress(done, len(importer.transcripts))
+    finally:
+        sys.stderr.write("\n" * sys.stderr.isatty() + "".join(f"{problem}\n" for problem in importer.problems))
+        counts = importer.counts
+        _say(
+            f"{done} of {len(importer.transcripts)} conversations read: {counts['new']} messages stored, "
+            f"{counts['known']} stored before; {counts['skipped']} conversations empty or turned off"
+        )
+        if done < len(importer.transcripts):
+            _say("`engram-hooks import` goes on from here")
+    return 1 if importer.problems else 0
+
+
+def _show_progress(done: int, total: int) -> None:
+    """Draw the bar: in place on a terminal, elsewhere as a new line whenever it has grown."""
+    filled = BAR_WIDTH * done // max(total, 1)
+    bar = f"[{'#' * filled:{BAR_WIDTH}}] {done} of {total}"
+    if sys.stderr.isatty():
+        sys.stderr.write(f"\r{bar}")
+    elif done and filled > BAR_WIDTH * (done - 1) // total:
+        sys.stderr.write(f"{bar}\n")
+
+
+def _say(line: str) -> None:
+    sys.stdout.write(f"{line}\n".encode(errors="backslashreplace").decode())
+    sys.stdout.flush()

@@ -1,0 +1,69 @@
+"""Messages that the node has not acknowledged yet, each in a file of its own.
+
+Concurrent hooks need no lock: a file appears atomically, each hook sends them in order, and a node ignores what it gets twice.
+"""
+
+import json
+import os
+import zlib
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from engram_hooks.clock import monotonic_s, unix_ns
+from engram_hooks.files import HookError, ensure_folder, record_error, write_atomically
+from engram_hooks.node import Node, RefusedError, get_configured_urls
+from engram_hooks.turns import Json
+
+FILES_MAX: Final = 1_000
+"""With the limit of a text, this bounds the spool's size."""
+
+
+def list_spooled() -> list[Path]:
+    """Return the files of the waiting messages, oldest first."""
+    folder = _ensure_spool_folder()
+    return [folder / name for name in sorted(os.listdir(folder)) if not name.startswith(".")]  # noqa: PTH208 - sorts faster
+
+
+def spool(session_id: str, owner: Json, message: Json) -> None:
+    """Add a message; if the spool is full, record that as an error instead."""
+    if len(list_spooled()) >= FILES_MAX:
+        record_error(
+            f"{FILES_MAX} messages wait for the node, which is the limit; `engram-hooks import` stores later ones"
+        )
+        return
+    data = json.dumps([session_id, owner, [message]], ensure_ascii=False).encode()
+    write_atomically(_ensure_spool_folder() / f"{unix_ns()}-{os.getpid()}.json", data)
+
+
+def send_spooled(node: Node, until_s: float) -> None:
+    """Send waiting messages until none is left or the monotonic clock reaches `until_s`.
+
+    Raises:
+        HookError: The node is away; the message stays.
+    """
+    for path in list_spooled():
+        with suppress(FileNotFoundError):  # another hook has sent it
+            _send(node, path.read_bytes())
+            path.unlink()
+        if monotonic_s() > until_s:
+            return
+
+
+def _send(node: Node, data: bytes) -> None:
+    """Send a message. One that can never be stored is dropped, because it would hold up all later ones."""
+    try:
+        session_id, owner, messages = json.loads(data)
+        node.store(session_id, owner, messages)
+    except ValueError:
+        record_error("a damaged file in the spool was dropped; `engram-hooks import` stores its message")
+    except RefusedError as error:
+        if not error.is_permanent:
+            raise HookError(str(error)) from error
+        record_error(f"a message was dropped: {error}")
+
+
+def _ensure_spool_folder() -> Path:
+    """Return the folder for the current ENGRAM_URL: what was said for one node must not reach another."""
+    urls = ",".join(sorted(get_configured_urls()))
+    return ensure_folder("spool", f"{zlib.crc32(os.fsencode(urls)):08x}" if urls else "local")

@@ -1,0 +1,131 @@
+"""The real Claude Code and Codex in an empty home, with a mock model. They run only where there is no network but loopback."""
+
+import fcntl
+import importlib.util
+import json
+import os
+import socket
+import struct
+import subprocess
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from tests.client.hooks.home import Home
+from tests.deadlines import DEADLINE_S
+
+PROGRAMS = {"claude": ("claude_agent_sdk", "_bundled/claude"), "codex": ("codex_cli_bin", "bin/codex")}
+
+_SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
+
+CODEX_CONFIG = """\
+model = "mock"
+model_provider = "mock"
+check_for_update_on_startup = false
+
+[analytics]
+enabled = false
+
+[feedback]
+enabled = false
+
+[model_providers.mock]
+name = "mock"
+base_url = "{url}/v1"
+wire_api = "responses"
+"""
+
+
+def find_program(host: str) -> Path | None:
+    package, path = PROGRAMS[host]
+    spec = importlib.util.find_spec(package)
+    return spec and Path(spec.origin).parent / path
+
+
+def enable_loopback() -> None:
+    """Bring up the only interface of a new network namespace; fail anywhere else."""
+    assert [name for _, name in socket.if_nameindex()] == ["lo"], "this is no empty network namespace"
+    with socket.socket() as control:
+        fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+
+
+def anthropic_events(answer: list[str]) -> Iterator[dict[str, Any]]:
+    usage = {"input_tokens": 10, "output_tokens": 10}
+    message = {"id": f"msg_{hash(answer[0]):x}", "type": "message", "role": "assistant", "model": "mock", "content": []}
+    yield {"type": "message_start", "message": {**message, "usage": usage}}
+    for index, text in enumerate(answer):
+        yield {"type": "content_block_start", "index": index, "content_block": {"type": "text", "text": ""}}
+        yield {"type": "content_block_delta", "index": index, "delta": {"type": "text_delta", "text": text}}
+        yield {"type": "content_block_stop", "index": index}
+    yield {"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": usage}
+    yield {"type": "message_stop"}
+
+
+def openai_events(answer: list[str]) -> Iterator[dict[str, Any]]:
+    content = [{"type": "output_text", "text": text} for text in answer]
+    yield {"type": "response.created", "response": {"id": "resp_1"}}
+    yield {"type": "response.output_item.done", "item": {"type": "message", "role": "assistant", "content": content}}
+    yield {"type": "response.completed", "response": {"id": "resp_1"}}
+
+
+class MockModel(BaseHTTPRequestHandler):
+    """Streams the server's `answer`, and keeps the requests."""
+
+    def do_POST(self) -> None:
+        self.server.requests.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        events = (openai_events if "responses" in self.path else anthropic_events)(self.server.answer)
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.end_headers()
+        self.wfile.write("".join(f"event: {each['type']}\ndata: {json.dumps(each)}\n\n" for each in events).encode())
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+class Hosts:
+    """Both programs, set up for the mock model, with updates and telemetry off."""
+
+    def __init__(self, home: Home) -> None:
+        enable_loopback()
+        self._home = home
+        self._model = ThreadingHTTPServer(("127.0.0.1", 0), MockModel)
+        threading.Thread(target=self._model.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{self._model.server_port}"
+        (home.path / ".codex").mkdir()
+        (home.path / ".codex" / "config.toml").write_text(CODEX_CONFIG.format(url=url))
+        (home.path / "bin").mkdir()
+        for host in PROGRAMS:
+            (home.path / "bin" / host).symlink_to(find_program(host))
+        home.environ |= {
+            "PATH": f"{home.path / 'bin'}:{os.defpath}",
+            "ANTHROPIC_BASE_URL": url,
+            "ANTHROPIC_API_KEY": "mock",
+            "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
+            "DISABLE_AUTOUPDATER": "1",
+            "DISABLE_TELEMETRY": "1",
+        }
+
+    def say(self, host: str, folder: Path, prompt: str, answer: list[str], *options: str) -> str:
+        """Run one turn, and return all that the model was sent, as JSON."""
+        self._model.requests, self._model.answer = [], answer
+        # Codex's own option for automation: nobody is here to trust the hooks in its dialog.
+        arguments = ["-p"] if host == "claude" else ["exec", "--dangerously-bypass-hook-trust"]
+        self.run(host, folder, *arguments, *options, prompt)
+        return json.dumps(self._model.requests, ensure_ascii=False)
+
+    def run(self, host: str, folder: Path, *arguments: str) -> str:
+        completed = subprocess.run(
+            [find_program(host), *arguments],
+            cwd=folder,
+            env=self._home.environ,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=DEADLINE_S,
+            check=False,
+        )
+        assert completed.returncode == 0, completed.stdout + completed.stderr
+        return completed.stdout

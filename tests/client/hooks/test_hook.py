@@ -1,0 +1,325 @@
+"""`engram-hook` as a host runs it, with real nodes."""
+
+import json
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+
+import engram_hooks
+from engram_client import Engram
+from engram_hooks.spool import FILES_MAX
+from tests.client.hooks.home import Home, wait_until
+from tests.server_process import ServerProcess, find_free_port
+
+pytestmark = pytest.mark.node
+
+PROMPT = "Why do the invoice totals differ by one cent?"
+ANSWER = "The invoice totals were rounded per line. They are now rounded once, in billing/totals.py."
+QUESTION = "Where are the invoice totals rounded?"
+SECRET, PRIVATE = "x7Kq2mPz9RvT4bNw8LcY3hJd", "Zanzibar"
+
+
+def stored(url: str, user_id: str = "me") -> list[str]:
+    with Engram(url) as engram:
+        sessions = engram.sessions(user_id=user_id)
+        return [message.content for each in sessions for message in engram.session(each.session_id).messages()]
+
+
+def test_a_turn_is_recalled_once_in_its_repository_and_in_no_other(connected: Home) -> None:
+    shop, blog = connected.repository("shop"), connected.repository("blog")
+    connected.turn("a", shop, "1", PROMPT, ANSWER)
+
+    same, again = connected.turn("b", shop, "1", QUESTION), connected.turn("b", shop, "2", QUESTION)
+    other = connected.turn("c", blog, "1", QUESTION)
+
+    assert f"assistant: {ANSWER}" in same
+    assert (again, other, connected.last_error) == ("", "", "")
+
+
+def test_a_start_shows_facts_and_the_latest_conversations_and_a_resume_nothing(connected: Home, engram: Engram) -> None:
+    shop = connected.repository("shop")
+    engram.user(connected.path.name).pin("Ann indents with tabs.")
+    for number in range(4):
+        connected.turn(f"a{number}", shop, "1", f"Please fix bug {number}", f"Fixed number {number}.")
+
+    start = connected.event("SessionStart", "b", shop, source="startup")
+
+    assert "Ann indents with tabs." in start
+    assert [f"Fixed number {number}." in start for number in range(4)] == [False, True, True, True]
+    assert connected.event("SessionStart", "c", shop, source="resume") == ""
+    assert "tabs" not in connected.turn("b", shop, "1", "How does Ann indent her code?")
+
+
+def test_a_conversations_own_turns_are_recalled_only_after_compaction(connected: Home) -> None:
+    shop = connected.repository("shop")
+    connected.turn("a", shop, "1", PROMPT, ANSWER)
+
+    before = connected.turn("a", shop, "2", "Why do the invoice totals differ?")
+    connected.event("SessionStart", "a", shop, source="compact")
+    after = connected.turn("a", shop, "3", QUESTION)
+
+    assert (before, ANSWER in after, QUESTION in after) == ("", True, False)
+
+
+def test_a_conversation_gets_no_more_than_its_budget(connected: Home) -> None:
+    shop = connected.repository("shop")
+    for number, topic in enumerate(["invoice", "parcel", "refund", "coupon", "login", "basket"] * 4):
+        answer = f"The {topic} page {'was slow' if number % 2 else 'failed'}: " + f"{topic} {number * 7919} " * 70
+        connected.turn(f"a{number}", shop, "1", f"Repair the {topic} page, part {chr(97 + number) * 3}", answer)
+    topics = ["invoice", "parcel", "refund", "coupon", "login", "basket"] * 2
+
+    for number, topic in enumerate(topics):
+        connected.turn("b", shop, str(number), f"Repair the {topic} page now")
+
+    state = json.loads((connected.folder / "sessions" / f"claude-{connected.path.name}-b.json").read_text())
+    assert 3_000 < state["shown"]["tokens"] <= 4_000
+
+
+def test_what_is_typed_during_a_turn_is_stored_and_the_hosts_own_prompts_are_not(
+    connected: Home, node: ServerProcess
+) -> None:
+    shop, blog = connected.repository("shop"), connected.repository("blog")
+    for prompt in (PROMPT, PROMPT, "<task-notification>done</task-notification>"):
+        connected.event("UserPromptSubmit", "a", shop, prompt_id="1", prompt=prompt)
+
+    connected.turn("a", blog, "1", "Check the blog, too \ud83d", ANSWER)
+
+    assert stored(node.url, connected.path.name) == [PROMPT, "Check the blog, too ?", ANSWER]
+
+
+@pytest.mark.parametrize("how", ["variable", "git"])
+def test_nothing_is_stored_where_it_is_turned_off(connected: Home, node: ServerProcess, how: str) -> None:
+    shop = connected.repository("shop")
+    connected.environ["ENGRAM_HOOKS"] = "off" if how == "variable" else ""
+    connected.git(shop, "config", "engram.off", str(how == "git"))
+
+    connected.turn("a", shop, "1", PROMPT)
+
+    assert (stored(node.url, connected.path.name), connected.spooled) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("data", "arguments", "cause"),
+    [
+        (b"", ["claude"], "is not JSON"),
+        (b'{"hook_event_name": "St', ["claude"], "is not JSON"),
+        (b"\xff" * 10_000_000, ["claude"], "is not JSON"),
+        (b"[" * 100_000, ["claude"], "RecursionError"),
+        (b"[]", ["codex"], "has no hook_event_name"),
+        (b'{"hook_event_name": "Stop", "session_id": "a", "cwd": "/"}', ["codex"], "has no turn_id"),
+        (b"{}", [], "takes claude or codex"),
+        (b"{}", ["--help"], "takes claude or codex"),
+    ],
+    ids=range(8),
+)
+def test_bad_input_does_not_fail_the_host(home: Home, data: bytes, arguments: list[str], cause: str) -> None:
+    assert home.run_hook(data, *arguments) == ""
+    assert cause in home.last_error
+
+
+def test_a_folder_that_cannot_be_written_does_not_fail_the_host(home: Home) -> None:
+    (home.path / ".local").touch()
+
+    assert home.turn("a", home.path, "1", PROMPT) == ""
+
+
+def test_of_a_huge_prompt_the_beginning_is_stored(connected: Home, node: ServerProcess) -> None:
+    connected.turn("a", connected.path, "1", "a long log " * 1_000_000)
+
+    prompt, _ = stored(node.url, connected.path.name)
+    assert (prompt[:10], prompt[-4:], len(prompt) < 51_000) == ("a long log", " […]", True)
+
+
+class Refusing(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_error(503)
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+def trickle(listener: socket.socket) -> None:
+    """Answer without end, and never slowly enough for a socket's timeout."""
+    with suppress(OSError):
+        while True:
+            with listener.accept()[0] as connection, suppress(OSError):
+                connection.sendall(b"HTTP/1.1 200 OK\r\nX: ")
+                while not threading.Event().wait(0.1):
+                    connection.sendall(b"x")
+
+
+@pytest.fixture(params=["gone", "frozen", "trickling", "refusing"])
+def broken_port(request: pytest.FixtureRequest) -> Iterator[int]:
+    """Return the port of a broken node; it is free again after `request.node.repair()`."""
+    port = find_free_port()
+    server = HTTPServer(("127.0.0.1", port), Refusing)
+    if request.param == "refusing":
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+    elif request.param == "trickling":
+        threading.Thread(target=trickle, args=[server.socket], daemon=True).start()
+
+    def repair() -> None:
+        if request.param == "refusing":
+            server.shutdown()
+        with suppress(OSError):
+            server.socket.shutdown(socket.SHUT_RDWR)
+        server.server_close()
+
+    if request.param == "gone":
+        repair()
+    request.node.repair = repair
+    yield port
+    repair()
+
+
+def test_turns_wait_for_a_broken_node_and_arrive_once(
+    home: Home, broken_port: int, request: pytest.FixtureRequest
+) -> None:
+    home.environ["ENGRAM_URL"] = f"http://127.0.0.1:{broken_port}"
+    home.turn("a", home.path, "1", PROMPT, ANSWER)
+    waiting, error = len(home.spooled), home.last_error
+    request.node.repair()
+
+    with ServerProcess(home.path, broken_port) as node, ThreadPoolExecutor() as pool:
+        while home.spooled:
+            list(pool.map(lambda session: home.event("SessionStart", session, home.path), "bcd"))
+        assert stored(node.url) == [PROMPT, ANSWER]
+
+    assert (waiting, bool(error)) == (2, True)
+
+
+def test_the_spool_is_bounded_and_only_for_its_own_node(home: Home, node: ServerProcess) -> None:
+    home.environ |= {"ENGRAM_URL": f"http://127.0.0.1:{find_free_port()}", "ENGRAM_USER": home.path.name}
+    home.turn("a", home.path, "1", PROMPT)
+    first = home.spooled[0]
+    for number in range(FILES_MAX - 2):
+        first.with_stem(str(number)).hardlink_to(first)
+
+    home.turn("a", home.path, "2", QUESTION)
+    home.environ["ENGRAM_URL"] = node.url
+    home.event("SessionStart", "b", home.path)
+
+    assert (len(home.spooled), stored(node.url, home.path.name)) == (FILES_MAX, [])
+
+
+def test_a_damaged_file_does_not_hold_up_the_spool(connected: Home, node: ServerProcess) -> None:
+    connected.event("SessionStart", "a", connected.path)
+    (next(connected.folder.glob("spool/*")) / "0.json").write_text('["cut')
+
+    connected.turn("a", connected.path, "1", PROMPT, ANSWER)
+
+    assert stored(node.url, connected.path.name) == [PROMPT, ANSWER]
+    assert "damaged" in connected.last_error
+
+
+def files_with(folder: Path, *texts: str) -> list[Path]:
+    files = [path for path in folder.rglob("*") if path.is_file()]
+    return [path for path in files if any(text.encode() in path.read_bytes() for text in texts)]
+
+
+def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> None:
+    shop = home.repository("shop", f"https://ann:{SECRET}@example.com/shop")
+    prompt = f"Deploy the shop with API_KEY={SECRET} tonight <private>from {PRIVATE}</private>"
+    home.turn("a", shop, "1", prompt, f"Greetings to {PRIVATE}.")
+    assert (len(files_with(home.folder / "spool", "tonight")), files_with(home.folder, SECRET, PRIVATE)) == (1, [])
+    url = home.wait_for_node()
+
+    home.turn("b", shop, "1", prompt, f"Greetings to {PRIVATE}.")
+    home.turn("b", shop, "2", PROMPT, f"I used ghp_{SECRET}.")
+
+    with urllib.request.urlopen(f"{url}/recalls") as response:
+        queries = response.read().decode()
+    assert ("tonight" in queries, SECRET in queries, PRIVATE in queries) == (True, False, False)
+    assert stored(url)[-1] == "I used [secret]."
+    assert files_with(home.folder / "data", "tonight")
+    assert files_with(home.folder, SECRET, PRIVATE) == []
+    shared = [path for path in (home.folder, *home.folder.rglob("*")) if path.stat().st_mode & 0o077]
+    assert shared == []
+
+
+def test_the_hook_imports_only_the_standard_library() -> None:
+    program = "import sys, engram_hooks.hook; print(*{name.partition('.')[0] for name in sys.modules})"
+    folder = Path(engram_hooks.__file__).parents[1]
+
+    modules = subprocess.check_output([sys.executable, "-S", "-c", program], cwd=folder, text=True).split()
+
+    assert set(modules) - sys.stdlib_module_names == {"__main__", "engram_hooks"}
+
+
+def find_nodes(home: Home) -> list[str]:
+    commands = subprocess.check_output(["ps", "-e", "-ww", "-o", "args"], text=True).splitlines()
+    return [command for command in commands if f"--data-dir {home.folder}" in command]
+
+
+def test_ten_hooks_start_one_node_that_ends_when_idle(home: Home) -> None:
+    home.environ["ENGRAM_HOOKS_IDLE_EXIT"] = "5s"
+    with ThreadPoolExecutor(10) as pool:
+        list(pool.map(lambda session: home.event("SessionStart", session, home.path), "abcdefghij"))
+    nodes = find_nodes(home)
+
+    url = home.wait_for_node()
+    wait_until(lambda: not home.is_node_running())
+
+    assert (len(nodes), url.rpartition(":")[0], find_nodes(home)) == (1, "http://127.0.0.1", [])
+
+
+def test_the_hosts_settings_do_not_reach_the_node(home: Home) -> None:
+    unreachable = f"127.0.0.1:{find_free_port()}"
+    settings = {
+        "OPENAI_API_KEY": "k",
+        "OPENAI_BASE_URL": f"http://{unreachable}",
+        "REDIS_URL": f"redis://{unreachable}",
+    }
+    home.environ |= settings | {"ENGRAM_MISSPELLED": "1"}
+    (home.path / ".env").write_text("ENGRAM_MISSPELLED=1\n")
+    (home.path / "engram.py").write_text("raise SystemExit(1)\n")
+
+    home.turn("a", home.path, "1", PROMPT, ANSWER)
+    status = home.command("status").stdout
+
+    assert f"console: {home.wait_for_node()}/\nwaiting messages: 0\nlast error: none" in status
+    with Engram(home.wait_for_node()) as engram:
+        assert engram.session(f"claude-{home.path.name}-a").view().pending.embedding == 0
+
+
+def test_a_killed_node_is_replaced_and_the_overview_comes_with_the_first_prompt(home: Home) -> None:
+    home.turn("a", home.path, "1", PROMPT, ANSWER)
+    home.command("status")
+    home.stop_node(signal.SIGKILL)
+
+    start = home.event("SessionStart", "b", home.path, source="startup")
+    home.command("status")
+
+    assert start == ""
+    assert "Latest conversations:" in home.turn("b", home.path, "1", "go on")
+
+
+def test_status_shows_why_the_node_does_not_start(home: Home) -> None:
+    home.folder.mkdir(parents=True)
+    (home.folder / ".env").write_text("EMBEDDER=nothing\n")
+
+    status = home.command("status")
+
+    assert (status.returncode, "EMBEDDER is 'nothing'" in status.stdout) == (1, True)
+
+
+def test_status_says_that_the_server_is_not_installed(home: Home) -> None:
+    program = "from engram_hooks.command import main; raise SystemExit(main(['status']))"
+    environ = home.environ | {"PYTHONPATH": str(Path(engram_hooks.__file__).parents[1])}
+
+    status = subprocess.run(
+        [sys.executable, "-S", "-c", program], cwd=home.path, env=environ, capture_output=True, text=True, check=False
+    )
+
+    assert (status.returncode, "engram-server is not installed" in status.stdout) == (1, True)
