@@ -164,6 +164,8 @@ class LanceTable:
 
     def append(self, rows: Any) -> None:
         """Add an Arrow table in one commit."""
+        if self.dataset.latest_version != self.dataset.version:  # Lance would commit a list of files that are gone
+            raise OSError(f"version {self.dataset.version} is not the table's latest any more")
         self._commit(self.database.lance.LanceOperation.Append(self._write_fragments(rows, len(rows), rows.nbytes)))
 
     def remove(self, row_ids: Collection[int]) -> None:

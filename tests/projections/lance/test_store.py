@@ -1,5 +1,6 @@
 import asyncio
 import random
+import shutil
 import threading
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -337,6 +338,24 @@ async def test_a_damaged_table_is_built_afresh(store: LanceStore, tmp_path: Path
     await store.open(log_last_index=LOG_END)
 
     assert (await store.count(), store.cursor) == (0, 0)
+
+
+@pytest.mark.parametrize("is_put_back", [False, True])
+async def test_nothing_is_added_to_a_table_that_was_deleted_or_replaced(
+    store: LanceStore, tmp_path: Path, *, is_put_back: bool
+) -> None:
+    await store.add([row(1)])
+    older = shutil.copytree(tmp_path / "lance", tmp_path / "older")
+    await store.add([row(2)])
+    shutil.rmtree(tmp_path / "lance")
+    if is_put_back:
+        older.rename(tmp_path / "lance")
+
+    with pytest.raises(LanceError):
+        await store.add([row(3)._replace(message_index=3)])
+
+    await reopen(store)
+    assert store.cursor == await store.count() == int(is_put_back)
 
 
 async def test_the_table_of_another_log_is_built_afresh(store: LanceStore) -> None:
