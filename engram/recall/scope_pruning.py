@@ -39,7 +39,7 @@ Up to here searching all of them costs less than asking LanceDB which to search 
 NEAREST_ROWS: Final = 500
 """Rows that the long-term store is asked for by the query's vector, and as many by its words: a long session has many."""
 
-WIDE_NEAREST_ROWS: Final = 128
+WIDE_NEAREST_ROWS: Final = 64
 """The same in a scope of very many sessions, of which few are searched."""
 
 NEAREST_SHARE: Final = 0.5
