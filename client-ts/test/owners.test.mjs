@@ -92,3 +92,17 @@ test("a search whose answer is too large for the node is read in pages", async (
   const { results } = await new Engram({ url: "http://a:1", fetch }).documents(["a"]).search("q", { top_k: 120, offset: 5 });
   assert.deepEqual(results.map((hit) => hit.key), Array.from({ length: 120 }, (_, number) => 5 + number));
 });
+
+test("a context comes in turns and without what the caller has", async () => {
+  const user_id = uniqueId("ann");
+  let last;
+  for (const name of ["a", "b"]) {
+    const session = engram.session(`${user_id} ${name}`, { user_id });
+    await session.add(`why do the celery workers of ${name} hang?`);
+    last = await session.add(`Celery lacks a heartbeat in ${name}.`, { role: "assistant" });
+  }
+  const options = { user_id, turns: { count: 2 }, without: { sessions: [`${user_id} a`] } };
+  const { context } = await engram.context("celery hangs again", { ...options, now: new Date(), as_of: last.index });
+  assert.match(context, /heartbeat in b/);
+  assert.doesNotMatch(context, /heartbeat in a/);
+});

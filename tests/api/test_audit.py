@@ -52,6 +52,7 @@ async def test_each_read_is_a_line_without_ids_and_texts(
 
     await client.request("GET", "/sessions/of-ann/context?query=secret", key, headers=headers)
     await client.request("POST", "/search", key, json={"query": "secret", "user_id": "ann"}, headers=headers)
+    await client.request("POST", "/context", key, json={"query": "secret", "user_id": "ann"}, headers=headers)
     await client.request("GET", "/sessions/unknown", key, headers=headers)
     await client.request("GET", "/backup", key, headers=headers)
     await client.request("GET", "/events", headers=headers)
@@ -62,11 +63,12 @@ async def test_each_read_is_a_line_without_ids_and_texts(
     assert [(each["route"], each["key"], each["session"], each["status"]) for each in records] == [
         ("GET /sessions/{session_id}/context", created["id"], 3, 200),
         ("POST /search", created["id"], None, 200),
+        ("POST /context", created["id"], None, 200),
         ("GET /sessions/{session_id}", created["id"], None, 404),
         ("GET /backup", created["id"], None, 403),
         ("GET /events", None, None, 401),
     ]
-    assert [each["tenant"] for each in records] == ["default"] * 4 + [None]
+    assert [each["tenant"] for each in records] == ["default"] * 5 + [None]
     assert records[0] == {
         "at": "2026-05-01T00:00:00.000Z", "key": created["id"], "tenant": "default",
         "route": "GET /sessions/{session_id}/context", "session": 3, "status": 200, "index": 3, "request_id": "r-1",

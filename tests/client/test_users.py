@@ -1,3 +1,5 @@
+from datetime import UTC, datetime
+
 import msgspec
 import pytest
 
@@ -41,3 +43,18 @@ def test_a_user_is_listed_exported_and_forgotten(engram: Engram, session_id: str
     assert ann.facts() == []
     with pytest.raises(NotFoundError, match="user_not_found"):
         ann.view()
+
+
+def test_a_context_comes_in_turns_and_without_what_the_caller_has(engram: Engram, session_id: str) -> None:
+    for name in ("a", "b"):
+        session = engram.session(f"{session_id} {name}", user_id=session_id)
+        session.add(f"why do the celery workers of {name} hang?")
+        last = session.add(f"Celery lacks a heartbeat in {name}.", role="assistant")
+
+    context = engram.context(
+        "celery workers hang again", user_id=session_id, turns={"count": 2}, without={"sessions": [f"{session_id} a"]},
+        now=datetime(2026, 3, 20, 9, tzinfo=UTC), as_of=last.index,
+    )  # fmt: skip
+
+    assert "heartbeat in b" in context.context
+    assert "heartbeat in a" not in context.context

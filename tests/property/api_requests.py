@@ -193,6 +193,12 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "get_context_of_owner": st.builds(
         lambda owner, text: ApiRequest("get_context_of_owner", query={"query": text, "user_id": owner}), OWNER, TEXT
     ),
+    "build_context_of_owner": st.builds(
+        lambda owner, text, session: ApiRequest(
+            "build_context_of_owner", body={"query": text, "user_id": owner, "turns": {}, "without": {"sessions": [session]}}
+        ),
+        OWNER, TEXT, SESSION,
+    ),
     "search": st.builds(
         lambda session, text, scope: ApiRequest("search", (session,), body=search_body(text, scope=scope)),
         SESSION, TEXT, st.sampled_from(["session", "user", "agent"]),

@@ -83,6 +83,7 @@ WE_READ = (
     ApiRequest("list_sessions", query={"prefix": "s", "limit": 1}),
     ApiRequest("list_sessions", query={"user_id": "ann"}),
     ApiRequest("get_context_of_owner", query={"query": "a boat", "user_id": "ann"}),
+    ApiRequest("build_context_of_owner", body={"query": "a boat", "user_id": "ann", "turns": {}}),
     ApiRequest("search_of_owner", body=search_body("a boat", user_id="ann")),
     ApiRequest("search_of_owner", body=search_body("a boat", everybody=True)),
     ApiRequest("list_sessions", query={"order": "active", "preview": "true"}),

@@ -37,6 +37,7 @@ ANYBODY = ({}, {"agent_id": "bot"})
 
 BODIES = {
     "/search": [{"query": "hello"}],
+    "/context": [{"query": "hello", "turns": {}, "without": {"sessions": ["s1"]}}],
     "/sessions/{session_id}/search": [{"query": "hello"}, {"query": "hello", "scope": "user"}],
     "/documents/search": [{"prefix": prefix, "query": query} for prefix in ([], ["users"]) for query in ("tea", None)],
 }
