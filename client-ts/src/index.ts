@@ -22,14 +22,7 @@ export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";
 export { type Page, Pages } from "./pagination.ts";
-export type {
-  ContextOptions,
-  ModelContext,
-  OwnerContextOptions,
-  OwnerIds,
-  Scope,
-  SearchOptions,
-} from "./search_context.ts";
+export type { ContextOptions, ModelContext, OwnerContextOptions, OwnerIds, Scope, SearchOptions } from "./search_context.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";
 export { type PinOptions, User } from "./user.ts";
 export type * from "./wire.ts";
