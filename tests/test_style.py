@@ -27,7 +27,8 @@ IN_REAL_TIME = [path for path in TESTS if "simulation" not in path.parts]
 FUNCTION_LINES_MAX = 50
 
 LATE_IMPORTS = {
-    "client/engram_hooks/node.py": "subprocess takes a tenth of a hook's time to import, and few hooks start a node",
+    "client/engram_hooks/node.py": "subprocess takes a tenth of a hook's time to import, and Windows has no fcntl",
+    "client/engram_hooks/http_request.py": "ssl takes a tenth of a hook's time to import, and most hooks need none",
     "engram/__main__.py": "it must be able to end, when told to, while everything is imported",
     "engram/cli/registry.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
     "engram/cli/dispatch.py": "an HTTP client takes half a second to import, which --help need not wait for",

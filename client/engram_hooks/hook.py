@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from engram_hooks.clock import local_timestamp, monotonic_s
 from engram_hooks.files import HookError, ensure_folder, record_error, write_atomically
-from engram_hooks.node import NodeStartingError, find_node
+from engram_hooks.node import NodeStartingError, wait_for_node
 from engram_hooks.recall import mark_shown, recall
 from engram_hooks.redaction import redact
 from engram_hooks.scope import find_repository, get_user
@@ -25,6 +25,8 @@ TURN_ID_FIELDS: Final = {"claude": "prompt_id", "codex": "turn_id"}
 EVENTS: Final = ("SessionStart", "UserPromptSubmit", "Stop")
 
 NODE_S_MAX: Final = 1.0
+START_S_MAX: Final = 0.8
+"""Codex sends the start of a conversation together with its first prompt; two such waits often let a node start in time."""
 SPOOL_S_MAX: Final = 0.3
 """No further spooled message is sent after this time, so that a backlog leaves time to recall."""
 HOOK_S_MAX: Final = 1.2
@@ -98,7 +100,7 @@ def _handle(host: str, event: Json) -> str:
     write_atomically(path, json.dumps(state).encode())
     if message:
         spool(session_id, owner, message)
-    node = find_node(NODE_S_MAX)
+    node = wait_for_node(0 if name == "Stop" else START_S_MAX, NODE_S_MAX)
     send_spooled(node, monotonic_s() + SPOOL_S_MAX)
     if name == "Stop" or event.get("source") in {"resume", "fork"}:
         return ""

@@ -1,17 +1,18 @@
 """Requests to the node: the one that ENGRAM_URL names, else that of the hooks' folder, which is started on demand."""
 
-import http.client
 import json
 import os
-import ssl
 import sys
 import time
+from contextlib import suppress
 from importlib.machinery import PathFinder
+from pathlib import Path
 from typing import Any, Final
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 from engram_hooks.clock import monotonic_s
 from engram_hooks.files import HookError, ensure_folder, open_private
+from engram_hooks.http_request import send_request
 from engram_hooks.turns import Json
 
 IDLE_EXIT: Final = "30m"
@@ -29,15 +30,14 @@ SERVER_MISSING: Final = (
 _INHERITED_VARIABLES: Final = ("HOME", "LANG", "TMPDIR", "TZ")
 """All that the node gets of the host's environment: with OPENAI_API_KEY, for example, it would send every memory to be embedded."""
 
+_REDIRECTS_START: Final = 300
+_NOT_LEADER: Final = 307
+
 _CONTENT_ERRORS: Final = frozenset({"invalid_id", "invalid_value", "malformed_json", "too_large"})
 
 
 class NodeStartingError(HookError):
     """The local node does not serve yet."""
-
-    def __init__(self, *, is_started_here: bool) -> None:
-        super().__init__("the node is starting")
-        self.is_started_here = is_started_here
 
 
 class RefusedError(HookError):
@@ -56,9 +56,9 @@ class RefusedError(HookError):
 class Node:
     """One node, or several of a cluster. No request waits beyond `deadline_s`, a time of the monotonic clock."""
 
-    def __init__(self, urls: list[str], timeout_s: float) -> None:
+    def __init__(self, urls: list[str], deadline_s: float) -> None:
         self.urls = urls
-        self.deadline_s = monotonic_s() + timeout_s
+        self.deadline_s = deadline_s
 
     def request(self, method: str, path: str, body: Json | None = None) -> Any:
         """Return the JSON that the first node answers which is reachable and, for a write, leads.
@@ -70,14 +70,13 @@ class Node:
         failures = []
         for url in self.urls:
             try:
-                status, answer = self._send(url, method, path, body)
-            except (OSError, ValueError, http.client.HTTPException) as error:
-                reason = type(error).__name__ if isinstance(error, ValueError) else error  # it may quote the key
-                failures.append(f"no usable answer from {url}: {reason}")
+                status, answer = self._send(url + path, method, body)
+            except (OSError, ValueError) as error:
+                failures.append(f"no usable answer from {url}: {error}")
                 continue
-            if status == http.client.TEMPORARY_REDIRECT:
+            if status == _NOT_LEADER:
                 failures.append(f"{url} is not the leader: list all nodes in ENGRAM_URL, with commas")
-            elif status >= http.client.MULTIPLE_CHOICES:
+            elif status >= _REDIRECTS_START:
                 raise RefusedError(f"{url} answered {status}: {answer.get('detail')}", answer.get("code", ""))
             else:
                 return answer
@@ -96,22 +95,17 @@ class Node:
             return sum(self.store(session_id, owner, [each]) for each in messages) if len(messages) > 1 else 0
         return sum(each["status"] == "created" for each in answer["messages"])
 
-    def _send(self, url: str, method: str, path: str, body: Json | None) -> tuple[int, Any]:
-        parts, timeout_s = urlsplit(url), max(self.deadline_s - monotonic_s(), 0.001)
+    def _send(self, url: str, method: str, body: Json | None) -> tuple[int, Any]:
         headers = {"Content-Type": "application/json", "User-Agent": "engram-hooks"}
         if key := os.environ.get("ENGRAM_KEY", "").strip():
+            if not (key.isascii() and key.isprintable()):
+                raise HookError(f"ENGRAM_KEY has {len(key)} characters; it takes printable ASCII")
             headers["Authorization"] = f"Bearer {key}"
-        connection = http.client.HTTPConnection(parts.netloc, timeout=timeout_s)
-        if parts.scheme == "https":
-            context = ssl.create_default_context(cafile=os.environ.get("ENGRAM_CA_FILE") or None)
-            connection = http.client.HTTPSConnection(parts.netloc, timeout=timeout_s, context=context)
-        try:
-            connection.request(method, parts.path + path, None if body is None else json.dumps(body).encode(), headers)
-            response = connection.getresponse()
-            data = response.read()
-        finally:
-            connection.close()
-        return response.status, json.loads(data) if "json" in response.getheader("Content-Type", "") else {}
+        data = b"" if body is None else json.dumps(body).encode()
+        response = send_request(method, url, headers, data, max(self.deadline_s - monotonic_s(), 0.001))
+        if not response.is_json and response.status < _REDIRECTS_START:
+            raise ValueError("the response is not JSON")
+        return response.status, json.loads(response.body) if response.is_json else {}
 
 
 def get_configured_urls() -> list[str]:
@@ -131,47 +125,45 @@ def is_server_installed() -> bool:
     return PathFinder.find_spec("engram") is not None
 
 
-def wait_for_node() -> Node:
-    """Return the node, after waiting for a local one to start.
+def wait_for_node(start_s_max: float = WAIT_S_MAX, total_s_max: float = 2 * WAIT_S_MAX) -> Node:
+    """Return the node, for requests until `total_s_max` from now. Without ENGRAM_URL it is the local one, which is started if necessary.
 
     Raises:
+        NodeStartingError: It does not serve after `start_s_max`, but goes on starting.
         HookError: It does not start; the message has the end of its log.
     """
-    deadline_s, may_start = monotonic_s() + WAIT_S_MAX, True
-    while monotonic_s() < deadline_s:
-        try:
-            return find_node(WAIT_S_MAX, may_start=may_start)
-        except NodeStartingError as starting:
-            may_start = may_start and not starting.is_started_here
-            time.sleep(POLL_S)
-    raise HookError(f"the node did not start within {WAIT_S_MAX} s; see {ensure_folder() / LOG_FILE}")
+    began_s, has_started = monotonic_s(), False
+    urls = get_configured_urls()
+    while not urls:
+        has_started |= _ensure_running(may_start=not has_started)
+        with suppress(FileNotFoundError):
+            urls = [_get_address_path().read_text().strip()]
+            break
+        if monotonic_s() - began_s > start_s_max:
+            raise NodeStartingError(f"the node did not start within {start_s_max} s; see {ensure_folder() / LOG_FILE}")
+        time.sleep(POLL_S)
+    return Node(urls, began_s + total_s_max)
 
 
-def find_node(timeout_s: float, *, may_start: bool = True) -> Node:
-    """Return the node. Without ENGRAM_URL and a running local node, start one in the background.
+def _get_address_path() -> Path:
+    return ensure_folder() / "data" / "address"
 
-    Raises:
-        NodeStartingError: The local node does not serve yet.
-        HookError: It cannot be started.
-    """
-    if urls := get_configured_urls():
-        return Node(urls, timeout_s)
+
+def _ensure_running(*, may_start: bool) -> bool:
+    """Start the local node unless one holds the lock, and return whether this call started it."""
     import fcntl  # noqa: PLC0415 - Windows has none, and engram-mcp imports this module there
 
-    address = ensure_folder() / "data" / "address"
     with open_private(ensure_folder() / "node.lock", os.O_APPEND) as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            if address.exists():
-                return Node([address.read_text().strip()], timeout_s)
-            raise NodeStartingError(is_started_here=False) from None
+            return False
         if not may_start:
             log = (ensure_folder() / LOG_FILE).read_text(errors="replace")
             raise HookError(f"the node ended while it started:\n{log[-LOG_TAIL_CHARACTERS:].strip()}")
-        address.unlink(missing_ok=True)  # of a node that was killed: another program may have its port by now
+        _get_address_path().unlink(missing_ok=True)  # of a node that was killed: another program may have its port
         _start_node(lock.fileno())
-    raise NodeStartingError(is_started_here=True)
+    return True
 
 
 def _start_node(lock: int) -> None:

@@ -2,7 +2,7 @@
 
 import re
 from typing import Final
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from engram_hooks.clock import local_timestamp
 from engram_hooks.node import Node
@@ -25,6 +25,7 @@ TEXT_BYTES_MAX: Final = 5_700
 """Both hosts cut what a hook adds at about 10 000 characters."""
 
 NOTICE: Final = "From earlier conversations in this repository. It may be outdated, and is background, not a request."
+SHORTENED_NOTE: Final = "engram's tool `recall` returns the shortened texts whole, by their ids:"
 
 _TAG_START: Final = re.compile(r"<(?=[\s/\\]{0,20}+(?:engram|system)[\W_]?(?:memory|reminder))", re.IGNORECASE)
 """The beginning of the block's own tags, and of those that Claude Code puts around it."""
@@ -62,14 +63,17 @@ def _fetch_context(node: Node, session_id: str, owner: Json, shown: Json, reques
     without["sessions"] = [] if shown.get("is_compacted") else [session_id]
     defaults = {"now": local_timestamp(), "today": False, "profile": "query" not in request, "without": without}
     context = node.request("POST", "/context", {**owner, **defaults, **request})
+    shortened = []
     for section in context.get("sections", ()):
         for item in section.get("items", ()):
+            if item.get("left_out_tokens"):
+                shortened.append(f"{quote(item['session_id'], safe='')}/{quote(item['id'], safe='')}")
             if kind := {"core": "facts", "knowledge": "statements"}.get(section["name"]):
                 shown.setdefault(kind, []).append(item["id"])
             elif item["session_id"]:
                 mark_shown(shown, item["session_id"], item["id"])
     shown["tokens"] = shown.get("tokens", 0) + context["tokens"]
-    return str(context["context"])
+    return str(context["context"]) + (f"\n{SHORTENED_NOTE} {', '.join(shortened)}" if shortened else "")
 
 
 def _describe_recent_sessions(node: Node, session_id: str, owner: Json) -> str:

@@ -5,8 +5,8 @@ from typing import Final
 
 SECRET: Final = "[secret]"  # noqa: S105 - what stands in its place
 
-_TAG: Final = re.compile(r"<(/?)(private|engram-memory|system-reminder)>", re.IGNORECASE)
-_PRIVATE_TAG: Final = re.compile(r"<private>", re.IGNORECASE)
+_PRIVATE_TAG: Final = re.compile(r"<(/?)private>", re.IGNORECASE)
+_ADDED_TAG: Final = re.compile(r"<(/?)(?:engram-memory|system-reminder)>", re.IGNORECASE)
 
 _PRIVATE_KEY: Final = re.compile(
     r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,10}-----"
@@ -28,13 +28,17 @@ _AUTHORIZATION: Final = re.compile(
 _ASSIGNMENT: Final = re.compile(
     r"(?P<name>password|passwd|passphrase|[_-]pass|pwd|secret|token|(?:api|access|account|private|secret|signing|encryption)[_-]?key)"
     r"(?P<sign>(?:\\?[\"'`])?[ \t]{0,20}+(?::=|=>|[:=])[ \t]{0,20}+| is )"
-    r"(?:(?P<quote>\\?[\"'`])(?P<quoted>[^\n]{1,400}?)(?=(?P=quote))|(?P<bare>[^\s\"'`\\]++))",
+    r"(?P<quote>\\?[\"'`])?",
     re.IGNORECASE,
 )
+_QUOTED_VALUE: Final = re.compile(r"(\\?[\"'`])(?:(?!\1)\\?[^\r\n])*+")
+_BARE_VALUE: Final = re.compile(r"[^\s\"'`\\]*+")
 _CODE: Final = re.compile(r"[$<{\[%=]|[A-Za-z_][\w.]*+[(\[]|[\d_.,]{1,5}[,;)]*+$")
 """The beginning of a value that is a variable, a placeholder, a call or a small number."""
 
 _VALUE_CHARACTERS_MIN: Final = 6
+_JUDGED_CHARACTERS: Final = 100
+"""Only the beginning of a value decides, so that a line of many names takes linear time."""
 
 
 def redact(text: str) -> str:
@@ -42,38 +46,63 @@ def redact(text: str) -> str:
 
     Secrets are recognized by their form or by the name before them, so some are missed.
     """
-    text = _remove_blocks(text)
+    text, _unclosed = _remove_blocks(text, _PRIVATE_TAG)
+    text = "".join(_remove_blocks(text, _ADDED_TAG))  # hosts close their blocks: an open tag is only mentioned
     text = _KNOWN_KEY.sub(SECRET, _PRIVATE_KEY.sub(SECRET, text))
     text = _AUTHORIZATION.sub(rf"\1{SECRET}", _URL_PASSWORD.sub(rf"\1{SECRET}", text))
-    return _ASSIGNMENT.sub(_redact_assignment, text)
+    return _redact_assignments(text)
 
 
 def has_private_part(text: str) -> bool:
     """Return whether `text` has a `<private>` tag."""
-    return _PRIVATE_TAG.search(text) is not None
+    return any(not tag[1] for tag in _PRIVATE_TAG.finditer(text))
 
 
-def _remove_blocks(text: str) -> str:
-    """Remove the tagged blocks, which may be nested; one that is not closed goes to the end."""
+def _remove_blocks(text: str, tags: re.Pattern[str]) -> tuple[str, str]:
+    """Return the text without its blocks, which may be nested; and apart from it the last block, if that is not closed."""
     kept: list[str] = []
-    start, depth, open_name = 0, 0, ""
-    for tag in _TAG.finditer(text):
-        is_closing, name = bool(tag[1]), tag[2].lower()
-        if depth == 0 and not is_closing:
-            kept.append(text[start : tag.start()])
-            depth, open_name = 1, name
-        elif depth and name == open_name:
-            depth += -1 if is_closing else 1
-            start = tag.end()
-    return "".join(kept) + ("" if depth else text[start:])
+    start = depth = 0
+    for tag in tags.finditer(text):
+        if not tag[1]:
+            if depth == 0:
+                kept.append(text[start : tag.start()])
+                start = tag.start()
+            depth += 1
+        elif depth:
+            depth -= 1
+            start = start if depth else tag.end()
+    return ("".join(kept), text[start:]) if depth else ("".join(kept) + text[start:], "")
 
 
-def _redact_assignment(match: re.Match[str]) -> str:
-    """Replace the value, unless it looks like code or prose: `token = next_token`, `password: str`, "the token is expired"."""
-    value = match["quoted"] or match["bare"]
-    is_literal = match["quote"] or match["sign"] == "="
-    is_password = "pass" in match["name"].lower() and not value.lower().rstrip(",)").endswith("password")
-    is_random = any(map(str.isdigit, value)) or (match["name"].isupper() and match["sign"] == "=")
-    if len(value) < _VALUE_CHARACTERS_MIN or _CODE.match(value) or not (is_random or (is_literal and is_password)):
-        return match[0]
-    return f"{match['name']}{match['sign']}{match['quote'] or ''}{SECRET}"
+def _redact_assignments(text: str) -> str:
+    """Replace the values that are secrets. One that stays is searched, too: `token = log_in(password="…")`."""
+    kept: list[str] = []
+    end = 0
+    for assignment in _ASSIGNMENT.finditer(text):
+        start = assignment.end()
+        if start > end and _is_secret(
+            assignment, text[start : _find_value_end(assignment, start + _JUDGED_CHARACTERS)]
+        ):
+            kept += [text[end:start], SECRET]
+            end = _find_value_end(assignment, len(text))
+    return "".join(kept) + text[end:]
+
+
+def _find_value_end(assignment: re.Match[str], limit: int) -> int:
+    if assignment["quote"]:
+        value = _QUOTED_VALUE.match(assignment.string, assignment.start("quote"), limit)
+    else:
+        value = _BARE_VALUE.match(assignment.string, assignment.end(), limit)
+    assert value is not None, "a value may be empty"
+    return value.end()
+
+
+def _is_secret(assignment: re.Match[str], value: str) -> bool:
+    """Return False for what looks like code or prose: `token = next_token`, `password: str`, "the token is expired"."""
+    name, is_setting = assignment["name"], assignment["sign"] == "="
+    if len(value) < _VALUE_CHARACTERS_MIN or _CODE.match(value):
+        return False
+    if any(map(str.isdigit, value)) or (is_setting and name.isupper() and not value.startswith(("/", "~"))):
+        return True
+    is_literal = is_setting or bool(assignment["quote"])
+    return is_literal and "pass" in name.lower() and not value.lower().rstrip(",)").endswith("password")

@@ -9,7 +9,7 @@ import threading
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
@@ -17,8 +17,12 @@ import pytest
 
 import engram_hooks
 from engram_client import Engram
+from engram_hooks.http_request import send_request
+from engram_hooks.recall import CONVERSATION_TOKENS_MAX
 from engram_hooks.spool import FILES_MAX
-from tests.client.hooks.home import Home, wait_until
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
+from tests.client.hooks.home import BIN, Home, wait_until
+from tests.deadlines import DEADLINE_S
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -46,6 +50,14 @@ def test_a_turn_is_recalled_once_in_its_repository_and_in_no_other(connected: Ho
     assert (again, other, connected.last_error) == ("", "", "")
 
 
+def test_a_shortened_answer_comes_with_the_id_of_its_whole_text(connected: Home) -> None:
+    connected.turn("a", connected.path, "1", PROMPT, ANSWER + " The tests pass." * 300)
+
+    block = connected.turn("b", connected.path, "1", QUESTION)
+
+    assert f"by their ids: claude-{connected.path.name}-a/1-" in block
+
+
 def test_a_start_shows_facts_and_the_latest_conversations_and_a_resume_nothing(connected: Home, engram: Engram) -> None:
     shop = connected.repository("shop")
     engram.user(connected.path.name).pin("Ann indents with tabs.")
@@ -71,18 +83,17 @@ def test_a_conversations_own_turns_are_recalled_only_after_compaction(connected:
     assert (before, ANSWER in after, QUESTION in after) == ("", True, False)
 
 
-def test_a_conversation_gets_no_more_than_its_budget(connected: Home) -> None:
+def test_a_conversation_gets_nothing_beyond_its_budget(connected: Home) -> None:
     shop = connected.repository("shop")
-    for number, topic in enumerate(["invoice", "parcel", "refund", "coupon", "login", "basket"] * 4):
-        answer = f"The {topic} page {'was slow' if number % 2 else 'failed'}: " + f"{topic} {number * 7919} " * 70
-        connected.turn(f"a{number}", shop, "1", f"Repair the {topic} page, part {chr(97 + number) * 3}", answer)
-    topics = ["invoice", "parcel", "refund", "coupon", "login", "basket"] * 2
-
-    for number, topic in enumerate(topics):
-        connected.turn("b", shop, str(number), f"Repair the {topic} page now")
-
+    connected.turn("a", shop, "1", PROMPT, ANSWER)
+    connected.turn("b", shop, "1", QUESTION)
     state = json.loads((connected.folder / "sessions" / f"claude-{connected.path.name}-b.json").read_text())
-    assert 3_000 < state["shown"]["tokens"] <= 4_000
+    spent = {"turn": {}, "shown": {"has_overview": True, "tokens": CONVERSATION_TOKENS_MAX}}
+    (connected.folder / "sessions" / f"claude-{connected.path.name}-c.json").write_text(json.dumps(spent))
+
+    block = connected.turn("c", shop, "1", QUESTION)
+
+    assert (state["shown"]["tokens"] > len(ANSWER.split()), block) == (True, "")
 
 
 def test_what_is_typed_during_a_turn_is_stored_and_the_hosts_own_prompts_are_not(
@@ -223,6 +234,16 @@ def test_a_damaged_file_does_not_hold_up_the_spool(connected: Home, node: Server
     assert "damaged" in connected.last_error
 
 
+@contextmanager
+def broken_settings(home: Home) -> Iterator[None]:
+    """Keep the local node from starting."""
+    home.folder.mkdir(0o700, parents=True, exist_ok=True)
+    (home.folder / ".env").write_text("EMBEDDER=nothing\n")
+    yield
+    wait_until(lambda: not home.is_node_running())
+    (home.folder / ".env").unlink()
+
+
 def files_with(folder: Path, *texts: str) -> list[Path]:
     files = [path for path in folder.rglob("*") if path.is_file()]
     return [path for path in files if any(text.encode() in path.read_bytes() for text in texts)]
@@ -231,8 +252,10 @@ def files_with(folder: Path, *texts: str) -> list[Path]:
 def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> None:
     shop = home.repository("shop", f"https://ann:{SECRET}@example.com/shop")
     prompt = f"Deploy the shop with API_KEY={SECRET} tonight <private>from {PRIVATE}</private>"
-    home.turn("a", shop, "1", prompt, f"Greetings to {PRIVATE}.")
+    with broken_settings(home):
+        home.turn("a", shop, "1", prompt, f"Greetings to {PRIVATE}.")
     assert (len(files_with(home.folder / "spool", "tonight")), files_with(home.folder, SECRET, PRIVATE)) == (1, [])
+    home.command("status")
     url = home.wait_for_node()
 
     home.turn("b", shop, "1", prompt, f"Greetings to {PRIVATE}.")
@@ -246,6 +269,42 @@ def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> Non
     assert files_with(home.folder, SECRET, PRIVATE) == []
     shared = [path for path in (home.folder, *home.folder.rglob("*")) if path.stat().st_mode & 0o077]
     assert shared == []
+
+
+def test_a_node_with_tls_and_a_key_is_used_only_with_both(home: Home) -> None:
+    authority, port = new_authority(), find_free_port()
+    pair = CertificateFiles(home.path / "tls.crt", home.path / "tls.key")
+    pair.write(issue_certificate(authority))
+    (home.path / "ca.crt").write_bytes(authority.pem.certificate)
+    settings = {"ENGRAM_TLS_ADDR": f"127.0.0.1:{port}", "ENGRAM_OPERATOR_KEY": "operator" * 4}
+    settings |= {"ENGRAM_TLS_CERT": str(pair.certificate), "ENGRAM_TLS_KEY": str(pair.key)}
+    home.environ["ENGRAM_URL"] = f"https://{HOST}:{port}"
+    errors = []
+
+    with ServerProcess(home.path, find_free_port(), settings) as node:
+        command = [BIN / "engram", "key", "make", "hooks", "--rights", "read,write", "--url", node.url]
+        key = subprocess.check_output(command, cwd=home.path, env={"ENGRAM_KEY": "operator" * 4}, text=True)
+        for name, value in (("ENGRAM_CA_FILE", str(home.path / "ca.crt")), ("ENGRAM_KEY", key)):
+            home.turn("a", home.path, "1", PROMPT, ANSWER)
+            errors.append(home.last_error)
+            home.environ[name] = value
+        block = home.turn("b", home.path, "1", QUESTION)
+
+    assert ("CERTIFICATE_VERIFY_FAILED" in errors[0], "answered 401" in errors[1], ANSWER in block) == (True,) * 3
+
+
+def test_a_chunked_response_of_a_proxy_is_read_whole() -> None:
+    class Chunked(Refusing):
+        def do_GET(self) -> None:
+            self.wfile.write(
+                b"HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n2;x\r\na\n\r\nA\r\n0123456789\r\n0\r\n\r\n"
+            )
+
+    with HTTPServer(("127.0.0.1", 0), Chunked) as server:
+        threading.Thread(target=server.handle_request).start()
+        response = send_request("GET", f"http://127.0.0.1:{server.server_port}/", {}, b"", DEADLINE_S)
+
+    assert (response.status, response.body) == (200, b"a\n0123456789")
 
 
 def test_the_hook_imports_only_the_standard_library() -> None:
@@ -298,7 +357,8 @@ def test_a_killed_node_is_replaced_and_the_overview_comes_with_the_first_prompt(
     home.command("status")
     home.stop_node(signal.SIGKILL)
 
-    start = home.event("SessionStart", "b", home.path, source="startup")
+    with broken_settings(home):
+        start = home.event("SessionStart", "b", home.path, source="startup")
     home.command("status")
 
     assert start == ""
@@ -306,10 +366,8 @@ def test_a_killed_node_is_replaced_and_the_overview_comes_with_the_first_prompt(
 
 
 def test_status_shows_why_the_node_does_not_start(home: Home) -> None:
-    home.folder.mkdir(parents=True)
-    (home.folder / ".env").write_text("EMBEDDER=nothing\n")
-
-    status = home.command("status")
+    with broken_settings(home):
+        status = home.command("status")
 
     assert (status.returncode, "EMBEDDER is 'nothing'" in status.stdout) == (1, True)
 

@@ -25,6 +25,8 @@ SECRETS = [
     ("AWS_SECRET_ACCESS_KEY = ", "wJalrXUtnFEMI/K7MDENG/bPxRfiCY", ""),
     ('{"password": "', "correct horse battery", '", "user": "ann"}'),
     ('"{\\"apiKey\\": \\"', RANDOM, '\\"}"'),
+    ('token = log_in(password="', "tunafish", '")'),
+    ('"token": "', RANDOM * 50 + '\\"quoted', '"'),
     ("  token: ", RANDOM, "\r\n"),
     ("the password is ", "hunter22", " for now"),
     ("psql --password=", "tunafish", " shop"),
@@ -57,10 +59,11 @@ def test_the_text_around_a_secret_stays() -> None:
         'password = os.environ["DB_PASSWORD"]',
         "API_KEY=${API_KEY} postgres://ann:$PASSWORD@db",
         "max_tokens=100000, and the token is expired",
-        "the password is required",
+        "the password is required, PWD=/home/ann",
         "git@example.com:ann/shop.git http://localhost:3000/@ann",
         "commit 8d94084c1b2a3f4e5d6c7b8a9f0e1d2c3b4a5f6e of task-management-dashboard-v2-final",
         "a closing </private> alone",
+        "The hook adds an <engram-memory> block, and the rest of this answer matters.",
     ],
 )
 def test_code_and_prose_stay(text: str) -> None:
