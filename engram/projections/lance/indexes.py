@@ -11,7 +11,8 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.projections.lance.table import SCAN_ROWS, Fragment, LanceTable
+from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.lance.table import Fragment, LanceTable
 
 PART_BYTES: Final = 9 * 1024 * 1024
 """Data of a part: some 8 000 short messages. Building its segments takes 0.25 s and writes 2.5 MB; a larger part makes forgetting dearer, a
@@ -108,8 +109,8 @@ def search_vectors(
     if not vector.any():
         return []
     query = vector * (QUERY_LENGTH / np.linalg.norm(vector))
-    nearest = {"column": "vector", "q": query, "k": k, "metric": "l2", "refine_factor": REFINE_FACTOR}
-    rows = _search(table, "_distance", where, nearest=nearest, fast_search=indexed_only)
+    search = table.open_for_search().search(query, "vector").distance_type("l2").refine_factor(REFINE_FACTOR)
+    rows = _run_search(search, "_distance", where, k, indexed_only=indexed_only)
     return [LanceHit(*row[:4], (1 + QUERY_LENGTH**2 - row[4]) / (2 * QUERY_LENGTH)) for row in rows]  # type: ignore[call-arg]
 
 
@@ -117,14 +118,12 @@ def search_words(table: LanceTable, text: str, where: str, k: int, *, indexed_on
     """Return the `k` rows that match a filter and the words of `text` best, best first."""
     if not text.strip():
         return []
-    query = table.database.lance.query.MatchQuery(text, "text")
-    return [
-        LanceHit(*row)
-        for row in _search(table, "_score", where, full_text_query=query, limit=k, fast_search=indexed_only)
-    ]
+    search = table.open_for_search().search(import_lancedb().query.MatchQuery(text, "text"))
+    return [LanceHit(*row) for row in _run_search(search, "_score", where, k, indexed_only=indexed_only)]
 
 
-def _search(table: LanceTable, score_column: str, where: str, **query: object) -> list[tuple[Any, ...]]:
+def _run_search(search: Any, score_column: str, where: str, k: int, *, indexed_only: bool) -> list[tuple[Any, ...]]:
     columns = [*_HIT_COLUMNS, score_column]
-    rows = table.dataset.to_table(columns=columns, filter=where, prefilter=True, batch_size=SCAN_ROWS // 4, **query)
+    search = search.where(where, prefilter=True).select(columns).limit(k)
+    rows = (search.fast_search() if indexed_only else search).to_arrow()
     return list(zip(*(rows[name].to_pylist() for name in columns), strict=True))

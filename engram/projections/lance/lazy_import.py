@@ -1,7 +1,8 @@
-"""Lazy import of Lance, the library below LanceDB, and of Arrow, without parts that engram does not use, and with small buffers.
+"""Lazy import of LanceDB, Lance (the library below it) and Arrow, without parts that engram does not use, and with small buffers.
 
-Importing Lance also loads a client for catalogue servers: generated code with a validator for each request and response. That takes most
-of the processor time, at each start of a node, while it begins to serve.
+Importing LanceDB also loads a client for catalogue servers: generated code with a validator for each request and response.
+Before Python 3.12 it also checks the signature of each overriding method, through its bytecode. Together they take two thirds of
+the processor time, at each start of a node, while it begins to serve.
 """
 
 import logging
@@ -12,11 +13,14 @@ from contextlib import contextmanager
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType, SimpleNamespace
-from typing import Any, Final
+from typing import Any, Final, TypeVar
+
+Method = TypeVar("Method")
 
 CATALOG_CLIENT_PACKAGE: Final = "lance_namespace_urllib3_client"
+OVERRIDE_CHECKS_PACKAGE: Final = "overrides"
 
-# Read-ahead, and rows a batch: a row's text can have 256 KiB. Lance reads both from the environment only, which is set here
+# Read-ahead, and rows a batch: a row's text can have 256 KiB. LanceDB reads both from the environment only, which is set here
 # and not in the thread that imports it: C code of other threads reads the environment unlocked.
 os.environ.setdefault("LANCE_DEFAULT_IO_BUFFER_SIZE", str(16 * 1024 * 1024))
 os.environ.setdefault("LANCE_DEFAULT_BATCH_SIZE", "256")
@@ -26,10 +30,15 @@ class _StubClass(SimpleNamespace):
     """Stands in for every class of an omitted module: instances store their arguments without validation."""
 
 
+def _stub_override(method: Method) -> Method:
+    """Stands in for the decorator `override`; like that of Python 3.12, it does not check the method."""
+    return method
+
+
 def _stub_getattr(name: str) -> object:
     if name.startswith("__"):  # `inspect` asks for `__file__`
         raise AttributeError(name)
-    return _StubClass
+    return _stub_override if name == "override" else _StubClass
 
 
 class _StubImporter(MetaPathFinder, Loader):
@@ -41,7 +50,7 @@ class _StubImporter(MetaPathFinder, Loader):
         path: object,  # noqa: ARG002 - the name says enough
         target: ModuleType | None = None,  # noqa: ARG002 - likewise
     ) -> ModuleSpec | None:
-        if fullname.partition(".")[0] != CATALOG_CLIENT_PACKAGE:
+        if fullname.partition(".")[0] not in {CATALOG_CLIENT_PACKAGE, OVERRIDE_CHECKS_PACKAGE}:
             return None
         return ModuleSpec(fullname, self, is_package=True)
 
@@ -51,7 +60,7 @@ class _StubImporter(MetaPathFinder, Loader):
 
 @contextmanager
 def stub_unused_modules() -> Iterator[None]:
-    """Omit the catalogue client from imports in this context. A Lance without it is imported unchanged."""
+    """Omit the catalogue client and the override checks from imports in this context. A LanceDB without them is imported unchanged."""
     finder = _StubImporter()
     sys.meta_path.insert(0, finder)
     try:
@@ -61,13 +70,21 @@ def stub_unused_modules() -> Iterator[None]:
 
 
 def import_lance() -> tuple[Any, Any]:
-    """Import the driver, in the store's thread: it takes half a second."""
+    """Import Lance and Arrow, in the store's thread: it takes half a second."""
     with stub_unused_modules():
         import lance  # noqa: PLC0415  see above
-        import lance.query  # noqa: PLC0415
         import pyarrow as pa  # noqa: PLC0415
         import pyarrow.compute  # noqa: PLC0415
 
     logging.getLogger("pylance").setLevel(logging.NOTSET)  # it sets INFO itself, and then reports each segment
     pa.set_memory_pool(pa.system_memory_pool())
     return lance, pa
+
+
+def import_lancedb() -> Any:
+    """Import LanceDB, in the store's thread. Only searches need it."""
+    with stub_unused_modules():
+        import lancedb  # noqa: PLC0415  see above
+        import lancedb.query  # noqa: PLC0415
+
+    return lancedb

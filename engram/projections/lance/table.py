@@ -1,7 +1,7 @@
 """A table of LanceDB, kept in small fragments, so that removing a row from every file rewrites only its fragment.
 
 LanceDB's own `delete` only marks rows, and its `optimize` merges fragments up to a million rows. Neither is used. Instead Lance, the
-library below it, is told which fragments to write and which to drop.
+library below it, is told which fragments to write and which to drop. Searches go through LanceDB.
 """
 
 import math
@@ -14,6 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 import numpy as np
 
+from engram.projections.lance.lazy_import import import_lancedb
 from engram.util.allocator import trim_memory
 
 FRAGMENT_BYTES: Final = 2 * 1024 * 1024
@@ -71,11 +72,12 @@ class Database(NamedTuple):
     def open_table(self, name: str) -> "LanceTable | None":
         """Return a table; None if there is none."""
         try:
-            return LanceTable(self, self.lance.dataset(self._table_uri(name), session=self._create_session()))
+            dataset = self.lance.dataset(self._table_uri(name), session=_create_session(self.lance))
         except ValueError as error:
             if "was not found" in str(error):  # it has no class of its own
                 return None
             raise
+        return LanceTable(self, name, dataset)
 
     def create_table(self, name: str, columns: Any) -> "LanceTable":
         """Return a new, empty table."""
@@ -83,9 +85,9 @@ class Database(NamedTuple):
             columns.empty_table(),
             self._table_uri(name),
             data_storage_version=FILE_FORMAT,
-            session=self._create_session(),
+            session=_create_session(self.lance),
         )
-        return LanceTable(self, dataset)
+        return LanceTable(self, name, dataset)
 
     def drop_table(self, name: str) -> None:
         """Delete a table, if it exists. On a local disk it may be damaged, or what a crash left of one."""
@@ -96,22 +98,23 @@ class Database(NamedTuple):
         with suppress(FileNotFoundError):
             shutil.rmtree(unquote(urlsplit(uri).path) if uri.startswith("file:") else uri)
 
-    def _create_session(self) -> Any:
-        """Return new caches: their keys are paths and version numbers, which a table that is made again uses again."""
-        return self.lance.Session(
-            index_cache_size_bytes=INDEX_CACHE_BYTES, metadata_cache_size_bytes=METADATA_CACHE_BYTES
-        )
-
     def _table_uri(self, name: str) -> str:
         place, mark, options = self.uri.partition("?") if "://" in self.uri else (self.uri, "", "")
         return f"{place.removesuffix('/')}/{name}.lance{mark}{options}"
 
 
+def _create_session(library: Any) -> Any:
+    """Return new caches for Lance or LanceDB: their keys are paths and version numbers, which a table that is made again uses again."""
+    return library.Session(index_cache_size_bytes=INDEX_CACHE_BYTES, metadata_cache_size_bytes=METADATA_CACHE_BYTES)
+
+
 class LanceTable:
     """An open table. It must have no other writer. All calls block."""
 
-    def __init__(self, database: Database, dataset: Any) -> None:
+    def __init__(self, database: Database, name: str, dataset: Any) -> None:
         self.database = database
+        self._name = name
+        self._search_table: Any = None
         self.dataset = dataset
         """The latest version."""
         self.schema = dataset.schema
@@ -124,6 +127,16 @@ class LanceTable:
     def metadata(self) -> Mapping[str, str]:
         """The metadata of the schema."""
         return {key.decode(): value.decode() for key, value in (self.schema.metadata or {}).items()}
+
+    def open_for_search(self) -> Any:
+        """Return the latest version as a table of LanceDB."""
+        if self._search_table is None:
+            lancedb = import_lancedb()
+            connection = lancedb.connect(self.database.uri, session=_create_session(lancedb))
+            self._search_table = connection.open_table(self._name)
+        elif self._search_table.version != self.dataset.version:
+            self._search_table.checkout_latest()
+        return self._search_table
 
     def list_fragments(self) -> list[Fragment]:
         """Return the fragments, in the order in which they were written."""
