@@ -18,6 +18,7 @@ import time
 import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -98,6 +99,7 @@ class PopulatedNode:
         messages = self.users * USER_MESSAGES
         self.figures["first start, s"] = self.server.start(within_s=self._wait_s_max)
         self._wait_until(lambda: self._count_long_term_rows() >= messages)
+        self._wait_until(self._is_indexed)
         self.server.stop()
         parts = {"log": "raft/engram.db*", "read models": "projections.db*", "LanceDB": "lancedb/**/*"}
         for part, pattern in parts.items():
@@ -128,7 +130,8 @@ class PopulatedNode:
             before, started_s = group_written_bytes(self.server.pid), time.perf_counter()
             self.send(Request("DELETE", f"/users/{user_id(user)}"))
             durations_s.append(time.perf_counter() - started_s)
-            self._wait_until(lambda user=user: not self._lance_files_contain(session_id(user)))  # type: ignore[misc]
+            self._wait_until(partial(self._is_gone_from_lance, session_id(user)))
+            self._wait_until(self._is_indexed)
             written_mb.append((group_written_bytes(self.server.pid) - before) / 1e6)
         self.figures["forget a user: median, s"] = statistics.median(durations_s)
         self.figures["forget a user: most MB written"] = max(written_mb)
@@ -139,17 +142,20 @@ class PopulatedNode:
         self.send(request)
         return 1000 * (cpu_time_s(self.server.pid) - before_s)
 
+    def _is_indexed(self) -> bool:
+        return b"rows to index" not in self.send(Request("GET", "/ready"))
+
     def _count_long_term_rows(self) -> float:
         metrics = self.send(Request("GET", "/metrics")).decode()
         match = re.search(r"^engram_memory_long_term_store_rows_total (\S+)", metrics, re.MULTILINE)
         return 0 if match is None else float(match[1])
 
-    def _lance_files_contain(self, text: str) -> bool:
+    def _is_gone_from_lance(self, text: str) -> bool:
         try:
             paths = (path for path in self.server.data.glob("lancedb/**/*") if path.is_file())
-            return any(text.encode() in path.read_bytes() for path in paths)
+            return not any(text.encode() in path.read_bytes() for path in paths)
         except OSError:  # files are being replaced
-            return True
+            return False
 
     def _wait_until(self, is_done: Callable[[], bool]) -> None:
         deadline_s = time.perf_counter() + self._wait_s_max
