@@ -94,9 +94,10 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
     threshold, all_hits = candidates.similarity_threshold, (*candidates.hits, *candidates.reserve)
     hits = [hit for hit in all_hits if threshold is None or passes_similarity_threshold(hit, threshold)]
-    best, further = hits[: candidates.memories_max], hits[candidates.memories_max :]
-    if not candidates.keeps_rank_order:
-        best, further = _sort_by_rank_and_cost(best), _sort_by_rank_and_cost(further)
+    best, further = (
+        _sort_by_rank_and_cost(hits[: candidates.memories_max]),
+        _sort_by_rank_and_cost(hits[candidates.memories_max :]),
+    )
     question_texts = set() if candidates.question_message is None else {candidates.question_message.text.strip()}
     conversation_texts = question_texts | {message.text.strip() for message in (*candidates.recent, *candidates.task)}
     parts_by_key = {message_key(message): part for part in parts for message in part}

@@ -44,9 +44,6 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     repeat_counts: Mapping[tuple[int, int], int] = {}
     """How often the text of a hit was repeated, by message key; 1 if it is missing here."""
 
-    keeps_rank_order: bool = False
-    """Whether hits are included strictly by rank; else short ones are preferred."""
-
     def find_hit(self, key: tuple[int, int]) -> SearchHit | None:
         """Return the hit of a message, among `hits` or in the `reserve`."""
         return next((hit for hit in (*self.hits, *self.reserve) if message_key(hit.message) == key), None)
