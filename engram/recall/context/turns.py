@@ -39,6 +39,7 @@ SUBJECT_TERMS: Final = 8
 """A turn's prompt, and the query, lose score if they have fewer terms than this: "commit this" has no subject."""
 
 QUERY_TERMS_USUAL: Final = 10
+QUERY_LENGTH_POWER: Final = 0.8
 TURN_TERMS_USUAL: Final = 150
 """Longer texts share more words by chance, so each counts less."""
 
@@ -127,7 +128,7 @@ def _score_shared_words(
         weights[scope.slot_by_term[term]] = WORD_BASE + informativeness(word)
     assumed_count = max(turn_count, RARITY_ROWS_MIN)
     rarities = idf(assumed_count, np.bincount(slots, minlength=len(weights))) / math.log(assumed_count + 1)
-    weights *= rarities**RARITY_POWER / math.sqrt(max(len(query.terms) / QUERY_TERMS_USUAL, 1.0))
+    weights *= rarities**RARITY_POWER / max(len(query.terms) / QUERY_TERMS_USUAL, 1.0) ** QUERY_LENGTH_POWER
     saturated = counts / (counts + np.maximum(lengths[turns] / TURN_TERMS_USUAL, 1.0))
     return np.bincount(turns, weights[slots] * saturated, minlength=turn_count).astype(float)
 
