@@ -15,7 +15,7 @@ from urllib.parse import quote
 from engram_hooks.clock import local_timestamp, monotonic_s
 from engram_hooks.files import HookError, ensure_folder, record_error, write_atomically
 from engram_hooks.node import NodeStartingError, wait_for_node
-from engram_hooks.recall import mark_shown, recall
+from engram_hooks.recall import mark_said, recall
 from engram_hooks.redaction import redact
 from engram_hooks.scope import find_repository, get_user
 from engram_hooks.spool import send_spooled, spool
@@ -95,8 +95,8 @@ def _handle(host: str, event: Json) -> str:
     owner, path = {"user_id": get_user(), "agent_id": repository}, get_state_path(session_id)
     state = _load_state(path)
     message = _apply_event(state, host, event)
-    if message and state["shown"].get("is_compacted"):
-        mark_shown(state["shown"], session_id, message["id"])
+    if message:
+        mark_said(state["shown"], session_id, message)
     write_atomically(path, json.dumps(state).encode())
     if message:
         spool(session_id, owner, message)

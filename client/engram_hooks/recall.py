@@ -5,7 +5,7 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from engram_hooks.clock import local_timestamp
-from engram_hooks.node import Node
+from engram_hooks.node import Node, RefusedError
 from engram_hooks.turns import Json
 
 FACTS_TOKENS: Final = 250
@@ -40,10 +40,11 @@ def recall(node: Node, session_id: str, owner: Json, shown: Json, prompt: str) -
         shown["has_overview"] = True
     tokens = min(PROMPT_TOKENS, CONVERSATION_TOKENS_MAX - shown.get("tokens", 0))
     if prompt and tokens > 0:
+        prompt = _add_missed_task(node, session_id, shown, prompt)
         turns = {"count": 2, "strict": shown.get("has_task", False)}
         request = {"query": prompt[:QUERY_CHARACTERS_MAX], "max_tokens": tokens, "turns": turns}
         parts += [_fetch_context(node, session_id, owner, shown, request)]
-        shown["has_task"] = turns["strict"] or len(prompt.split()) >= TASK_WORDS_MIN
+        shown["has_task"] = turns["strict"] or "task_id" in shown
     return format_block("\n\n".join(filter(None, parts)))
 
 
@@ -53,9 +54,28 @@ def format_block(text: str) -> str:
     return text and f"<engram-memory>\n{NOTICE}\n\n{escaped}\n</engram-memory>"
 
 
-def mark_shown(shown: Json, session_id: str, message_id: str) -> None:
-    """Record that the conversation has a message."""
+def _mark_shown(shown: Json, session_id: str, message_id: str) -> None:
     shown.setdefault("messages", []).append({"session_id": session_id, "id": message_id})
+
+
+def mark_said(shown: Json, session_id: str, message: Json) -> None:
+    """Record a message of the conversation itself. Its first prompt of some length states the task."""
+    if shown.get("is_compacted"):
+        _mark_shown(shown, session_id, message["id"])
+    if message["role"] == "user" and len(message["content"].split()) >= TASK_WORDS_MIN:
+        shown.setdefault("task_id", message["id"])
+
+
+def _add_missed_task(node: Node, session_id: str, shown: Json, prompt: str) -> str:
+    """Put the task before `prompt` if the node was away when it came, as it often is after a break."""
+    if shown.get("has_task") or "task_id" not in shown:
+        return prompt
+    path = f"/sessions/{quote(session_id, safe='')}/messages/{quote(shown['task_id'], safe='')}"
+    try:
+        task = node.request("GET", path)["content"]
+    except RefusedError:  # it was deleted, or is still in the spool
+        return prompt
+    return prompt if task == prompt else f"{task[: QUERY_CHARACTERS_MAX // 2]}\n{prompt}"
 
 
 def _fetch_context(node: Node, session_id: str, owner: Json, shown: Json, request: Json) -> str:
@@ -71,7 +91,7 @@ def _fetch_context(node: Node, session_id: str, owner: Json, shown: Json, reques
             if kind := {"core": "facts", "knowledge": "statements"}.get(section["name"]):
                 shown.setdefault(kind, []).append(item["id"])
             elif item["session_id"]:
-                mark_shown(shown, item["session_id"], item["id"])
+                _mark_shown(shown, item["session_id"], item["id"])
     shown["tokens"] = shown.get("tokens", 0) + context["tokens"]
     return str(context["context"]) + (f"\n{SHORTENED_NOTE} {', '.join(shortened)}" if shortened else "")
 

@@ -352,17 +352,20 @@ def test_the_hosts_settings_do_not_reach_the_node(home: Home) -> None:
         assert engram.session(f"claude-{home.path.name}-a").view().pending.embedding == 0
 
 
-def test_a_killed_node_is_replaced_and_the_overview_comes_with_the_first_prompt(home: Home) -> None:
+def test_a_killed_node_is_replaced_and_what_was_missed_comes_with_the_next_prompt(home: Home) -> None:
     home.turn("a", home.path, "1", PROMPT, ANSWER)
     home.command("status")
     home.stop_node(signal.SIGKILL)
 
     with broken_settings(home):
-        start = home.event("SessionStart", "b", home.path, source="startup")
+        missed = [
+            home.event("SessionStart", "b", home.path, source="startup"),
+            home.turn("b", home.path, "1", QUESTION),
+        ]
     home.command("status")
+    block = home.turn("b", home.path, "2", "go on")
 
-    assert start == ""
-    assert "Latest conversations:" in home.turn("b", home.path, "1", "go on")
+    assert (missed, "Latest conversations:" in block, f"user: {PROMPT}" in block) == (["", ""], True, True)
 
 
 def test_status_shows_why_the_node_does_not_start(home: Home) -> None:
