@@ -204,6 +204,7 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.speed.bench_keys --quick
 	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick
 	$(BIN)/python -m benchmarks.speed.bench_learning --quick
+	$(BIN)/python -m benchmarks.speed.bench_hook --quick
 	$(BIN)/python -m benchmarks.scale.bench_many_users --quick
 
 coverage: $(VENV)/dev.stamp

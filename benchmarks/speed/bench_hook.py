@@ -1,0 +1,70 @@
+"""What does the hook for coding agents cost, with a running node?
+
+    python -m benchmarks.speed.bench_hook            twenty of each event; writes nothing
+    python -m benchmarks.speed.bench_hook --quick    two
+
+Measured is the processor time of the hook's whole process, in turns with a Python that does nothing.
+"""
+
+import resource
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+
+from rich.console import Console
+from rich.table import Table
+
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from tests.client.hooks.home import Home
+
+ANSWER_TEXTS = 7
+LONG_PROMPT_TEXTS = 300
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Measure and show a table."""
+    rounds = 2 if "--quick" in arguments else 20
+    costs_ms: dict[str, list[float]] = {}
+    with tempfile.TemporaryDirectory() as name:
+        home = Home(Path(name))
+        repository = home.repository("shop", "git@example.com:example/shop")
+        try:
+            home.event("SessionStart", "first", repository)
+            home.wait_for_node()
+            for number in range(rounds):
+                for event, run in _build_events(home, repository, number).items():
+                    costs_ms.setdefault(event, []).append(_measure_children_ms(run))
+        finally:
+            home.stop_node()
+    table = Table("", "median ms", "highest")
+    for event, values in costs_ms.items():
+        table.add_row(event, f"{statistics.median(values):.0f}", f"{max(values):.0f}")
+    Console().print(table)
+    return 0
+
+
+def _build_events(home: Home, repository: Path, number: int) -> Mapping[str, Callable[[], object]]:
+    generator, session = ConversationGenerator(number), f"session-{number}"
+    answer, long_prompt = (" ".join(generator.text() for _ in range(n)) for n in (ANSWER_TEXTS, LONG_PROMPT_TEXTS))
+    return {
+        "Python alone": partial(subprocess.run, [sys.executable, "-c", ""], check=True),
+        "start": partial(home.event, "SessionStart", session, repository),
+        "prompt": partial(home.event, "UserPromptSubmit", session, repository, prompt_id="1", prompt=generator.text()),
+        "answer": partial(home.event, "Stop", session, repository, prompt_id="1", last_assistant_message=answer),
+        "prompt of 50 KB": partial(home.event, "UserPromptSubmit", session, repository, prompt_id="2", prompt=long_prompt),
+    }  # fmt: skip
+
+
+def _measure_children_ms(run: Callable[[], object]) -> float:
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    run()
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return 1000 * (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
