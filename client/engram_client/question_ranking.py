@@ -7,6 +7,7 @@ store questions on purpose, so the node's ranking leaves this to the adapters.
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
+from functools import cache
 from itertools import pairwise
 from typing import Final
 
@@ -181,4 +182,11 @@ def _last_word_start(clause: str) -> int:
 
 def _has_phrase_at(words: Sequence[str], phrases: frozenset[tuple[str, ...]], starts: range) -> bool:
     """Return whether one of the phrases, of up to six words or characters, begins at one of the positions."""
-    return any(tuple(words[start : start + length]) in phrases for start in starts for length in range(1, 7))
+    first_words = _collect_first_words(phrases)
+    candidates = (start for start in starts if start < len(words) and words[start] in first_words)
+    return any(tuple(words[start : start + length]) in phrases for start in candidates for length in range(1, 7))
+
+
+@cache
+def _collect_first_words(phrases: frozenset[tuple[str, ...]]) -> frozenset[str]:
+    return frozenset(phrase[0] for phrase in phrases)
