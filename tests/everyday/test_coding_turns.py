@@ -3,13 +3,16 @@
 import random
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from datetime import UTC, datetime, timedelta
+from operator import contains
 from pathlib import Path
 
 import pytest
 
+from engram.inference.pretrained.cross_encoder import MINILM
 from tests.everyday.playing import NodeClient
+from tests.inference.pretrained.hub import require_model
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.slow
@@ -49,10 +52,10 @@ def build_turns() -> list[tuple[str, str, str]]:
     return turns
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeClient]:
+@contextmanager
+def start_node(folder: Path, **environ: str) -> Iterator[NodeClient]:
     with (
-        ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as server,
+        ServerProcess(folder, find_free_port(), environ) as server,
         closing(NodeClient(server)) as node,
     ):
         for position, (turn_id, prompt, answer) in enumerate(build_turns()):
@@ -66,8 +69,14 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeClient]:
         yield node
 
 
-def recall_ids(node: NodeClient, prompt: str, *, strict: bool) -> list[str]:
-    body = OWNER | {"query": prompt, "max_tokens": 600, "turns": {"count": 2, "strict": strict}}
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeClient]:
+    with start_node(tmp_path_factory.mktemp("node")) as node:
+        yield node
+
+
+def recall_ids(node: NodeClient, prompt: str, *, strict: bool, rerank: bool = True) -> list[str]:
+    body = OWNER | {"query": prompt, "rerank": rerank, "max_tokens": 600, "turns": {"count": 2, "strict": strict}}
     _, context = node.request("POST", "/context", body)
     return [item["id"] for section in context["sections"] if section["name"] == "memories" for item in section["items"]]
 
@@ -92,4 +101,19 @@ def test_few_later_prompts_get_turns_that_they_do_not_need(node: NodeClient) -> 
     noisy = [prompt for prompt, _ in LINES["nothing"] if recall_ids(node, prompt, strict=True)]
 
     assert len(LINES["nothing"]) == 48
+    assert len(noisy) <= 10
+
+
+def test_a_reranker_finds_more_with_as_little_noise_unless_it_is_declined(node: NodeClient, tmp_path: Path) -> None:
+    require_model(MINILM)
+    prompts, answers = zip(*((prompt, f"answer {number}") for prompt, number in LINES["needs"]), strict=True)
+    plain = [recall_ids(node, prompt, strict=True) for prompt in prompts]
+
+    with start_node(tmp_path, RERANKER="minilm") as reranking:
+        reranked = [recall_ids(reranking, prompt, strict=True) for prompt in prompts]
+        declined = [recall_ids(reranking, prompt, strict=True, rerank=False) for prompt in prompts]
+        noisy = [prompt for prompt, _ in LINES["nothing"] if recall_ids(reranking, prompt, strict=True)]
+
+    assert declined == plain
+    assert sum(map(contains, reranked, answers)) > sum(map(contains, plain, answers))
     assert len(noisy) <= 10

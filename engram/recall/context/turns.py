@@ -19,7 +19,7 @@ from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Floats, Numbers, standardize_scores, top_k_positions
 from engram.recall.ranking.relevance_score import RARITY_ROWS_MIN
 from engram.recall.ranking.timeline import DATE_TERMS
-from engram.recall.search_types import SearchHit
+from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.term_weights import FULL_WEIGHT
 from engram.recall.text.word_rarity import informativeness
 
@@ -68,7 +68,7 @@ class TurnSelector(NamedTuple):
 
     options: TurnOptions
     spare_count: int
-    """Further turns, in place of those that turn out to be excluded once they are read."""
+    """Further turns: for the reranker, and in place of those that turn out to be excluded once they are read."""
     unrelated_max: int
     """Turns that are reported as unrelated."""
 
@@ -81,16 +81,25 @@ class TurnSelector(NamedTuple):
         last_rows = np.append(first_rows[1:], len(begins_turn)) - 1
         main_rows = np.where(timeline.frame.by_assistant[last_rows], last_rows, first_rows)
         scores = _score_turns(candidates, first_rows, main_rows)
-        score_min = STRICT_SCORE_MIN if self.options.is_strict else SCORE_MIN
         best = top_k_positions(scores, self.options.count_max + self.spare_count + self.unrelated_max)
-        related = best[scores[best] >= score_min][: self.options.count_max + self.spare_count]
         selected: list[SelectedRow] = []
-        for first, main in zip(first_rows[related].tolist(), main_rows[related].tolist(), strict=True):
-            selected.append(SelectedRow(main, "match", None, ANSWER_CHARACTERS))
+        for first, main, score in zip(*(each[best].tolist() for each in (first_rows, main_rows, scores)), strict=True):
+            selected.append(SelectedRow(main, "match", None, ANSWER_CHARACTERS, score))
             if first != main and timeline.by_user[first]:
-                selected.append(SelectedRow(first, "request", main, PROMPT_CHARACTERS))
-        unrelated = main_rows[best[scores[best] < score_min][: self.unrelated_max]]
-        return [*selected, *(SelectedRow(row, None) for row in unrelated.tolist())]
+                selected.append(SelectedRow(first, "request", main, PROMPT_CHARACTERS, score))
+        return selected
+
+    def separate_unrelated(self, result: SearchResult) -> SearchResult:
+        """Return the result with only the turns that score enough as its hits. A hit's fit is the score of its turn."""
+        score_min = STRICT_SCORE_MIN if self.options.is_strict else SCORE_MIN
+        related: list[SearchHit] = []
+        unrelated: list[SearchHit] = []
+        for hit in result.hits:
+            if hit.fit is not None and hit.fit >= score_min:
+                related.append(hit)
+            elif hit.anchor is None:
+                unrelated.append(hit)
+        return result._replace(hits=related, unrelated=unrelated[: self.unrelated_max])
 
 
 def _score_turns(candidates: RankedCandidates, first_rows: Numbers, main_rows: Numbers) -> Floats:

@@ -52,6 +52,8 @@ class SelectedRow(NamedTuple):
     """The row that brings it along."""
     characters_max: int | None = None
     """A longer text is cut to the passage that matches."""
+    fit: float | None = None
+    """The selector's own score, in place of the row's fit."""
 
 
 RowSelector = Callable[[RankedCandidates], Sequence[SelectedRow]]

@@ -7,7 +7,7 @@ the part with most of the query's rare words. Its logit is added to our own scor
 import asyncio
 import logging
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, Protocol
@@ -66,16 +66,22 @@ async def compute_rerank_lifts(
 
     `weights` are those of the query's terms.
     """
+    logits = await request_logits(reranker, query, lambda: [format_reranker_input(each, weights) for each in messages])
+    if logits is None:
+        return None
+    return [logit_to_lift(logit, query, message.role) for logit, message in zip(logits, messages, strict=True)]
+
+
+async def request_logits(
+    reranker: Reranker, query: str, build_passages: Callable[[], Sequence[str]]
+) -> Sequence[float] | None:
+    """Return the logits of the passages, which are built in a thread; None if the reranker does not respond in time."""
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            passages = await asyncio.to_thread(
-                lambda: [format_reranker_input(message, weights) for message in messages]
-            )
-            logits = await reranker.logits(query, passages)
+            return await reranker.logits(query, await asyncio.to_thread(build_passages))
     except (UnavailableError, TimeoutError):
         _log.warning("the reranker is overloaded: hits keep their order", extra={"limit_s": TIMEOUT_S})
         return None
-    return [logit_to_lift(logit, query, message.role) for logit, message in zip(logits, messages, strict=True)]
 
 
 def logit_to_lift(logit: float, query: str, role: Role) -> float:

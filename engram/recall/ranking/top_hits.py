@@ -201,7 +201,7 @@ def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankReques
         ranked_count=len(rows),
         explained=explain_hits(selected_rows, scope, in_order=False) if request.explain else (),
         selected=selected,
-        fits=[fit_by_row.get(each.row) for each in selected],
+        fits=[fit_by_row.get(each.row) if each.fit is None else each.fit for each in selected],
     )
 
 
