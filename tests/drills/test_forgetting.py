@@ -7,14 +7,16 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from engram.cli import main
+from engram.projections.lance.indexes import INDEX_NAMES
 from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
-from tests.projections.index_files import index_files_with
+from tests.projections.index_files import index_files_with, list_files
 from tests.server_process import ServerProcess
 
 OTHERS = 300
@@ -135,29 +137,27 @@ def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: 
 
 
 @pytest.mark.drill
+@pytest.mark.timeout(300)
 def test_a_deleted_session_is_in_no_file_of_an_index(node: Node, doomed: Subject, survivor: Subject) -> None:
     node.hear(doomed)
     node.hear(survivor)
-    for number in range(40):  # enough for a segment
+    for number in count():  # until the session's rows are in a full part, which depends on when small files are merged
         messages = [{"role": "user", "content": f"Parcel {number} {each}"} for each in range(500)]
         node.request("POST", f"/sessions/other{number}/messages", {"messages": messages})
-    wait_until_indexed(node, doomed)
-    old_files = set(node.data.glob("lancedb/*/_indices/*/*.*"))
+        has_marker = bool(index_files_with(node.data, doomed.marker))
+        while "to index" in str(node.request("GET", "/ready")):
+            node.server.leave_alone()
+        if has_marker:
+            break
+    old_segments = set(node.data.glob("lancedb/*/_indices/*"))
 
     node.request("DELETE", f"/sessions/{doomed.session_id}")
     node.wait_for_long_term(doomed.marker, is_present=False)
-    wait_until_indexed(node, survivor)
 
     assert node.server.stop() == 0
     assert node.find_marker_locations(doomed.marker) == set()
-    assert not [path for path in old_files if path.exists()], "the codes of its vectors were in these"
-
-
-def wait_until_indexed(node: Node, subject: Subject) -> None:
-    deadline_s = time.perf_counter() + 2 * LONG_TERM_S_MAX
-    while not index_files_with(node.data, subject.marker) or "to index" in str(node.request("GET", "/ready")):
-        assert time.perf_counter() < deadline_s, node.request("GET", "/ready")
-        node.server.leave_alone()
+    emptied = [segment for segment in old_segments if not list_files(segment)]
+    assert len(emptied) >= len(INDEX_NAMES), "one segment of each index had its words, or the codes of its vectors"
 
 
 @pytest.mark.drill

@@ -61,6 +61,8 @@ class Served:
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
     served = Served(tmp_path_factory.mktemp("tls"))
     with served.process:
+        while "serving over TLS" not in served.process.log:  # the plain address answers a moment earlier
+            served.process.leave_alone()
         yield served
 
 

@@ -75,6 +75,9 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
             elif who == "we" or template.route not in MAKING:
                 request = template if who == "we" else replace_names(template, names)
                 actual, expected = await ours.send(request), await private.send(request)
+                if request.route == "delete_user" and actual[0] == 200:
+                    for body in (*actual[1], *expected[1]):
+                        body["keys"] = len(body["keys"])  # the ids of revoked keys are random
                 assert actual == expected, request
 
 
