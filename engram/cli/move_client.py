@@ -17,6 +17,7 @@ from engram.cli.node_client import (
     RemoteError,
     decode_response,
     error_from_response,
+    format_address_hint,
     open_client,
     stream_get,
     unreachable_error,
@@ -106,4 +107,5 @@ class MoveClient:
         raise self._name_side(error_from_response(self.url, response.status, data, has_own_headers=True))
 
     def _name_side(self, error: RemoteError) -> RemoteError:
-        return RemoteError(f"the {self._side}: {error}")
+        own_hint = format_address_hint("--from" if self._side == "source" else "--to")
+        return RemoteError(f"the {self._side}: {str(error).replace(format_address_hint('--url'), own_hint)}")

@@ -120,7 +120,12 @@ def unreachable_error(url: str, error: Exception) -> RemoteError:
 def connection_hint(error: Exception) -> str:
     """Return the advice for an address where nothing listens, as the end of a sentence."""
     is_refused = isinstance(error, aiohttp.ClientConnectorError) and isinstance(error.os_error, ConnectionRefusedError)
-    return "; start the node, or name another with --url" if is_refused else ""
+    return format_address_hint("--url") if is_refused else ""
+
+
+def format_address_hint(option: str) -> str:
+    """Return that advice for a command that takes the address in `option`."""
+    return f"; start the node, or name another with {option}"
 
 
 def describe_connection_error(error: Exception) -> str:

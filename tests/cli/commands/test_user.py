@@ -8,6 +8,8 @@ from typing import NamedTuple
 import httpx2
 import pytest
 
+from engram.cli.move_client import MoveClient
+from engram.cli.node_client import RemoteError
 from engram_client import DeniedError, Engram
 from tests.cells.relay import CutOffError, Hook, Relay
 from tests.cells.users import read_user, write_user
@@ -283,3 +285,11 @@ def test_a_malformed_header_is_refused_without_being_shown(move: Move) -> None:
     output = move("ann", "--to-header", "secret without a name")
 
     assert (output.code, "a name, a colon and a value" in output.err, "secret" in output.err) == (2, True, False)
+
+
+@pytest.mark.parametrize(("side", "option"), [("source", "--from"), ("target", "--to")])
+async def test_an_unreachable_side_is_reported_with_its_own_option(side: str, option: str) -> None:
+    client = MoveClient(side, f"http://127.0.0.1:{find_free_port()}", {})
+
+    with pytest.raises(RemoteError, match=f"^the {side}: no node answers .* name another with {option}$"):
+        await client.read_user("ann")
