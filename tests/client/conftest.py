@@ -51,8 +51,8 @@ def learning_engram(learning_node: ServerProcess) -> Iterator[Engram]:
 
 @pytest.fixture
 def session_id() -> str:
-    """Return an id that no other test has."""
-    return f"session {next(_numbers)}"
+    """Return an id that no other test has, and that is no prefix of another: tests list sessions by prefix."""
+    return f"session {next(_numbers):05}"
 
 
 @pytest.fixture
