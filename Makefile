@@ -12,6 +12,8 @@
 # make console          the console in Chromium, its scripts checked before; PICTURES=1: take the pictures of the manual
 # make client-ts        the TypeScript client: format, lint, types, package, and its tests under Deno and Node
 # make charts           the Helm chart by Helm and by the schemas of Kubernetes; ARGS=--write: write the manifests that it makes
+# make docs             build the manual as a site, in site/; ARGS=serve: read it at 127.0.0.1:8000
+# make reference        write the generated pages of docs/ from the code
 # make package          build the wheel, install it with the newest of what it needs, and take the README's walk with it
 # make sbom             dist/: the wheel, and what an image or an installation of it has in it, as CycloneDX
 # make audit            ask PyPI whether holes are known in what is pinned; mirrors do not know that
@@ -59,7 +61,7 @@ MINUTES ?= 60
 export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
+.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts docs reference package sbom audit coverage bench-once fix property simulate disk \
 	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality pins clean
 
 help:
@@ -98,7 +100,7 @@ $(VENV)/bench.stamp: requirements/bench.txt $(VENV)/dev.stamp
 
 # Environments for tools and frameworks that are large, or need other versions: each sees what $(VENV) has, and has its own besides.
 # OpenTelemetry has no `__init__.py`, so that its modules of two versions would be mixed.
-ENVIRONMENTS := frameworks peers charts browser typescript audit cells hosts
+ENVIRONMENTS := frameworks peers charts browser typescript audit cells hosts docs
 $(ENVIRONMENTS:%=$(VENV)/%.stamp): $(VENV)/%.stamp: requirements/%.txt $(VENV)/dev.stamp
 	@echo 'installing requirements/$*.txt: up to a minute' >&2
 	@rm -rf $(VENV)/$* && $(BIN)/python -m venv --without-pip $(VENV)/$*
@@ -125,7 +127,7 @@ EXPENSIVE_CHECKS = $(shell $(BIN)/python -m tools.verified due)
 verify: $(VENV)/dev.stamp
 	@echo 'beside the usual checks: $(or $(EXPENSIVE_CHECKS),nothing)' >&2
 	@THOROUGH=1 $(MAKE) --no-print-directory -j3 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target) \
-		format-check lint types imports package $(filter-out drills,$(EXPENSIVE_CHECKS))
+		format-check lint types imports docs package $(filter-out drills,$(EXPENSIVE_CHECKS))
 	THOROUGH=1 $(BIN)/python -m pytest $(PARALLEL) $(if $(filter drills,$(EXPENSIVE_CHECKS)),tests,-m 'not drill')
 
 verify-all: EXPENSIVE_CHECKS = drills frameworks hosts client-ts console charts bench-once
@@ -174,6 +176,12 @@ client-ts: $(VENV)/dev.stamp
 
 charts: $(VENV)/charts.stamp
 	$(VENV)/charts/bin/python $(if $(filter --write,$(ARGS)),-m tools.manifests,-m pytest tests/deployment/test_chart.py $(ARGS))
+
+docs: $(VENV)/docs.stamp
+	$(VENV)/docs/bin/python -m mkdocs $(or $(ARGS),build --strict)
+
+reference: $(VENV)/dev.stamp
+	$(BIN)/python -m tools.reference
 
 package: $(VENV)/dev.stamp
 	$(BIN)/python -m tests.installation

@@ -206,6 +206,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     )
     top.add_argument("--version", action="version", version=f"engram {version}")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    _add_demo_command(commands)
     _add_serve_command(commands)
     verify = commands.add_parser(
         "verify",
@@ -253,6 +254,21 @@ def build_parser(version: str) -> argparse.ArgumentParser:
 def convert_to_options(arguments: argparse.Namespace, options_type: type[OptionsT]) -> OptionsT:
     """Convert the arguments to the options struct of a command: each field gets the argument of the same name."""
     return msgspec.convert(vars(arguments), options_type)
+
+
+def _add_demo_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    demo = commands.add_parser(
+        "demo",
+        help="run a node with sample users and open its console, until Ctrl-C",
+        description="Run a node with model-written sample users on 127.0.0.1, and open its console. The data is in a temporary "
+        "folder that is deleted at the end. Settings in the environment and in .env are ignored.",
+    )
+    demo.add_argument(
+        "--port", type=argument_types.parse_port, default=0, help="port to listen on; default: any free one"
+    )
+    demo.add_argument(
+        "--no-browser", dest="opens_browser", action="store_false", help="only print the console's address"
+    )
 
 
 def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
