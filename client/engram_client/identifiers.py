@@ -2,6 +2,7 @@
 
 import os
 import re
+from hashlib import sha256
 from typing import Final
 
 from engram_client.clock import unix_ms
@@ -16,6 +17,15 @@ def new_id() -> str:
     value = value & ~(0x3 << 62) | 2 << 62
     text = f"{value:032x}"
     return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
+
+
+def default_session_id(user_id: str) -> str:
+    """Return the id of the session that `user.add` writes to.
+
+    It is a hash, because the ids of erased sessions are kept. Stored data and the TypeScript client depend on this formula.
+    """
+    digest = sha256(f"engram default session:{user_id}".encode(errors="replace")).hexdigest()
+    return f"user-{digest[:32]}"
 
 
 def is_generated_id(text: str) -> bool:

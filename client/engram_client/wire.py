@@ -4,11 +4,13 @@
 Fields that a newer node adds are ignored, and those that an older one lacks are empty where that says something.
 """
 
-from typing import TYPE_CHECKING, Any, Literal
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from msgspec import Struct, field
 from msgspec.structs import force_setattr
 
+from engram_client import display
 from engram_client.chat_messages import Turn as Turn  # noqa: PLC0414 - its name is known here
 
 if TYPE_CHECKING:
@@ -498,6 +500,20 @@ class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
         if self.messages:
             force_setattr(self, "messages", [Turn(each) for each in self.messages])
 
+    @property
+    def text(self) -> str:
+        """The whole context as one text for a prompt, in every format; the same as `context` and `str()`."""
+        return self.context
+
+    def __str__(self) -> str:
+        return self.context
+
+    def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
+        printer.text(display.context_as_text(self.context, self.tokens, self.max_tokens))
+
+    def _repr_html_(self) -> str:
+        return display.context_as_html(self.context, self.tokens, self.max_tokens)
+
 
 class Part(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A section of the text. `tokens` counts it within the text; all of them add up to the context's."""
@@ -750,6 +766,28 @@ class SearchResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Sessions not searched, as the scope is too wide."""
     explain: "ScopeExplained | None" = None
 
+    def __iter__(self) -> Iterator["HitView"]:
+        return iter(self.results)
+
+    def __len__(self) -> int:
+        return len(self.results)
+
+    @overload
+    def __getitem__(self, position: int) -> "HitView": ...
+    @overload
+    def __getitem__(self, position: slice) -> "list[HitView]": ...
+    def __getitem__(self, position: int | slice) -> "HitView | list[HitView]":
+        return self.results[position]
+
+    def __str__(self) -> str:
+        return display.hits_as_text(self.results)
+
+    def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
+        printer.text(str(self))
+
+    def _repr_html_(self) -> str:
+        return display.hits_as_html([display.message_columns(hit) for hit in self.results])
+
 
 class HitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message that was found."""
@@ -764,6 +802,12 @@ class HitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     times: int = 1
     """How often this was said, maybe with other numbers; the latest is shown."""
     explain: "HitExplained | None" = None
+
+    def __str__(self) -> str:
+        return display.message_as_text(self)
+
+    def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
+        printer.text(str(self))
 
 
 class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -977,6 +1021,28 @@ class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     namespaces_left_out: int = 0
     """Not searched, because there are too many documents."""
 
+    def __iter__(self) -> Iterator["DocumentHitView"]:
+        return iter(self.results)
+
+    def __len__(self) -> int:
+        return len(self.results)
+
+    @overload
+    def __getitem__(self, position: int) -> "DocumentHitView": ...
+    @overload
+    def __getitem__(self, position: slice) -> "list[DocumentHitView]": ...
+    def __getitem__(self, position: int | slice) -> "DocumentHitView | list[DocumentHitView]":
+        return self.results[position]
+
+    def __str__(self) -> str:
+        return display.hits_as_text(self.results)
+
+    def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
+        printer.text(str(self))
+
+    def _repr_html_(self) -> str:
+        return display.hits_as_html([display.document_columns(hit) for hit in self.results])
+
 
 class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was found."""
@@ -993,6 +1059,12 @@ class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`expires_in_s` of the last put or touch."""
     score: float | None = None
     """How well it fits, between 0 and 1; only with a query."""
+
+    def __str__(self) -> str:
+        return display.document_as_text(self)
+
+    def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
+        printer.text(str(self))
 
 
 class NamespaceList(Struct, frozen=True, kw_only=True, omit_defaults=True):

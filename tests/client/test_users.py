@@ -58,3 +58,18 @@ def test_a_context_comes_in_turns_and_without_what_the_caller_has(engram: Engram
 
     assert "heartbeat in b" in context.context
     assert "heartbeat in a" not in context.context
+
+
+def test_a_user_is_remembered_without_naming_a_session(engram: Engram, session_id: str) -> None:
+    ann, bob = engram.user(f"ann {session_id}"), engram.user(f"bob {session_id}")
+    ann.add("My boat is called Otter.", at=datetime(2026, 3, 2, tzinfo=UTC))
+    ann.session(session_id).add("The boat is red.")
+    bob.add("My boat is called Heron.")
+
+    context = ann.context("What is my boat called?")
+
+    assert "[2026-03-02] user: My boat is called Otter." in context.text
+    assert "The boat is red." in context.text
+    assert "Heron" not in context.text
+    assert str(context) == f"{context}" == context.text == context.context
+    assert [hit.text for hit in bob.search("boat")] == ["My boat is called Heron."]

@@ -23,18 +23,21 @@ from engram_client.asynchronous.user import AsyncUser
 from engram_client.call import (
     ApiCall,
     AsOf,
-    QueryValue,
     encode_json,
-    format_time,
     make_json_reader,
     make_page_reader,
-    truncate_query,
 )
 from engram_client.errors import InvalidError
 from engram_client.headers import build_headers
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owner_queries import build_owner, build_owner_context_call, build_owner_search_call
+from engram_client.owner_queries import (
+    build_context_params,
+    build_owner,
+    build_owner_context_call,
+    build_owner_search_call,
+    build_search_params,
+)
 from engram_client.tls import Verify
 from engram_client.wire import (
     ClusterView,
@@ -203,11 +206,15 @@ class AsyncEngram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        params = {
-            "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else format_time(now, "now"), "explain": explain,
-            **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
-        }  # fmt: skip
+        params = build_search_params(
+            query,
+            top_k=top_k,
+            filter=filter,
+            min_score=min_score,
+            relevant_only=relevant_only,
+            now=now,
+            explain=explain,
+        )
         return await self._transport.request(build_owner_search_call(build_owner(user_id, agent_id), params, as_of))
 
     async def context(
@@ -237,11 +244,10 @@ class AsyncEngram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        params: dict[str, QueryValue] = {
-            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
-            "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
-        }  # fmt: skip
+        params = build_context_params(
+            query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
+            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+        )  # fmt: skip
         call = build_owner_context_call(build_owner(user_id, agent_id), params, without=without, turns=turns)
         return await self._transport.request(call)
 
@@ -265,7 +271,7 @@ class AsyncEngram:
         return AsyncDocuments(self._transport, namespace, build_owner(user_id, agent_id))
 
     def user(self, user_id: str) -> AsyncUser:
-        """Return a handle for a user without sending a request: facts and knowledge that apply to all sessions of that user."""
+        """Return a user without sending a request. Begin with its `add`, `context` and `search`."""
         return AsyncUser(self._transport, user_id)
 
     def users(self) -> AsyncPages[str]:

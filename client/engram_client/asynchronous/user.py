@@ -1,18 +1,44 @@
-"""A user: facts and knowledge for all sessions of that user, and the deletion of everything."""
+"""A user: messages, searches, contexts, facts and statements across that user's sessions, and the deletion of everything."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from datetime import datetime
+from typing import Any, Never
 
 from engram_client import routes
 from engram_client.asynchronous.backup_export import stream_download
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.knowledge import USER_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.learning import USER_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
+from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader
-from engram_client.identifiers import new_id
+from engram_client.errors import InvalidError
+from engram_client.identifiers import default_session_id, new_id
+from engram_client.message_batches import MessageInput
+from engram_client.owner_queries import (
+    build_context_params,
+    build_owner,
+    build_owner_context_call,
+    build_owner_search_call,
+    build_search_params,
+)
 from engram_client.responses import read_fact_id, was_deleted
-from engram_client.wire import AnswerView, FactList, FactView, LearningProgress, UserGone, UserView
+from engram_client.wire import (
+    AnswerView,
+    Context,
+    ContextTurns,
+    ContextWithout,
+    FactList,
+    FactView,
+    Filter,
+    Format,
+    LearningProgress,
+    Role,
+    SearchResults,
+    UserGone,
+    UserView,
+    Written,
+)
 
 _read_facts = make_json_reader(FactList)
 _read_deleted_user = make_json_reader(UserGone)
@@ -20,7 +46,7 @@ _read_user = make_json_reader(UserView)
 
 
 class AsyncUser:
-    """A user, who need not exist yet: the first session, fact or document creates the user."""
+    """A user, who need not exist yet: the first message, fact or document creates the user."""
 
     def __init__(self, transport: AsyncTransport, user_id: str) -> None:
         self.user_id = check_identifier("user_id", user_id)
@@ -29,6 +55,100 @@ class AsyncUser:
         """What is known of the user, in all sessions."""
         self.notes = AsyncNotes(transport, USER_NOTE_ROUTES, self.user_id, {})
         """What a model has noted about the user, in all sessions."""
+
+    def session(
+        self, session_id: str | None = None, *, agent_id: str | None = None, metadata: Mapping[str, Any] | None = None
+    ) -> AsyncSession:
+        """Return a session that the user owns, without sending a request; without an id, the default session that `add` writes to.
+
+        Session ids are shared by all users, so make them unique.
+
+        Raises:
+            InvalidError: `agent_id` or `metadata` is given without an id.
+        """
+        if session_id is None and (agent_id is not None or metadata is not None):
+            raise InvalidError("the default session takes no agent_id or metadata; pass a session_id with them")
+        return AsyncSession(
+            self._transport,
+            default_session_id(self.user_id) if session_id is None else session_id,
+            {"user_id": self.user_id, "agent_id": agent_id, "metadata": metadata},
+        )
+
+    async def add(
+        self,
+        content: str,
+        *,
+        role: Role = "user",
+        id: str | None = None,  # noqa: A002 - as the API calls it
+        name: str | None = None,
+        at: datetime | None = None,
+        metadata: Mapping[str, Any] | None = None,
+        data: Any = None,
+    ) -> Written:
+        """Add a message to the user's default session. The arguments are those of a session's `add`."""
+        return await self.session().add(content, role=role, id=id, name=name, at=at, metadata=metadata, data=data)
+
+    async def add_all(self, messages: Iterable[MessageInput]) -> list[Written]:
+        """Add messages to the user's default session, in order. They are given as for a session's `add_all`."""
+        return await self.session().add_all(messages)
+
+    async def search(
+        self,
+        query: str,
+        *,
+        agent_id: str | None = None,
+        top_k: int = 10,
+        filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
+        min_score: float | None = None,
+        relevant_only: bool = False,
+        now: datetime | None = None,
+        as_of: AsOf = None,
+        explain: bool = False,
+    ) -> SearchResults:
+        """Return the messages of all the user's sessions that fit a query best, best first; none for an unknown user.
+
+        The options are those of `engram.search`. `user.session().forget(hit)` erases a hit, whichever session it is in.
+        """
+        params = build_search_params(
+            query,
+            top_k=top_k,
+            filter=filter,
+            min_score=min_score,
+            relevant_only=relevant_only,
+            now=now,
+            explain=explain,
+        )
+        owner = build_owner(self.user_id, agent_id)
+        return await self._transport.request(build_owner_search_call(owner, params, as_of))
+
+    async def context(
+        self,
+        query: str | None = None,
+        *,
+        agent_id: str | None = None,
+        max_tokens: int = 8000,
+        format: Format = "text",  # noqa: A002 - as the API calls it
+        long_term_top_k: int | None = None,
+        similarity_threshold: float | None = None,
+        now: datetime | None = None,
+        today: bool | None = None,
+        profile: bool = True,
+        as_of: AsOf = None,
+        explain: bool = False,
+        without: ContextWithout | Mapping[str, Any] | None = None,
+        turns: ContextTurns | Mapping[str, Any] | None = None,
+    ) -> Context:
+        """Return what a model should know to answer `query`: facts, statements, standing instructions and related messages.
+
+        It covers all the user's sessions, and is empty for an unknown user. The options are those of `engram.context`. For a context
+        that also has the running conversation, call `user.session().context(scope="user")`.
+        """
+        params = build_context_params(
+            query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
+            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+        )  # fmt: skip
+        call = build_owner_context_call(build_owner(self.user_id, agent_id), params, without=without, turns=turns)
+        return await self._transport.request(call)
 
     async def view(self) -> UserView:
         """Return the counts of what is stored for the user.
@@ -103,12 +223,20 @@ class AsyncUser:
         """Yield all data of the user as JSON lines, oldest first."""
         return stream_download(self._transport, routes.GET_EXPORT, {"after": after, "user_id": self.user_id})
 
-    async def forget(self) -> UserGone:
+    async def forget(self, *args: Never, **kwargs: Never) -> UserGone:
         """Erase all sessions, facts and documents of the user from every file; return what was erased.
 
         If an agent continues to write to an erased session, it is created anew. It belongs to the user again only if the agent passes
         the user's id.
+
+        Raises:
+            TypeError: An argument is given, so the caller meant to erase less. Nothing is erased.
         """
+        if args or kwargs:
+            raise TypeError(
+                "user.forget() erases the whole user and takes no arguments; nothing was erased. "
+                "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)"
+            )
         return await self._transport.request(
             ApiCall(route=routes.DELETE_USER, read_response=_read_deleted_user, path_params=[self.user_id])
         )

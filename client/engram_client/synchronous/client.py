@@ -14,18 +14,21 @@ from engram_client import routes
 from engram_client.call import (
     ApiCall,
     AsOf,
-    QueryValue,
     encode_json,
-    format_time,
     make_json_reader,
     make_page_reader,
-    truncate_query,
 )
 from engram_client.errors import InvalidError
 from engram_client.headers import build_headers
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owner_queries import build_owner, build_owner_context_call, build_owner_search_call
+from engram_client.owner_queries import (
+    build_context_params,
+    build_owner,
+    build_owner_context_call,
+    build_owner_search_call,
+    build_search_params,
+)
 from engram_client.synchronous.administration import Admin
 from engram_client.synchronous.backup_export import stream_download, upload_export
 from engram_client.synchronous.documents import Documents
@@ -200,11 +203,15 @@ class Engram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        params = {
-            "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else format_time(now, "now"), "explain": explain,
-            **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
-        }  # fmt: skip
+        params = build_search_params(
+            query,
+            top_k=top_k,
+            filter=filter,
+            min_score=min_score,
+            relevant_only=relevant_only,
+            now=now,
+            explain=explain,
+        )
         return self._transport.request(build_owner_search_call(build_owner(user_id, agent_id), params, as_of))
 
     def context(
@@ -234,11 +241,10 @@ class Engram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        params: dict[str, QueryValue] = {
-            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
-            "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
-        }  # fmt: skip
+        params = build_context_params(
+            query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
+            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+        )  # fmt: skip
         call = build_owner_context_call(build_owner(user_id, agent_id), params, without=without, turns=turns)
         return self._transport.request(call)
 
@@ -262,7 +268,7 @@ class Engram:
         return Documents(self._transport, namespace, build_owner(user_id, agent_id))
 
     def user(self, user_id: str) -> User:
-        """Return a handle for a user without sending a request: facts and knowledge that apply to all sessions of that user."""
+        """Return a user without sending a request. Begin with its `add`, `context` and `search`."""
         return User(self._transport, user_id)
 
     def users(self) -> Pages[str]:

@@ -26,7 +26,13 @@ from engram_client.call import (
 from engram_client.errors import EngramError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
-from engram_client.owner_queries import Owner, build_owner_context_call, build_owner_search_call
+from engram_client.owner_queries import (
+    Owner,
+    build_context_params,
+    build_owner_context_call,
+    build_owner_search_call,
+    build_search_params,
+)
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
@@ -275,11 +281,15 @@ class Session:
         relative to, in the time zone of its offset. `relevant_only` leaves out hits that have nothing to do with the question,
         so there may be none. docs/api.md describes `filter` and `explain`.
         """
-        params = {
-            "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else format_time(now, "now"), "explain": explain,
-            **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
-        }  # fmt: skip
+        params = build_search_params(
+            query,
+            top_k=top_k,
+            filter=filter,
+            min_score=min_score,
+            relevant_only=relevant_only,
+            now=now,
+            explain=explain,
+        )
         body = encode_json({**params, "scope": scope})
         call = self._build_call(routes.SEARCH, _read_search_results, query={"as_of": as_of}, body=body)
         response = self._transport.request(call)
@@ -309,11 +319,10 @@ class Session:
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
         by default it does if `now` is given without `as_of`. `profile=False` leaves out what a model has noted about the user.
         """
-        params: dict[str, QueryValue] = {
-            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
-            "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
-            "explain": explain or None, "profile": None if profile else False,  # older nodes refuse it
-        }  # fmt: skip
+        params = build_context_params(
+            query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
+            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+        )  # fmt: skip
         call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, "scope": scope})
         try:
             return self._transport.request(call)

@@ -1,0 +1,85 @@
+"""Renders contexts and search results for `print` and for notebooks. Pure."""
+
+import json
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import TYPE_CHECKING, Final, Protocol
+
+if TYPE_CHECKING:
+    from engram_client.wire import DocumentHitView, HitView
+
+NO_HITS: Final = "(no hits)"
+
+_TEXT_STYLE: Final = "white-space: pre-wrap; overflow-wrap: anywhere; text-align: left"
+
+_NO_MATH_CLASSES: Final = "tex2jax_ignore mathjax_ignore"
+"""Notebooks would otherwise typeset the text between two dollar signs as a formula."""
+
+
+class Printer(Protocol):
+    """The part of IPython's pretty printer that is used here."""
+
+    def text(self, text: str, /) -> None:
+        """Append a text to the output."""
+
+
+def context_as_text(text: str, tokens: int, max_tokens: int) -> str:
+    """Return a context below a line with its size."""
+    return f"{_describe_context(tokens, max_tokens)}\n{text}".rstrip()
+
+
+def context_as_html(text: str, tokens: int, max_tokens: int) -> str:
+    """Return a context below a line with its size, escaped."""
+    return (
+        f'<div class="{_NO_MATH_CLASSES}"><small>{_describe_context(tokens, max_tokens)}</small>'
+        f'<pre style="{_TEXT_STYLE}">{escape(text)}</pre></div>'
+    )
+
+
+def message_as_text(hit: "HitView") -> str:
+    """Return a hit with its date and role, like a memory in a context."""
+    return f"[{hit.timestamp[:10]}] {hit.role}: {hit.text}"
+
+
+def document_as_text(hit: "DocumentHitView") -> str:
+    """Return a hit as its path and its value."""
+    return f"{'/'.join([*hit.namespace, hit.key])}: {json.dumps(hit.value, ensure_ascii=False)}"
+
+
+def message_columns(hit: "HitView") -> Mapping[str, str]:
+    """Return the cells of a hit's table row, by heading."""
+    return {"score": f"{hit.score:.2f}", "date": hit.timestamp[:10], "role": hit.role, "text": hit.text}
+
+
+def document_columns(hit: "DocumentHitView") -> Mapping[str, str]:
+    """Return the cells of a hit's table row, by heading."""
+    return {
+        **({} if hit.score is None else {"score": f"{hit.score:.2f}"}),
+        "namespace": "/".join(hit.namespace),
+        "key": hit.key,
+        "value": json.dumps(hit.value, ensure_ascii=False),
+    }
+
+
+def hits_as_text(hits: Sequence[object]) -> str:
+    """Return the hits, one below the other."""
+    return "\n".join(map(str, hits)) or NO_HITS
+
+
+def hits_as_html(rows: Sequence[Mapping[str, str]]) -> str:
+    """Return a table of rows that have the same headings, escaped."""
+    if not rows:
+        return f"<p>{NO_HITS}</p>"
+    head = "".join(f'<th style="text-align: left">{heading}</th>' for heading in rows[0])
+    body = "".join(f"<tr>{_render_cells(row)}</tr>" for row in rows)
+    return f'<table class="{_NO_MATH_CLASSES}"><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>'
+
+
+def _render_cells(row: Mapping[str, str]) -> str:
+    *labels, text = map(escape, row.values())
+    cells = "".join(f'<td style="white-space: nowrap; text-align: left">{label}</td>' for label in labels)
+    return f'{cells}<td style="{_TEXT_STYLE}">{text}</td>'
+
+
+def _describe_context(tokens: int, max_tokens: int) -> str:
+    return f"Context of {tokens} tokens (budget {max_tokens})"
