@@ -71,27 +71,18 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         frameworks = _install_and_freeze(
             python, [*groups["examples"], *(each for requirements in adapters.values() for each in requirements)]
         )
-    with tempfile.TemporaryDirectory() as folder:
-        framework_names = {_canonical_name(pin) for pin in frameworks}
-        frameworks += [
-            pin
-            for pin in _install_and_freeze(_create_venv(folder), strands)
-            if _canonical_name(pin) not in framework_names
-        ]
-    with tempfile.TemporaryDirectory() as folder:  # one of them cannot have the newest protobuf
-        peers = _install_and_freeze(_create_venv(folder), groups["peers"])
+    framework_names = {_canonical_name(pin) for pin in frameworks}
+    frameworks += [pin for pin in _resolve_alone(strands) if _canonical_name(pin) not in framework_names]
+    peers = _resolve_alone(groups["peers"])  # one of them cannot have the newest protobuf
     with tempfile.TemporaryDirectory() as folder:  # nothing of these needs anything of the project
         python = _create_venv(folder)
         charts = _install_and_freeze(python, groups["charts"])
         browser = _install_and_freeze(python, groups["browser"])
-    with tempfile.TemporaryDirectory() as folder:
-        typescript = _install_and_freeze(_create_venv(folder), groups["typescript"])
-    with tempfile.TemporaryDirectory() as folder:
-        hosts = _install_and_freeze(_create_venv(folder), ["--no-deps", *groups["hosts"]])
-    with tempfile.TemporaryDirectory() as folder:
-        audit = _install_and_freeze(_create_venv(folder), groups["audit"])
-    with tempfile.TemporaryDirectory() as folder:
-        cells = _install_and_freeze(_create_venv(folder), [*groups["cells"], *runtime])
+    typescript = _resolve_alone(groups["typescript"])
+    hosts = _resolve_alone(["--no-deps", *groups["hosts"]])
+    audit = _resolve_alone(groups["audit"])
+    cells = _resolve_alone([*groups["cells"], *runtime])
+    docs = _resolve_alone([*groups["docs"], "pymdown-extensions<13"])  # later ones need Python 3.11.5
     return {
         "runtime": runtime,
         "build": [pin for pin in build if pin not in runtime],
@@ -100,12 +91,19 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         "charts": [pin for pin in charts if pin not in dev],
         "browser": [pin for pin in browser if pin not in {*charts, *dev}],
         "cells": [pin for pin in cells if pin not in dev],
+        "docs": [pin for pin in docs if pin not in dev],
         "typescript": typescript,
         "hosts": hosts,
         "audit": [pin for pin in audit if pin not in dev],
         "frameworks": [pin for pin in frameworks if pin not in bench],
         "peers": [pin for pin in peers if pin not in dev],
     }
+
+
+def _resolve_alone(requirements: Sequence[str]) -> list[str]:
+    """Return the pins of `requirements`, resolved in an environment of their own."""
+    with tempfile.TemporaryDirectory() as folder:
+        return _install_and_freeze(_create_venv(folder), requirements)
 
 
 def _create_venv(folder: str) -> Path:
