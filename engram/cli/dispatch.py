@@ -77,14 +77,8 @@ def _parse_and_run(argv: Sequence[str], on_loaded: Callable[[], None]) -> int:
 
 def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -> int:
     _check_sqlite_version()
-    is_node = arguments.command == "serve"
-    config = Config.from_env(
-        _build_environment(arguments),
-        DOTENV,
-        host=arguments.host if is_node else None,
-        port=arguments.port if is_node else None,
-    )
-    level = config.log_level if is_node else "warning"
+    config = _read_config(arguments)
+    level = config.log_level if arguments.command == "serve" else "warning"
     logs.configure(level=level, form=config.log_format, stream=sys.stderr)
     _configure_credentials(arguments, config)
     previous_umask = os.umask(config.umask)  # for all files, those of libraries too; restored for the caller
@@ -95,6 +89,14 @@ def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -
             return runner.run(command)
     finally:
         os.umask(previous_umask)
+
+
+def _read_config(arguments: argparse.Namespace) -> Config:
+    if arguments.command == "demo":  # the settings of a real node would send the samples to its Redis, bucket or model
+        return Config.from_env({})
+    if arguments.command == "serve":
+        return Config.from_env(_build_environment(arguments), DOTENV, host=arguments.host, port=arguments.port)
+    return Config.from_env(_build_environment(arguments), DOTENV)
 
 
 def _configure_credentials(arguments: argparse.Namespace, config: Config) -> None:

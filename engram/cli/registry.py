@@ -57,6 +57,12 @@ def _print_serving_address(address: str) -> None:
     sys.stdout.flush()
 
 
+def _run_demo(_: Config, arguments: argparse.Namespace) -> CommandCoroutine:
+    from engram.cli.demo import command
+
+    return command.run(convert_to_options(arguments, command.DemoOptions), sys.stdout, ProgressReporter())
+
+
 def _run_backup(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import backup
 
@@ -188,6 +194,7 @@ COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], CommandCoroutine]]
     "clean-ids": _run_clean_ids,
     "verify": _run_verify,
     "cluster": _run_cluster,
+    "demo": _run_demo,
     "diff": _run_diff,
     "export": _run_export,
     "import": _run_import,

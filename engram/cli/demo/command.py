@@ -1,0 +1,106 @@
+"""Runs a node with the sample users in a temporary folder, and shows the way through its console."""
+
+import asyncio
+import os
+import sys
+import webbrowser
+from collections.abc import AsyncIterator, Sequence
+from tempfile import TemporaryDirectory
+from threading import Thread
+from typing import Final, NamedTuple, TextIO
+from urllib.parse import quote, urlencode
+
+import msgspec
+
+from engram import __version__
+from engram.api.http.times import format_time
+from engram.cli.demo.sample_log import DAY_MS, build_entries, read_samples
+from engram.cli.offline import prepare_data_dir
+from engram.cli.progress import ProgressReporter
+from engram.inference.builtin_embedder import BuiltinEmbedder
+from engram.inference.tokens import TokenCounter
+from engram.ingest import TextPreparer
+from engram.log.consensus.types import Entry
+from engram.log.disk.restore import create_log_file
+from engram.node import server
+from engram.node.storage import STANDALONE_ID
+from engram.observability.metrics import Metrics
+from engram.settings.config import Config
+from engram.util.clock import SystemClock
+
+
+class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """Options of `engram demo`."""
+
+    port: int
+    opens_browser: bool
+
+
+class TourStop(NamedTuple):
+    """A context of the sample user Ann."""
+
+    title: str
+    question: str
+    days_ago: int = 0
+
+
+TOUR: Final = (
+    TourStop("A context, and why each line is in it. Ann corrected herself", "What is Leo allergic to?"),
+    TourStop("What is true now: Ann has moved", "Where do I live?"),
+    TourStop("Time travel: the same question 40 days ago", "Where do I live?", days_ago=40),
+)
+
+
+async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) -> int:
+    """Serve until SIGTERM or SIGINT, then delete the folder.
+
+    Raises:
+        FatalError: The node could not start, as when the port is taken.
+    """
+    progress.report("starting a node with model-written sample users")
+    clock = SystemClock()
+    now_ms = clock.now_ms()
+    preparer = TextPreparer(
+        embedder=BuiltinEmbedder(), tokens=TokenCounter(), clock=clock, metrics=Metrics(version=__version__)
+    )
+    entries = await build_entries(read_samples(), preparer, now_ms)
+
+    def show_tour(url: str) -> None:
+        output.write(_format_tour(url, now_ms))
+        output.flush()
+        if options.opens_browser and _has_desktop():
+            # Some browsers are started in the foreground, and return only when they are closed.
+            Thread(target=webbrowser.open, args=(_link_to(url, TOUR[0], now_ms),), daemon=True).start()
+
+    with TemporaryDirectory(prefix="engram-demo-") as folder:
+        config = Config.from_env({"ENGRAM_DATA_DIR": folder}, host="127.0.0.1", port=options.port)
+        await _write_log(config, entries)
+        await server.serve(config, show_tour)
+    return 0
+
+
+async def _write_log(config: Config, entries: Sequence[Entry]) -> None:
+    async def as_one_batch() -> AsyncIterator[Sequence[Entry]]:
+        yield entries
+
+    await asyncio.to_thread(prepare_data_dir, config)
+    await create_log_file(config.log_path, as_one_batch(), node_id=STANDALONE_ID)
+
+
+def _format_tour(url: str, now_ms: int) -> str:
+    stops = "".join(f"  {stop.title}\n    {_link_to(url, stop, now_ms)}\n" for stop in TOUR)
+    return (
+        f"engram {__version__} serves {url}\n\n{stops}  All that is stored about Ann, to correct or forget\n"
+        f'    {url}/#/users/ann\n\nIn Python: Engram("{url}").user("ann").context("{TOUR[0].question}")\n'
+        "Ctrl-C stops the node and deletes its data.\n"
+    )
+
+
+def _link_to(url: str, stop: TourStop, now_ms: int) -> str:
+    moment = {"at": format_time(now_ms - stop.days_ago * DAY_MS)} if stop.days_ago else {}
+    return f"{url}/#/users/ann/context?{urlencode({'q': stop.question, **moment}, quote_via=quote)}"
+
+
+def _has_desktop() -> bool:
+    """Return whether a browser can open a window; else `webbrowser` may start a text browser over the printed links."""
+    return sys.platform != "linux" or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")))

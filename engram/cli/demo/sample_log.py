@@ -1,0 +1,110 @@
+"""Turns the sample users into log entries that are dated in the past, which no request could write: time travel needs them."""
+
+import tomllib
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import cycle
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from engram import commands
+from engram.events import TENANT_DEFAULT, Event, encode
+from engram.import_export.import_offline import TERM
+from engram.ingest import TextPreparer
+from engram.knowledge.statements import COLLECTION, Statement
+from engram.log.consensus.types import Entry, EntryKind
+from engram.session_ids import home_session_id, namespace_session_id
+
+SAMPLES_FILE: Final = Path(__file__).with_name("sample_users.toml")
+
+MINUTE_MS: Final = 60_000
+DAY_MS: Final = 24 * 60 * MINUTE_MS
+
+
+class SampleSession(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A session, and what an agent stored about its user after it."""
+
+    user_id: str
+    session_id: str
+    days_ago: int
+    messages: Sequence[str]
+    facts: Sequence[str] = ()
+    statements: Sequence[tuple[str, str]] = ()
+    """Relation and object; each replaces earlier objects."""
+    documents: Mapping[str, Mapping[str, Any]] = {}
+
+
+class _SampleFile(msgspec.Struct, frozen=True):
+    sessions: Sequence[SampleSession]
+
+
+def read_samples() -> list[SampleSession]:
+    """Return the sample sessions, oldest first."""
+    samples = msgspec.convert(tomllib.loads(SAMPLES_FILE.read_text("utf-8")), _SampleFile).sessions
+    return sorted(samples, key=lambda sample: -sample.days_ago)
+
+
+async def build_entries(samples: Sequence[SampleSession], preparer: TextPreparer, now_ms: int) -> list[Entry]:
+    """Return a log with the samples, which must be in order of time."""
+    batches: list[Sequence[Event]] = []
+    created_ids: set[str] = set()
+    for sample in samples:
+        for events in await _build_batches(sample, preparer, now_ms - sample.days_ago * DAY_MS):
+            session_id, at_ms = events[0].session_id, events[0].at_ms
+            if session_id not in created_ids:
+                created_ids.add(session_id)
+                events[:0] = commands.create_session(
+                    tenant=TENANT_DEFAULT,
+                    session_id=session_id,
+                    agent_id=None,
+                    user_id=sample.user_id,
+                    metadata={},
+                    at_ms=at_ms,
+                )
+            batches.append(events)
+    return [
+        Entry(term=TERM, index=index, kind=EntryKind.NORMAL, data=encode(events))
+        for index, events in enumerate(batches, start=1)
+    ]
+
+
+async def _build_batches(sample: SampleSession, preparer: TextPreparer, start_ms: int) -> list[list[Event]]:
+    """Return the events of each write: a message every minute, then facts, statements and documents."""
+    prepared = await preparer.prepare(sample.messages, is_only_request=True)
+    batches = [
+        commands.append_messages(
+            tenant=TENANT_DEFAULT,
+            session_id=sample.session_id,
+            drafts=[commands.MessageDraft(f"m{position + 1}", role, text, None, None, {}, prepared.tokens[position])],
+            vectors=[prepared.vectors[position]],
+            at_ms=start_ms + position * MINUTE_MS,
+        )
+        for position, (text, role) in enumerate(zip(sample.messages, cycle(("user", "assistant"))))
+    ]
+    end_ms = start_ms + len(batches) * MINUTE_MS
+    for position, fact in enumerate(sample.facts):
+        pinned = commands.pin_fact(
+            tenant=TENANT_DEFAULT,
+            session_id=home_session_id(sample.user_id),
+            fact_id=f"{sample.session_id}-{position}",
+            text=fact,
+            tokens=await preparer.count_tokens(fact),
+            at_ms=end_ms,
+        )
+        batches.append(pinned)
+    return batches + [
+        commands.put_records(tenant=TENANT_DEFAULT, session_id=session_id, drafts=[draft], at_ms=end_ms)
+        for session_id, draft in _draft_records(sample)
+    ]
+
+
+def _draft_records(sample: SampleSession) -> Iterator[tuple[str, commands.RecordDraft]]:
+    """Yield each statement and document, with the session that holds it."""
+    for relation, value in sample.statements:
+        statement = msgspec.json.encode(Statement(relation=relation, object=value, replaces=True)).decode()
+        draft = commands.RecordDraft(f"{sample.session_id}-{relation}", statement, COLLECTION)
+        yield home_session_id(sample.user_id), draft
+    for key, document in sample.documents.items():
+        draft = commands.RecordDraft(key, msgspec.json.encode(document).decode())
+        yield namespace_session_id(("users", sample.user_id)), draft

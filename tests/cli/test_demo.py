@@ -1,0 +1,104 @@
+"""`engram demo`, as a process: its links show what their titles promise, and it leaves nothing behind."""
+
+import json
+import re
+import signal
+import socket
+import subprocess
+import sys
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import parse_qsl, urlencode
+
+import pytest
+
+from tests.server_process import PROJECT, STOP_S_MAX
+
+pytestmark = pytest.mark.node
+
+
+class Demo(NamedTuple):
+    process: subprocess.Popen[str]
+    url: str
+    links: list[str]
+
+
+@contextmanager
+def start_demo(folder: Path, *arguments: str, **environ: str) -> Iterator[Demo]:
+    with subprocess.Popen(
+        [sys.executable, "-m", "engram", "demo", *arguments],
+        cwd=folder,
+        env={"PYTHONPATH": str(PROJECT), "TMPDIR": str(folder), **environ},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+    ) as process:
+        try:
+            output = ""
+            while "Ctrl-C" not in output and (line := process.stdout.readline()):
+                output += line
+            urls = re.findall(r"http://\S+$", output, re.MULTILINE) or [""]
+            yield Demo(process, urls[0], urls[1:])
+        finally:
+            process.terminate()
+
+
+def get_json(url: str) -> dict:
+    with urllib.request.urlopen(url) as response:
+        return json.load(response)
+
+
+def context_of(link: str) -> str:
+    """Return the context that the console requests for a link."""
+    url, _, query = link.partition("/#/users/ann/context?")
+    parameters = {{"q": "query", "at": "as_of"}[name]: value for name, value in parse_qsl(query)}
+    return get_json(f"{url}/context?{urlencode({'user_id': 'ann', **parameters})}")["context"]
+
+
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
+    with start_demo(tmp_path_factory.mktemp("demo")) as demo:
+        yield demo
+
+
+def test_demo_has_three_users(demo: Demo) -> None:
+    assert {user["user_id"] for user in get_json(f"{demo.url}/users")["users"]} == {"ann", "kenji", "marta"}
+
+
+def test_first_link_shows_a_message_with_its_correction(demo: Demo) -> None:
+    assert re.search(r"allergic to peanuts.*it's cashews", context_of(demo.links[0]), re.DOTALL)
+
+
+def test_time_travel_link_shows_the_earlier_home(demo: Demo) -> None:
+    homes = [re.findall(r"lives in: (\w+)", context_of(link)) for link in demo.links[1:3]]
+
+    assert homes == [["Oslo"], ["Porto"]]
+
+
+@pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGTERM])
+def test_demo_ignores_settings_and_deletes_its_data(tmp_path: Path, signal_number: int) -> None:
+    (tmp_path / ".env").write_text("EMBEDDER=no such embedder\n")
+    with start_demo(tmp_path, ENGRAM_DATA_DIR="data", ENGRAM_OPERATOR_KEY="x" * 40) as demo:
+        assert get_json(f"{demo.url}/users")["users"]
+
+        demo.process.send_signal(signal_number)
+
+        assert demo.process.wait(STOP_S_MAX) == 0
+    assert [path.name for path in tmp_path.iterdir()] == [".env"]
+
+
+def test_demo_opens_its_first_link_in_the_browser(tmp_path: Path) -> None:
+    with start_demo(tmp_path, BROWSER="/bin/echo %s") as demo:
+        assert demo.process.stdout.readline().strip() == demo.links[0]
+
+
+def test_demo_names_a_port_that_is_taken(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        with start_demo(tmp_path, "--port", str(port)) as demo:
+            assert demo.process.wait(STOP_S_MAX) == 1
+            assert f"127.0.0.1:{port}" in demo.process.stderr.read()
+    assert list(tmp_path.iterdir()) == []
