@@ -14,8 +14,10 @@
 # make charts           the Helm chart by Helm and by the schemas of Kubernetes; ARGS=--write: write the manifests that it makes
 # make docs             build the manual as a site, in site/; ARGS=serve: read it at 127.0.0.1:8000
 # make reference        write the generated pages of docs/ from the code
-# make package          build the wheel, install it with the newest of what it needs, and take the README's walk with it
-# make sbom             dist/: the wheel, and what an image or an installation of it has in it, as CycloneDX
+# make dist             dist/: the wheels and source archives of server and client, and the npm package
+# make package          install those wheels with the newest of what they need, and run the README, the tutorial and the demo
+# make publish          upload dist/ to PyPI and npm, from a tagged commit (CONTRIBUTING.md)
+# make sbom             dist/: also what an image or an installation of the server contains, as CycloneDX
 # make audit            ask PyPI whether holes are known in what is pinned; mirrors do not know that
 # make fix              format, and repair what the linter can repair
 # make property         the property tests, long
@@ -56,12 +58,13 @@ COUNT ?= 1
 TRIALS ?= 1000
 JOBS ?= 1
 MINUTES ?= 60
+VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' engram/__init__.py)
 
 # One thread: the matrices are small, and a second one only takes the core from the event loop.
 export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts docs reference package sbom audit coverage bench-once fix property simulate disk \
+.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts docs reference dist publish package sbom audit coverage bench-once fix property simulate disk \
 	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality pins clean
 
 help:
@@ -108,6 +111,14 @@ $(ENVIRONMENTS:%=$(VENV)/%.stamp): $(VENV)/%.stamp: requirements/%.txt $(VENV)/d
 		> "$$(echo $(VENV)/$*/lib/python3*/site-packages)/engram.pth"
 	@$(PIP) --python $(VENV)/$*/bin/python install --no-compile --no-deps --ignore-installed --require-hashes -r requirements/$*.txt
 	@for package in $(VENV)/$*/lib/python3*/site-packages/opentelemetry; do [ ! -d "$$package" ] || touch "$$package/__init__.py"; done
+	@touch $@
+
+# Building a release needs neither engram's dependencies nor the test tools.
+RELEASE_BIN := $(VENV)/release/bin
+$(VENV)/release.stamp: requirements/release.txt | $(BIN)/python
+	@echo 'installing what builds the packages' >&2
+	@rm -rf $(VENV)/release && $(BIN)/python -m venv --without-pip $(VENV)/release
+	@$(PIP) --python $(RELEASE_BIN)/python install --no-compile --no-deps --require-hashes -r requirements/release.txt
 	@touch $@
 
 serve: $(VENV)/runtime.stamp
@@ -183,18 +194,35 @@ docs: $(VENV)/docs.stamp
 reference: $(VENV)/dev.stamp
 	$(BIN)/python -m tools.reference
 
-package: $(VENV)/dev.stamp
+# uv builds each wheel from its source archive, so an archive that lacks a file fails here.
+dist: $(VENV)/release.stamp
+	@rm -rf dist build/npm && mkdir -p build
+	for project in . client; do \
+		$(RELEASE_BIN)/uv build --quiet --no-cache --no-build-isolation --python $(RELEASE_BIN)/python --out-dir dist $$project; done
+	$(RELEASE_BIN)/python client-ts/package.py $(abspath $(RELEASE_BIN))/deno build/npm
+	@cp build/npm/engram-js.tgz dist/engram-js-$(VERSION).tgz && ls dist
+
+# A version can never be uploaded again, so everything that can be checked is checked before the first upload.
+publish:
+	@[ -z "$$(git status --porcelain)" ] || { echo 'publish: commit or remove the changes that git status lists' >&2; exit 1; }
+	@git tag --points-at HEAD | grep -qx 'v$(VERSION)' || { echo 'publish: tag this commit first: git tag v$(VERSION)' >&2; exit 1; }
+	@[ -n "$${UV_PUBLISH_TOKEN:-}" ] || { echo 'publish: set UV_PUBLISH_TOKEN to an API token of PyPI' >&2; exit 1; }
+	@npm whoami >/dev/null || { echo 'publish: install npm, and log in: npm login' >&2; exit 1; }
+	$(MAKE) --no-print-directory package
+	$(RELEASE_BIN)/uv publish dist/*.whl dist/*.tar.gz
+	npm publish ./dist/engram-js-$(VERSION).tgz
+
+package: dist $(VENV)/dev.stamp
 	$(BIN)/python -m tests.installation
 
 # The image has the same packages from the same pins; what its base image has besides, the maker of that one tells.
 # Not validated: the tool takes minutes for that, and three seconds for the list.
-sbom: $(VENV)/audit.stamp
-	@rm -rf $(VENV)/installed dist && $(BIN)/python -m venv --without-pip $(VENV)/installed
-	$(PIP) wheel --no-deps --no-build-isolation --wheel-dir dist .
+sbom: dist $(VENV)/audit.stamp
+	@rm -rf $(VENV)/installed && $(BIN)/python -m venv --without-pip $(VENV)/installed
 	$(PIP) --python $(VENV)/installed/bin/python install --no-deps --require-hashes -r requirements/runtime.txt
-	$(PIP) --python $(VENV)/installed/bin/python install --no-deps dist/*.whl
+	$(PIP) --python $(VENV)/installed/bin/python install --no-deps dist/engram_server-*.whl
 	$(VENV)/audit/bin/python -m cyclonedx_py environment --no-validate --pyproject pyproject.toml --output-reproducible \
-		--output-file "$$(echo dist/*.whl).cdx.json" $(VENV)/installed/bin/python
+		--output-file "$$(echo dist/engram_server-*.whl).cdx.json" $(VENV)/installed/bin/python
 
 audit: $(VENV)/audit.stamp
 	$(VENV)/audit/bin/python -m pip_audit --strict --disable-pip --require-hashes -r requirements/runtime.txt $(ARGS)
@@ -295,4 +323,4 @@ pins: $(BIN)/python
 	$(BIN)/python requirements/pin.py $(ARGS)
 
 clean:
-	rm -rf $(VENV) .durations.json .coverage .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache build dist ./*.egg-info
+	rm -rf $(VENV) .durations.json .coverage .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache build dist site ./*.egg-info

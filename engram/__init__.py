@@ -2,7 +2,7 @@
 
 import os
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 # Read when numpy is imported, so it must be set before: a session's vectors are too few for a second thread, and on
 # busy cores waiting for one makes a search six times slower.

@@ -92,6 +92,7 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         "browser": [pin for pin in browser if pin not in {*charts, *dev}],
         "cells": [pin for pin in cells if pin not in dev],
         "docs": [pin for pin in docs if pin not in dev],
+        "release": _resolve_alone(groups["release"]),
         "typescript": typescript,
         "hosts": hosts,
         "audit": [pin for pin in audit if pin not in dev],
