@@ -1,4 +1,4 @@
-"""Finding and packing memories: search, rank, and fit into the token budget. docs/recall.md describes the algorithm step by step.
+"""Finding and packing memories: search, rank, and fit into the token budget. docs/recall.md gives the overview for users.
 
 * `text` turns text into terms, and recognizes languages, dates, identifiers and standing instructions.
 * `index` keeps one recall index per session: word hashes, int8 vectors, speakers and times, but no text. Indexes in use are in an LRU cache

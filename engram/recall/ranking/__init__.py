@@ -1,4 +1,4 @@
-"""Scores the messages of a scope for a query, from the indexes alone. docs/recall.md numbers the steps.
+"""Scores the messages of a scope for a query, from the indexes alone. `rank` lists the steps.
 
 * `top_hits` is the entry point: it applies `filters` (with `metadata_cache`), ranks, and returns the best rows or a context's selection.
 * `scope_rows` concatenates the rows of all sessions; every array here is indexed by these rows.

@@ -1,6 +1,7 @@
 """Lexical scores of each row of a scope: BM25 of the row, its reply, its talk and its episode. Pure.
 
-All statistics (idf, mean lengths) are of the scope: that is worth 3 points of NDCG over global statistics.
+All statistics (idf, mean lengths) are of the scope: that is worth 3 points of NDCG over global statistics. It is also why a search
+engine cannot replace this index: its best hits do not say how far above the rest of the scope they are. The steps are numbered in `rank`.
 """
 
 import math

@@ -1,6 +1,8 @@
 """Exact matches: rows with an identifier of the query rank above the rows without. Pure.
 
 No fixed lift does that. Neighbours borrow from such a row, and among hundreds of nearly equal rows any small difference is many deviations.
+
+For the query `10.0.3.71:8080/health`, rows with exactly that come first, then those with a URL that contains it, then those with `10.0.3.71`.
 """
 
 from collections.abc import Mapping, Sequence

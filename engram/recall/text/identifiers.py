@@ -1,6 +1,10 @@
 """Identifiers in a text, recognized by their shape: versions, addresses, ticket, room and clause numbers, paths. Pure.
 
-As words, 2.4.1 and 4.2.1 are the same. So an identifier has a term of its own, beside those of its words.
+As words, 2.4.1 and 4.2.1 are the same. So an identifier has a term of its own, beside those of its words. Case, surrounding
+punctuation and the "v" of a version do not matter.
+
+Identifiers: `v2.4.1`, `10.0.3.71`, `ann@example.com`, `PROJ-1234`, `#4711`, `B-204`, `12b`, `7(b)`, `src/ledger.py`, `.env`, `user_id`, `4711`.
+Ordinary words and numbers: `well-known`, `and/or`, `e.g.`, `10th`, `5km`, `9:30`, `$4.50`, `2.5%`, `12`, `1500`, `2024`.
 """
 
 import re

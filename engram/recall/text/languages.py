@@ -2,7 +2,8 @@
 
 The language of a text is not given, and not stored. A text is taken for the language of which it
 has most of the commonest words, if those are more than it has of English. What is also an English word does not count,
-so that an English text is hardly ever taken for another.
+so that an English text is hardly ever taken for another. A short text in another language may still be taken for English, so messages are
+indexed with both forms of their words.
 """
 
 from collections.abc import Collection, Mapping

@@ -5,7 +5,8 @@ later was said over several turns, and none of them holds all the words of the q
 what it says and for what the turns around it say.
 
 Measurements showed a loss for an assistant's long answers, which hold every word, and for a person's messages in a row, which often change
-the subject. So talk is only where one person answers another; all other rows keep their scores.
+the subject. So talk is only where one person answers another; all other rows keep their scores. A row is a turn of talk if it has
+the role `user` and directly follows another person in its episode. Speakers are told apart by `name`, or by a prefix such as "Ann: ".
 """
 
 from collections.abc import Iterator
