@@ -64,7 +64,15 @@ _ETAG_PATTERN = re.compile(r'\s*(?:W/)?"?([0-9]{1,19})"?\s*', re.ASCII)
 
 
 async def put_document(context: RequestContext) -> Reply:
-    """Create or replace a document; `If-Match` or `If-None-Match: *` make the write conditional on its version."""
+    """Create or replace a document; `If-Match` or `If-None-Match: *` make the write conditional on its version.
+
+    The new version is in `Engram-Index` and `ETag`. An unchanged document is not written again. A failed condition is
+    412 `document_changed`, unless the document already has the requested value: so put something unique into a value
+    that serves as a lock.
+
+    A namespace keeps the owner that it was created with, or stays without one. Restricted keys cannot create every
+    namespace.
+    """
     labels, key = _parse_document_path(context)
     body = await context.read_body(_document_decoder)
     put = _build_put(body, key, _parse_expected_version(context))
@@ -86,7 +94,10 @@ async def get_document(context: QueryContext[AsOfQuery]) -> Reply:
 
 
 async def delete_document(context: RequestContext) -> Reply:
-    """Forget a document with all its versions; `If-Match` makes it conditional on the version. A missing document is not an error."""
+    """Forget a document with all its versions; `If-Match` makes it conditional on the version. A missing document is not an error.
+
+    The response is sent when the data is erased from disk.
+    """
     labels, key = _parse_document_path(context)
     written = await context.memory.documents.write(
         labels, [], {key: _parse_expected_version(context)}, context.wait_for_acknowledged_writes
@@ -96,10 +107,21 @@ async def delete_document(context: RequestContext) -> Reply:
     return Reply(log_index=index or None, headers=deletion_headers(was_deleted=index > 0))
 
 
-async def search_documents(context: QueryContext[AsOfQuery]) -> Reply:
-    """Search the documents of all namespaces with a prefix; without a query, return those that changed last."""
+class DocumentSearchQuery(AsOfQuery, frozen=True, kw_only=True):
+    """Which namespaces to search."""
+
+    shared: Annotated[bool, Meta(description="`false` leaves out the namespaces that belong to no user.")] = True
+
+
+async def search_documents(context: QueryContext[DocumentSearchQuery]) -> Reply:
+    """Search the documents of all namespaces with a prefix; without a query, return those that changed last.
+
+    It uses the built-in embedder, whatever `EMBEDDER` is. A search or batch that would look at more than 2 million
+    documents and values is 400. A response over 16 MiB is 413 `answer_too_large`; 50 documents always fit, and the
+    clients repeat such a search in pages.
+    """
     body = await context.read_body(_query_decoder)
-    return json_reply(await _run_search(context.memory.documents, body, ReadBudget()))
+    return json_reply(await _run_search(context.memory.documents, body, ReadBudget(), shared=context.query.shared))
 
 
 class NamespacePageQuery(PageQuery, frozen=True, kw_only=True):
@@ -129,7 +151,12 @@ async def list_namespaces(context: QueryContext[NamespacePageQuery]) -> Reply:
 
 
 async def change_documents(context: RequestContext) -> Reply:
-    """Run several operations in one request: reads see the state before its writes, and each namespace is written atomically."""
+    """Run several operations in one request: reads see the state before its writes, and each namespace is written atomically.
+
+    The writes to one namespace are one log entry; those to several namespaces are several. The limits are those of a
+    search, and a batch whose response would be too large writes nothing. After a deletion the response is sent when the
+    data is erased from disk.
+    """
     ops = (await context.read_body(_ops_decoder)).ops
     writes = [_get_write_op(op) for op in ops]
     _check_rights(context, ops)
@@ -258,7 +285,9 @@ async def _build_touch_put(
     return {touch.key: DocumentPut(draft)}
 
 
-async def _run_search(documents: TenantDocuments, query: DocumentsQuery, budget: ReadBudget) -> DocumentResults:
+async def _run_search(
+    documents: TenantDocuments, query: DocumentsQuery, budget: ReadBudget, *, shared: bool = True
+) -> DocumentResults:
     if query.prefix:
         check_namespace(query.prefix)
     if query.query is not None:
@@ -266,7 +295,7 @@ async def _run_search(documents: TenantDocuments, query: DocumentsQuery, budget:
     request = DocumentSearchRequest(
         query.query, await documents.now_ms(), query.limit, query.offset, parse_document_filter(query.filter), budget
     )
-    result = await documents.search_under_prefix(query.prefix, request, _expected_owner(query))
+    result = await documents.search_under_prefix(query.prefix, request, _expected_owner(query), shared=shared)
     return DocumentResults(results=list(map(_view_hit, result.hits)), namespaces_left_out=result.namespaces_left_out)
 
 

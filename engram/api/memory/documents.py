@@ -86,14 +86,19 @@ class TenantDocuments(TenantRecords):
             check_owner(session, owner, may_read=self._access.has_right("read"))
 
     async def search_under_prefix(
-        self, prefix: Labels, request: DocumentSearchRequest, owner: OwnerQuery = ANY_OWNER
+        self, prefix: Labels, request: DocumentSearchRequest, owner: OwnerQuery = ANY_OWNER, *, shared: bool = True
     ) -> DocumentSearchResult:
-        """Return documents of the namespaces that begin with `prefix`, and have no other owner; raises like `check_expected_owner`."""
+        """Return documents of the namespaces that begin with `prefix`, and have no other owner; raises like `check_expected_owner`.
+
+        Without `shared`, namespaces that belong to no user are left out.
+        """
         past = self._reads if isinstance(self._reads, PastReads) else None
         await self.check_expected_owner(prefix, owner)
         scope = self._build_scope(prefix, owner)
         namespaces = [] if scope is None else await self._reads.namespaces(scope)
         _charge_namespaces(request.budget, len(namespaces))
+        if not shared:
+            namespaces = [namespace for namespace in namespaces if namespace.user_id is not None]
         return await self._services.searcher.documents.search(namespaces, request, past)
 
     async def list_namespaces(

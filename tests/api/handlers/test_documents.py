@@ -48,6 +48,16 @@ async def test_a_document_is_put_and_read(http: ClientSession) -> None:
     }
 
 
+@pytest.mark.parametrize(("query", "expected"), [("", {"ann", "nobody"}), ("?shared=false", {"ann"})])
+async def test_a_search_can_leave_out_shared_namespaces(http: ClientSession, query: str, expected: set[str]) -> None:
+    for namespace, user_id in {"ann": "ann", "ben": "ben", "nobody": None}.items():
+        await http.put(f"/documents/{namespace}/k", json={"value": {}, "user_id": user_id})
+
+    response = await http.post(f"/documents/search{query}", json={"user_id": "ann"})
+
+    assert {hit["namespace"][0] for hit in (await response.json())["results"]} == expected
+
+
 async def test_a_repeated_put_is_one_version(http: ClientSession) -> None:
     indexes = [(await http.put(HOME, json=body)).headers["Engram-Index"] for body in (PORTO, PORTO, FARO, PORTO)]
 
