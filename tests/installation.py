@@ -1,8 +1,7 @@
-"""Install engram as its users do, and run the README's walkthrough against it: `make package`.
+"""Install engram as its users do, and run the manual's programs against it: `make package`.
 
-The node and client wheels are built, and each is installed into its own fresh environment with the newest versions of its
-dependencies. The other tests use the pinned versions, so only this check notices when a new version of a library breaks
-engram.
+Each wheel of `make dist` is installed into its own fresh environment with the newest versions of its dependencies. The other tests
+use the pinned versions, so only this check notices when a new version of a library breaks engram.
 """
 
 import subprocess
@@ -15,11 +14,13 @@ from collections.abc import Mapping, Sequence
 from email import message_from_bytes
 from pathlib import Path
 
-from tests.client.test_pages import FIRST_PAGE
+from tests.cli.test_demo import context_of, start_demo
 from tests.client.test_pages import PAGES as CLIENT_PAGES
 from tests.client.test_pages import run as run_program
+from tests.docs.test_http_walk import walk
+from tests.docs.test_tutorial import PAGES as FIRST_PAGES
+from tests.docs.test_tutorial import check_page
 from tests.server_process import PROJECT, ServerProcess, find_free_port
-from tests.test_readme import walk
 
 PINS = PROJECT / "requirements" / "runtime.txt"
 
@@ -40,25 +41,29 @@ def main() -> None:
     """Run and print each step; exit with an error if one fails."""
     with tempfile.TemporaryDirectory(prefix="engram-package-") as name:
         folder = Path(name)
-        python = install(folder / "engram", PROJECT)
-        check_licences(*(folder / "engram").glob("*.whl"))
-        client = install(folder / "client", PROJECT / "client")
-        [wheel] = (folder / "client").glob("*.whl")
-        pip(python, "install", "--no-compile", str(wheel))  # beside the node, as the README has it
+        server_wheel, client_wheel = (find_wheel(name) for name in ("engram_server", "engram_py"))
+        check_licences(server_wheel)
+        python = install(folder / "engram", server_wheel)
+        with start_demo(folder, python=python) as demo:  # it must not need the client
+            assert "cashews" in context_of(demo.links[0])
+        print_step("the demo runs")
+        client = install(folder / "client", client_wheel)
+        pip(python, "install", "--no-compile", str(client_wheel))  # beside the node, as the README has it
+        for page in FIRST_PAGES:
+            check_page(page, folder, python)
+        print_step("the README and the tutorial print what they show")
         with ServerProcess(folder / "node", find_free_port(), python=python) as node:
-            print_step("it starts")
-            print_step(f"all {walk(node.port)} steps of the README print what it says")
+            print_step(f"all {walk(node.port)} steps with curl print what the manual shows")
             for page in CLIENT_PAGES:
-                run_program(page, node.url, folder, python if page == FIRST_PAGE else client)
+                run_program(page, node.url, folder, client)
             print_step("the client's pages do what they say")
             assert node.stop() == 0, node.log
 
 
-def build(folder: Path, source: Path) -> Path:
-    """Build the wheel of `source` in `folder`, and return its path."""
-    pip(Path(sys.executable), "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(source))
-    [wheel] = folder.glob("*.whl")
-    print_step(f"built {wheel.name}, {wheel.stat().st_size / 1e6:.2f} MB")
+def find_wheel(name: str) -> Path:
+    """Return the wheel that `make dist` built of a distribution."""
+    [wheel] = (PROJECT / "dist").glob(f"{name}-*.whl")
+    print_step(f"{wheel.name} has {wheel.stat().st_size / 1e6:.2f} MB")
     return wheel
 
 
@@ -75,9 +80,8 @@ def check_licences(wheel: Path) -> None:
     print_step("its licences are declared, and their texts are in it")
 
 
-def install(folder: Path, source: Path) -> Path:
-    """Install the wheel of `source` and its dependencies into a new environment, and return that environment's interpreter."""
-    wheel = build(folder, source)
+def install(folder: Path, wheel: Path) -> Path:
+    """Install a wheel and its dependencies into a new environment, and return that environment's interpreter."""
     started_s = time.perf_counter()
     venv.create(folder / "venv")  # without a pip of its own, which would take five seconds: this one installs there
     python = folder / "venv" / "bin" / "python"

@@ -27,11 +27,12 @@ class Demo(NamedTuple):
 
 
 @contextmanager
-def start_demo(folder: Path, *arguments: str, **environ: str) -> Iterator[Demo]:
+def start_demo(folder: Path, *arguments: str, python: Path | None = None, **environ: str) -> Iterator[Demo]:
+    """Run the demo of this checkout, or that which is installed for `python`."""
     with subprocess.Popen(
-        [sys.executable, "-m", "engram", "demo", *arguments],
+        [python or sys.executable, "-m", "engram", "demo", *arguments],
         cwd=folder,
-        env={"PYTHONPATH": str(PROJECT), "TMPDIR": str(folder), **environ},
+        env={"TMPDIR": str(folder), **({} if python else {"PYTHONPATH": str(PROJECT)}), **environ},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

@@ -9,10 +9,7 @@ import pytest
 
 from tests.server_process import PROJECT, ServerProcess
 
-FIRST_PAGE = PROJECT / "README.md"
-"""Its program starts a node of its own, so it needs engram beside the client."""
-
-PAGES = [FIRST_PAGE, PROJECT / "client" / "README.md", PROJECT / "docs" / "client.md"]
+PAGES = [PROJECT / "client" / "README.md", PROJECT / "docs" / "client.md"]
 
 
 def program(page: Path) -> str:

@@ -1,4 +1,4 @@
-"""The walkthrough in README.md, run verbatim against a real server."""
+"""The walkthrough in docs/api.md, run verbatim against a real server."""
 
 import re
 import shutil
@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.server_process import ServerProcess, find_free_port
+from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-README = Path(__file__).parents[1] / "README.md"
+PAGE = PROJECT / "docs" / "api.md"
 
 
 def steps() -> Iterator[tuple[str, str]]:
     """Yield each command of the console blocks with its documented output."""
-    for block in re.findall(r"```console\n(.*?)```", README.read_text(), re.DOTALL):
+    for block in re.findall(r"```console\n(.*?)```", PAGE.read_text(), re.DOTALL):
         for step in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]:
             command, _, printed = step.partition("\n")
             yield command, printed.strip()
@@ -30,7 +30,7 @@ def walk(port: int) -> int:
     """Run every step against the local node at `port`, and return the number of steps.
 
     Raises:
-        AssertionError: A step's output differs from the README.
+        AssertionError: A step's output differs from the page.
     """
     step_count = 0
     for command, printed in steps():
@@ -48,6 +48,6 @@ def walk(port: int) -> int:
 
 @pytest.mark.node
 @pytest.mark.skipif(shutil.which("curl") is None, reason="the walk needs curl")
-def test_every_step_prints_what_the_readme_says(tmp_path: Path) -> None:
+def test_every_step_prints_what_the_page_says(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         assert walk(server.port) > 5
