@@ -1,107 +1,85 @@
-"""The docs describe the whole public interface, and nothing that does not exist."""
+"""The generated reference is up to date, and references to the manual resolve. `make docs` checks the links within it."""
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
-from typing import get_args
 
-import msgspec
 import pytest
-from prometheus_client import Info, ProcessCollector
+from prometheus_client.metrics import MetricWrapperBase
 
 from engram import errors
 from engram.api.http.responses import PROBLEMS
-from engram.api.routes import ROUTES
-from engram.cli.arguments import build_parser
-from engram.events import Event
 from engram.observability.metrics import Metrics
-from engram.settings.catalog import OLD_NAMES, SETTINGS
+from engram.settings.catalog import SETTINGS
+from tools.reference import cli_page, events_page, metrics_page, settings_page
+from tools.reference.markup import BANNER
+from tools.reference.pages import DOCS, render_all_pages
 
 PROJECT = Path(__file__).parents[1]
-DOCS = PROJECT / "docs"
-FOLDERS = ("", "docs", "benchmarks", "client", "tests", "tests/everyday")
-PAGES = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
+FOLDERS = ("", "benchmarks", "client", "client-ts", "tests", "tests/everyday")
+PAGES_OUTSIDE_SITE = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
+PAGES = [*PAGES_OUTSIDE_SITE, *sorted(DOCS.glob("*.md"))]
 
-NAMING = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
+REFERRING_FOLDERS = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
 """Folders whose files refer to pages of the manual, such as `docs/api.md`."""
 
-COMMON_FIELDS = ("session_id", "at_ms", "tenant", "clock_back", "by", "reach")
 
+class TestGeneratedPages:
+    def test_committed_pages_are_up_to_date(self) -> None:
+        texts = {page.name: page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")}
+        committed = {name: text for name, text in texts.items() if text.startswith(f"{BANNER}\n")}
 
-def rows(name: str, section: str = "") -> Iterator[list[str]]:
-    """Yield the cells of each table row of a page, or of one section, whose first cell is a name in backticks."""
-    text = (DOCS / name).read_text()
-    if section:
-        text = text.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
-    for line in text.splitlines():
-        if line.startswith("| `"):
-            yield [cell.strip() for cell in line.strip("|").split("|")]
+        generated = render_all_pages()
 
+        stale = [name for name in sorted({*committed, *generated}) if committed.get(name) != generated.get(name)]
+        assert stale == [], "run `make reference`"
 
-def documented_names(name: str) -> list[str]:
-    """Return the names in backticks in the first column of a page's tables, in order."""
-    return [cells[0].strip("`") for cells in rows(name)]
+    def test_printed_defaults_parse_to_the_real_defaults(self) -> None:
+        with_default = [setting for setting in SETTINGS if setting.default not in (None, {}, frozenset())]
 
+        parsed = {each.name: each.parse(settings_page.format_default(each).strip("`")) for each in with_default}
 
-class TestSettings:
-    def test_every_setting_is_documented_once(self) -> None:
-        assert sorted(documented_names("settings.md")) == sorted([*(setting.name for setting in SETTINGS), *OLD_NAMES])
+        assert parsed == {setting.name: setting.default for setting in with_default}
 
-    def test_documented_defaults_match_the_code(self) -> None:
-        documented = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
+    def test_settings_show_their_range_and_whether_they_are_secret(self) -> None:
+        page = settings_page.render_page()
 
-        for setting in SETTINGS:
-            if setting.default is None:
-                assert documented[setting.name] != "empty", setting.name
-            elif setting.default in ({}, frozenset()):
-                assert documented[setting.name] == "empty", setting.name
-            else:
-                assert setting.parse(documented[setting.name]) == setting.default, setting.name
+        assert "### `ENGRAM_VERIFY_HOUR`\n\nDefault: `3`. Range: 0 to 23.\n" in page
+        assert "### `NODE_ID`\n\nDefault: unset. Range: 1 or more.\n" in page
+        assert "### `REDIS_URL`\n\nDefault: unset. *Secret.*\n" in page
 
-    def test_old_setting_names_are_documented_with_their_replacements(self) -> None:
-        documented = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
+    def test_metrics_page_lists_every_registered_metric_once(self) -> None:
+        instruments = [each for each in vars(Metrics(version="0")).values() if isinstance(each, MetricWrapperBase)]
+        families = [family for instrument in instruments for family in instrument.describe()]
+        suffixes = {"counter": "_total", "info": "_info"}
 
-        assert {old: documented[old] for old in OLD_NAMES} == OLD_NAMES
+        listed = re.findall(r"^\| `(engram_\w+)", metrics_page.render_page(), re.MULTILINE)
 
+        assert sorted(listed) == sorted(family.name + suffixes.get(family.type, "") for family in families)
 
-class TestMetrics:
-    def test_every_metric_is_documented_with_its_labels_and_kind(self) -> None:
-        assert {cells[0].strip("`"): cells[1] for cells in rows("metrics.md")} == dict(self.declared())
+    @pytest.mark.parametrize(
+        "usage",
+        [
+            "engram diff [--url URL] (--session ID | --namespace LABELS) [--from INDEX|TIME]\n",
+            "engram import FILE... [--url URL | --data-dir FOLDER] [--on-conflict stop|skip]\n",
+            "engram cluster transfer [ID] [--url URL] [--key-file FILE]\n",
+            "engram cluster recover [--others-are-lost]\n",
+        ],
+    )
+    def test_usage_of_a_command_does_not_depend_on_the_terminal(
+        self, usage: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setenv("COLUMNS", "30")
 
-    def declared(self) -> Iterator[tuple[str, str]]:
-        for metric in vars(Metrics(version="0")).values():
-            labels = getattr(metric, "_labelnames", None)
-            if isinstance(metric, ProcessCollector) or labels is None:
-                continue
-            [family] = metric.describe()
-            suffix, kind = {"counter": ("_total", "counter"), "info": ("_info", "gauge")}.get(
-                family.type, ("", family.type)
-            )
-            label_names = sorted(metric._value) if isinstance(metric, Info) else list(labels)  # noqa: SLF001
-            yield family.name + suffix + (f"{{{','.join(label_names)}}}" if label_names else ""), kind
+        assert usage in cli_page.render_page()
 
+    def test_event_fields_have_their_type_and_docstring(self) -> None:
+        page = events_page.render_page()
 
-class TestEvents:
-    def test_every_event_is_documented_with_its_fields(self) -> None:
-        documented = {cells[0].strip("`"): list(filter(None, cells[1].split(", "))) for cells in rows("events.md")}
-
-        assert documented == {
-            kind.__name__: [name for name in kind.__struct_fields__ if name not in COMMON_FIELDS]
-            for kind in get_args(Event)
-            if issubclass(kind, msgspec.Struct)
-        }
+        assert "| `tokens` | integer | cl100k_base tokens of `text`. |" in page
+        assert "| `limits` *optional* | [TenantLimits](#tenantlimits) | None: unchanged. |" in page
 
 
 class TestErrors:
-    def test_every_error_code_is_documented_with_its_status(self) -> None:
-        documented = {cells[0].strip("`"): int(cells[1]) for cells in rows("api.md", "Errors")}
-        fatal = self.codes(errors.FatalError)
-
-        assert {code: status for code, status in documented.items() if code not in fatal} == {
-            code: kind.status for code, kind in PROBLEMS.items()
-        }
-        assert fatal <= documented.keys()
-
     def test_every_code_that_an_error_can_have_has_a_status(self) -> None:
         error_codes = (
             self.codes(errors.RequestError) | self.codes(errors.UnavailableError) | {errors.TimedOutError.code}
@@ -113,23 +91,6 @@ class TestErrors:
         """Return the codes of the subclasses of `base` in `engram.errors`, which holds the errors that cross packages."""
         kinds = [kind for kind in vars(errors).values() if isinstance(kind, type) and issubclass(kind, base)]
         return {kind.code for kind in kinds if kind is not base}
-
-
-class TestRoutes:
-    def test_documented_routes_match_the_api(self) -> None:
-        documented = {
-            f"{method} {path}"
-            for method, path in re.findall(r"\b(GET|POST|PUT|PATCH|DELETE) (/[^\s`?|]*)", (DOCS / "api.md").read_text())
-        }
-
-        assert {route_shape(route) for route in documented} == {
-            route_shape(f"{route.method} {route.path}") for route in ROUTES
-        }
-
-
-def route_shape(route: str) -> str:
-    """Return `route` without the names of its placeholders, since the page may name an id differently."""
-    return re.sub(r"\{[^}]*\}", "{}", route)
 
 
 def anchors(page: Path) -> set[str]:
@@ -145,19 +106,21 @@ def link_resolves(target: Path, anchor: str) -> bool:
 
 
 class TestPages:
-    @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(PROJECT).as_posix())
-    def test_links_resolve(self, page: Path) -> None:
+    @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
+    def test_links_outside_the_site_resolve(self, page: Path) -> None:
         links = re.findall(r"\]\((?!https?://)([^)#\s]*)#?([^)\s]*)\)", page.read_text())
 
         assert [link for link in links if not link_resolves(page.parent / link[0] if link[0] else page, link[1])] == []
 
     @pytest.mark.slow
     def test_pages_referenced_by_other_files_exist(self) -> None:
-        files = [path for folder in NAMING for path in (PROJECT / folder).rglob("*") if path.suffix != ".js"]
+        files = [path for folder in REFERRING_FOLDERS for path in (PROJECT / folder).rglob("*") if path.suffix != ".js"]
         files = [path for path in files if path.is_file() and "golden" not in path.parts]
         files += [PROJECT / ".env.example", PROJECT / "Makefile", PROJECT / "CHANGELOG.md", *PROJECT.glob("*.yml")]
         named = {
-            link for path in files for link in re.findall(rb"\bdocs/([a-z-]+\.md)(?:#([a-z0-9-]+))?", path.read_bytes())
+            link
+            for path in files
+            for link in re.findall(rb"\bdocs/([a-z-]+\.md)(?:#([a-z0-9_-]+))?", path.read_bytes())
         }
 
         assert len(named) > 10
@@ -168,10 +131,3 @@ class TestPages:
         targets = set(re.findall(r"^([a-z-]+):", (PROJECT / "Makefile").read_text(), re.MULTILINE))
 
         assert set(re.findall(r"`make ([a-z-]+)", page.read_text())) <= targets
-
-    def test_the_commands_are_those_of_the_command_line(self) -> None:
-        help_text = build_parser("0").format_help()
-
-        assert {name.split()[1] for name in documented_names("cli.md")} == set(
-            re.findall(r"^ {4}([a-z-]+) ", help_text, re.MULTILINE)
-        )

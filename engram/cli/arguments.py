@@ -1,4 +1,4 @@
-"""The parser for the command line, with the help texts of all commands."""
+"""The parser for the command line, with the help texts of all commands. `make reference` generates `docs/cli.md` from it."""
 
 import argparse
 from pathlib import Path
@@ -83,7 +83,10 @@ def _add_restore_command(commands: "argparse._SubParsersAction[argparse.Argument
     restore = commands.add_parser("restore", help="create a standalone node from a backup, in an empty data folder")
     restore.add_argument("file", metavar="FILE", help="a file written by `engram backup`")
     restore.add_argument(
-        "--data-dir", type=argument_types.parse_folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR"
+        "--data-dir",
+        type=argument_types.parse_folder,
+        metavar="FOLDER",
+        help="the new data folder; default: ENGRAM_DATA_DIR",
     )
     add_decrypt_option(restore)
     restore.add_argument(
@@ -121,20 +124,23 @@ def _add_import_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
         "--url", type=argument_types.parse_node_url, help="URL of a running node; default: create a new data folder"
     )
     target.add_argument(
-        "--data-dir", type=argument_types.parse_folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR"
+        "--data-dir",
+        type=argument_types.parse_folder,
+        metavar="FOLDER",
+        help="the new data folder; default: ENGRAM_DATA_DIR",
     )
     command.add_argument(
         "--on-conflict",
         choices=("stop", "skip"),
         default="stop",
-        help="with --url: stop at, or skip, a line whose id exists in the node with different content",
+        help="with --url: stop at, or skip, a line whose id exists in the node with different content; default: stop",
     )
     command.add_argument(
         "--deletions",
         choices=("apply", "skip", "undo"),
         default="apply",
         help="with --url: apply or skip the deletions in the export; undo: apply them, and restore the sessions and facts "
-        "that were deleted in the node since",
+        "that were deleted in the node since; default: apply",
     )
     command.add_argument(
         "--from-line",
@@ -174,13 +180,21 @@ EVENT_TYPES = tuple(kind.__name__ for kind in get_args(Event))
 
 
 EPILOG = """\
-Settings come from the environment, and from .env in the current folder. The commands cluster, key and tenant work on a
-running node. The others need the node stopped, unless they are given --url.
+Settings come from the environment, and from .env in the current folder. The commands cluster, key, learn, tenant and user work
+on a running node. Those that use a data folder need its node stopped, unless they are given --url.
 """
 
 PACKAGE_DIR = Path(__file__).parents[1]
 DOCS_DIR = next(filter(Path.exists, (PACKAGE_DIR / "docs", PACKAGE_DIR.parent / "docs")), Path("docs"))
 """The manual: inside the package when that is installed, beside it in the source repository."""
+
+SERVE_DESCRIPTION = """\
+Run a node until SIGTERM or Ctrl-C.
+
+The first line of output has the node's URL. So has the file `address` in the data folder while
+the node runs; after `kill -9` that file is stale. If several nodes start in one data folder, one
+serves and the others exit with "is locked".
+"""
 
 SERVE_EPILOG = f"""\
 Everything else is set in the environment, or in .env in the current folder. The most common settings:
@@ -212,6 +226,9 @@ def build_parser(version: str) -> argparse.ArgumentParser:
         "verify",
         aliases=["check"],
         help="check the whole log and all projections, and report any damage; changes nothing",
+        description="Check and replay the whole log, and compare the read models (projections.db, LanceDB and Redis) with "
+        "the result. For each read model, name the first key that differs and its log entry. Nothing is "
+        "changed.",
     )
     verify.add_argument(
         "--url",
@@ -225,24 +242,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     _add_log_command(commands)
     _add_learn_command(commands)
     _add_reembed_command(commands)
-    rebuild = commands.add_parser("rebuild", help="drop read models and build them again from the log")
-    rebuild.add_argument(
-        "target", nargs="?", choices=("projections", "lancedb", "redis", "all"), default="all", help="default: all"
-    )
-    rebuild.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
-    clean_ids = commands.add_parser(
-        "clean-ids", help="remove user ids from the session ids that earlier versions generated, in a stopped node"
-    )
-    clean_ids.add_argument(
-        "--yes",
-        dest="is_sure",
-        action="store_true",
-        help="rename the sessions; without this option they are only listed",
-    )
+    _add_repair_commands(commands)
     _add_key_command(commands)
     _add_tenant_command(commands)
     _add_user_command(commands)
@@ -275,6 +275,7 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     serve = commands.add_parser(
         "serve",
         help="run a node until SIGTERM or Ctrl-C",
+        description=SERVE_DESCRIPTION,
         epilog=SERVE_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -293,19 +294,59 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     serve.add_argument(
         "--while-stdin",
         action="store_true",
-        help="also stop when standard input closes, as it does when the parent process exits or is killed",
+        help="also stop when standard input closes; with a pipe as standard input, the node stops when its parent "
+        "process exits or is killed",
     )
     serve.add_argument(
         "--idle-exit",
         type=argument_types.parse_duration_s,
         metavar="DURATION",
-        help="also stop after this long without a request, as in 90s, 30m or 2h; not for a member of a cluster",
+        help="also stop, with exit code 0, after this long without a request, as in 90s, 30m, 2h or 1d; /health, "
+        "/metrics and open event streams count as requests; pending erasures, a verification or a rebuild "
+        "finish first, and other background work resumes at the next start; not for a member of a cluster",
+    )
+
+
+def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    rebuild = commands.add_parser(
+        "rebuild",
+        help="drop read models and build them again from the log",
+        description="Drop read models and build them again from the log. With --url, the node keeps serving meanwhile.",
+    )
+    rebuild.add_argument(
+        "target",
+        nargs="?",
+        choices=("projections", "lancedb", "redis", "all"),
+        default="all",
+        help="the read models to rebuild; default: all",
+    )
+    rebuild.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
+    )
+    clean_ids = commands.add_parser(
+        "clean-ids",
+        help="remove user ids from the session ids that earlier versions generated, in a stopped node",
+        description="Rename the sessions whose id contains their user's id, because session ids stay in the log even "
+        "after a deletion. Imports and the Google ADK adapter of version 0.1.0 created such ids. Deleted "
+        "sessions are renamed too, and the read models are rebuilt. In a cluster, stop all nodes and run it "
+        "on each.",
+    )
+    clean_ids.add_argument(
+        "--yes",
+        dest="is_sure",
+        action="store_true",
+        help="rename the sessions; without this option they are only listed",
     )
 
 
 def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     diff = commands.add_parser(
-        "diff", help="show what changed in a session, or in documents, between two log indexes or times"
+        "diff",
+        help="show what changed in a session, or in documents, between two log indexes or times",
+        description="Show what changed in a session, or in a namespace of documents, between two log indexes or RFC 3339 "
+        "times. On a stopped node, the read models are brought up to date first.",
     )
     diff.add_argument(
         "--url",
@@ -315,8 +356,10 @@ def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
     _add_session_options(
         diff, "compare this session", "compare the documents of this namespace, such as `users.ann`", is_required=True
     )
-    diff.add_argument("--from", dest="first", default="0", metavar="INDEX|TIME", help="default: since the beginning")
-    diff.add_argument("--to", dest="last", metavar="INDEX|TIME", help="default: up to now")
+    diff.add_argument(
+        "--from", dest="first", default="0", metavar="INDEX|TIME", help="the earlier state; default: the beginning"
+    )
+    diff.add_argument("--to", dest="last", metavar="INDEX|TIME", help="the later state; default: now")
     diff.add_argument("--query", metavar="TEXT", help="also show how the context for this query changed")
     diff.add_argument(
         "--json", dest="is_json", action="store_true", help="print the full diff as JSON, like GET /sessions/ID/diff"
@@ -336,12 +379,16 @@ def _add_session_options(
 
 def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     replay = commands.add_parser(
-        "replay", help="print, or serve read-only, the memory as it was at a log index or time"
+        "replay",
+        help="print, or serve read-only, the memory as it was at a log index or time",
+        description="Replay the log of a stopped node, or a backup, into a temporary folder, up to a log index or a time. "
+        "Without --session, --namespace or --serve, list all sessions with their counts, and the digest of "
+        "each read model.",
     )
-    replay.add_argument("--to", required=True, metavar="INDEX|TIME", help="the last log index, or a time")
+    replay.add_argument("--to", required=True, metavar="INDEX|TIME", help="the last log index, or an RFC 3339 time")
     _add_session_options(
         replay,
-        "print this session: facts and messages, with their log indexes",
+        "print this session: facts, summaries and messages, with their log indexes",
         "print the documents of this namespace",
     )
     replay.add_argument("--tenant", metavar="NAME", help="tenant to show; default: the default tenant")
@@ -350,7 +397,12 @@ def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     )
     add_decrypt_option(replay)
     replay.add_argument("--json", dest="is_json", action="store_true", help="print one JSON document")
-    replay.add_argument("--serve", action="store_true", help="serve the HTTP API read-only until Ctrl-C")
+    replay.add_argument(
+        "--serve",
+        action="store_true",
+        help="serve the HTTP API until Ctrl-C, on the host of ENGRAM_BIND_ADDR and without requiring an API key; "
+        "writes get 403 `read_only`",
+    )
     replay.add_argument(
         "--port",
         type=argument_types.parse_port,
@@ -365,32 +417,52 @@ def _add_learn_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         "learn",
         parents=[_build_connection_options()],
         help="have the chat model write notes from existing messages, or check it; can be interrupted and resumed",
+        description="Have the chat model of a running node write notes from messages that it has not read, such as "
+        "imported ones. Needs the rights `read` and `write`. Each user's sessions are read oldest first, up "
+        "to four users at a time; sessions that opted out are skipped. After Ctrl-C, the same command "
+        "continues where it stopped. It retries for a minute if the leader changes or the node restarts. It "
+        "exits with 1 if learning is off, after a minute without progress when the model's server is down or "
+        "the budget is spent, and after 30 minutes without progress otherwise. The tokens that it reports are "
+        "all that the tenant used meanwhile.",
     )
     learn.add_argument("--tenant", metavar="NAME", help="with an operator's key: the tenant to act on")
     learn.add_argument("--user", dest="user_id", metavar="ID", help="only the sessions of this user")
     learn.add_argument(
-        "--since", metavar="TIME", help="only sessions whose latest message is from this RFC 3339 time or later"
+        "--since",
+        metavar="TIME",
+        help="only sessions whose latest message is from this RFC 3339 time or later, including their earlier messages",
     )
     learn.add_argument(
         "--again",
         dest="rereads",
         action="store_true",
-        help="also messages that were read with another model or other settings, or were given up",
+        help="also messages that were read with another model or other settings, or were given up; the counts are "
+        "too high until the node has checked the model",
     )
     learn.add_argument(
-        "--dry-run", dest="is_dry_run", action="store_true", help="only print what it would cost; calls no model"
+        "--dry-run",
+        dest="is_dry_run",
+        action="store_true",
+        help="only print the unread messages, the estimated calls and tokens, and the rest of today's budget; "
+        "calls no model",
     )
     learn.add_argument(
         "--check",
         dest="is_check",
         action="store_true",
-        help="only test the model in the settings on built-in cases; needs no node",
+        help="only test the model in the settings on built-in cases, and print its mistakes and the verdict; needs "
+        "no node and changes no node's verdict; exits with 1 if the model fails or its server does not work, "
+        "and with 2 if the settings name no model",
     )
 
 
 def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     reembed = commands.add_parser(
-        "reembed", help="embed all messages again with another embedder; can be interrupted and resumed"
+        "reembed",
+        help="embed all messages again with another embedder; can be interrupted and resumed",
+        description="Embed all messages again with another embedder. It can be interrupted and resumed. With --url, a "
+        "running node and its whole cluster switch to --embedder. Without --url, a stopped node switches to "
+        "the embedder that its settings name.",
     )
     reembed.add_argument(
         "--url",
@@ -432,12 +504,19 @@ def _build_connection_options() -> argparse.ArgumentParser:
 
 def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     connection = _build_connection_options()
-    cluster = commands.add_parser("cluster", help="inspect or change a running cluster, through any of its nodes")
+    cluster = commands.add_parser(
+        "cluster",
+        help="inspect or change a running cluster, through any of its nodes",
+        description="Inspect or change a running cluster. Any node will do: requests for the leader are sent on to it. "
+        "`init` and `add` wait up to 30 seconds for nodes that were just started.",
+    )
     actions = cluster.add_subparsers(dest="action", required=True, metavar="COMMAND")
     status = actions.add_parser("status", parents=[connection], help="show the members and the leader")
     status.add_argument("--json", dest="is_json", action="store_true", help="print the raw response of GET /cluster")
     actions.add_parser(
-        "init", parents=[connection], help="form a cluster from the node and its CLUSTER_PEERS; run once"
+        "init",
+        parents=[connection],
+        help="form a cluster from the node and its CLUSTER_PEERS; repeating it changes nothing",
     )
     add = actions.add_parser(
         "add", parents=[connection], help="add a node, and promote it to a voter when it has caught up"
@@ -447,7 +526,7 @@ def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.Argument
         "address",
         type=argument_types.parse_host_port,
         metavar="HOST:PORT",
-        help="its Raft address, as in its RAFT_ADVERTISE_ADDR",
+        help="its Raft address: its RAFT_ADVERTISE_ADDR, or else its RAFT_ADDR",
     )
     add.add_argument(
         "--http",
@@ -477,7 +556,7 @@ def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.Argument
 
 def _add_offline_cluster_actions(actions: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     certs = actions.add_parser(
-        "certs", help="issue or renew the TLS certificates with which nodes authenticate one another"
+        "certs", help="issue or renew the TLS certificates with which nodes authenticate one another; needs no node"
     )
     certs.add_argument(
         "folder",
@@ -500,7 +579,10 @@ def _add_offline_cluster_actions(actions: "argparse._SubParsersAction[argparse.A
         help="validity in days; default: 730",
     )
     recover = actions.add_parser(
-        "recover", help="create a new cluster from the last surviving node, which must be stopped"
+        "recover",
+        help="create a new cluster from the last surviving node, which must be stopped",
+        description="Create a new cluster from the last surviving node. Unlike the other cluster commands, it needs that "
+        "node's settings, and the node must be stopped.",
     )
     recover.add_argument(
         "--others-are-lost",
@@ -531,7 +613,11 @@ def _add_token_action(actions: "argparse._SubParsersAction[argparse.ArgumentPars
         help="file with the key to sign with; default: ENGRAM_KEY",
     )
     token.add_argument(
-        "--rights", type=argument_types.parse_rights, default=[], metavar="RIGHT,...", help="default: those of the key"
+        "--rights",
+        type=argument_types.parse_rights,
+        default=[],
+        metavar="RIGHT,...",
+        help="the token's rights; default: those of the key",
     )
     token.add_argument("--user", dest="user_id", metavar="ID", help="restrict the token to the sessions of this user")
     token.add_argument(
@@ -632,7 +718,7 @@ def _add_tenant_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
         "delete", parents=[connection], help="disable a tenant and its keys immediately, and delete all its data"
     )
     for action in (change, delete):
-        action.add_argument("name", metavar="NAME", help="a-z, 0-9 and -")
+        action.add_argument("name", metavar="NAME", help="the tenant's name, made of a-z, 0-9 and -")
 
 
 def _add_user_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
@@ -667,7 +753,10 @@ def _add_user_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
         )
     move.add_argument("--tenant", metavar="NAME", help="with an operator's key: the user's tenant, in both clusters")
     move.add_argument(
-        "--keep-source", dest="keeps_source", action="store_true", help="copy and compare, but delete nothing"
+        "--keep-source",
+        dest="keeps_source",
+        action="store_true",
+        help="copy and compare, but delete nothing; a later run without it completes the move",
     )
 
 
@@ -688,9 +777,16 @@ def _add_log_command(commands: "argparse._SubParsersAction[argparse.ArgumentPars
         "--to", dest="last", type=argument_types.parse_positive_int, metavar="INDEX", help="last log index"
     )
     _add_session_options(show, "events of this session only", "events of this namespace of documents only")
-    show.add_argument("--type", choices=EVENT_TYPES, metavar="TYPE", help=", ".join(EVENT_TYPES))
-    show.add_argument("--limit", type=argument_types.parse_positive_int, metavar="N", help="print at most N events")
-    show.add_argument("--format", choices=("table", "json"), default="table", help="json: one object a line")
     show.add_argument(
-        "--text", dest="with_text", action="store_true", help="print texts and metadata, which are left out otherwise"
+        "--type", choices=EVENT_TYPES, metavar="TYPE", help=f"events of this type only: {', '.join(EVENT_TYPES)}"
+    )
+    show.add_argument("--limit", type=argument_types.parse_positive_int, metavar="N", help="print at most N events")
+    show.add_argument(
+        "--format", choices=("table", "json"), default="table", help="`json` prints one object per line; default: table"
+    )
+    show.add_argument(
+        "--text",
+        dest="with_text",
+        action="store_true",
+        help="print texts, metadata, and the keys and values of documents, which are left out otherwise",
     )

@@ -2,7 +2,7 @@
 
 Each attribute is named after its metric, without `engram_`. I/O code counts events on the instruments. Gauges (the log's indexes, the
 queue of pending work) are read from one `NodeState` at each scrape, so pure modules never import this one. Each `Metrics` has its own
-registry, so every test can make a fresh one.
+registry, so every test can make a fresh one. `make reference` generates `docs/metrics.md` from the help texts.
 
 Labels hold words from fixed lists, and tenant names, which operators choose; never text or ids from a client.
 """
@@ -56,82 +56,159 @@ class Exposition(NamedTuple):
 class Metrics:
     """All instruments of one node. Each is declared with its help, the buckets of a histogram, and its labels."""
 
-    memory_messages_added_total: Annotated[Counter, "Messages accepted, by role.", "role"]
-    memory_context_requests_total: Annotated[Counter, "Contexts asked for."]
-    context_duration_seconds: Annotated[Histogram, "Assembling one context.", REQUEST_SECONDS]
-    search_duration_seconds: Annotated[Histogram, "One search, by stage.", REQUEST_SECONDS, "stage"]
+    memory_messages_added_total: Annotated[Counter, "Messages accepted. Duplicates do not count.", "role"]
+    memory_context_requests_total: Annotated[Counter, "Context requests."]
+    context_duration_seconds: Annotated[Histogram, "Time to build one context.", REQUEST_SECONDS]
+    search_duration_seconds: Annotated[
+        Histogram,
+        "Time of one search, by stage: `embed`, `choose` (only in very large scopes), `load`, `filter`, `rank`, "
+        "`fetch`, `rerank`.",
+        REQUEST_SECONDS,
+        "stage",
+    ]
     memory_vector_search_duration_seconds: Annotated[
-        Histogram, "Finding candidates by vector, by store.", REQUEST_SECONDS, "store"
+        Histogram,
+        "Time to find candidates by vector. The store `recall` is the index in RAM.",
+        REQUEST_SECONDS,
+        "store",
     ]
     memory_short_term_store_errors_total: Annotated[
-        Counter, "Failures of Redis, by what was tried. No request fails for it.", "operation"
+        Counter,
+        "Failed Redis operations: `open`, `read`, `write`, `fill`, `scrub`. Requests are served without Redis "
+        "meanwhile; `GET /ready` has the error.",
+        "operation",
     ]
-    work_abandoned_total: Annotated[Counter, "Work given up after its retries, by kind.", "work"]
+    work_abandoned_total: Annotated[Counter, "Background work that was given up after its retries.", "work"]
     memory_embedding_duration_seconds: Annotated[
-        Histogram, "One call of the embedder, by model.", REMOTE_SECONDS, "model"
+        Histogram, "Time of one call of the embedder.", REMOTE_SECONDS, "model"
     ]
-    memory_embedding_failures_total: Annotated[Counter, "Requests to an embedding server that failed, by kind.", "kind"]
-    memory_embedding_queue_size: Annotated[Gauge, "Messages without a vector, those in progress included."]
-    consolidations_total: Annotated[Counter, "Summaries that this node, as the leader, put in place."]
-    messages_consolidated_total: Annotated[Counter, "Messages covered by those summaries."]
-    summarization_duration_seconds: Annotated[Histogram, "Making one summary.", REMOTE_SECONDS, "model"]
+    memory_embedding_failures_total: Annotated[
+        Counter,
+        "Failed attempts to call an embedding server: `unreachable`, `timeout`, `limited` (429), `refused` (other "
+        "4xx), `failed` (5xx), `unusable` (no vectors, or of another dimension). A few `refused` after a start are "
+        "normal while the node probes the server's limits.",
+        "kind",
+    ]
+    memory_embedding_queue_size: Annotated[Gauge, "Messages without a vector, including those in progress."]
+    consolidations_total: Annotated[Counter, "Summaries that this node recorded as the leader."]
+    messages_consolidated_total: Annotated[Counter, "Messages covered by the summaries that this node recorded."]
+    summarization_duration_seconds: Annotated[Histogram, "Time to write one summary.", REMOTE_SECONDS, "model"]
     summaries: Annotated[Gauge, "Stored summaries of all sessions."]
-    consolidation_queue_size: Annotated[Gauge, "Sessions that wait for a summary, as last seen."]
-    learning_calls_total: Annotated[Counter, "Calls of the chat model that writes notes and answers.", "outcome"]
-    learning_tokens_total: Annotated[Counter, "Tokens of those calls.", "direction"]
+    consolidation_queue_size: Annotated[
+        Gauge,
+        "Sessions that wait for a summary, as the leader last saw. If it stays above 0 without writes, `GET /ready` "
+        "on the leader says why.",
+    ]
+    learning_calls_total: Annotated[
+        Counter, "Calls of the chat model for notes and answers: `answered` or `failed`.", "outcome"
+    ]
+    learning_tokens_total: Annotated[
+        Counter,
+        "Tokens of the calls for notes and answers: `input` or `output`. Estimated if the server reports none.",
+        "direction",
+    ]
     learning_messages_total: Annotated[Counter, "Messages that were read for notes."]
     learning_notes_total: Annotated[Counter, "Notes that were recorded.", "kind"]
-    learning_dropped_total: Annotated[Counter, "Notes of the model that failed a check.", "check"]
-    learning_pending_messages: Annotated[Gauge, "New messages that wait for the model."]
-    memory_long_term_store_errors_total: Annotated[
-        Counter, "Failures of LanceDB, by what was tried. No request fails for it.", "operation"
+    learning_dropped_total: Annotated[
+        Counter,
+        "Notes that were dropped by a check: `form`, `quote`, `secret`, `duplicate`, or an excluded `kind`.",
+        "check",
     ]
-    memory_long_term_store_retries_total: Annotated[Counter, "Times that LanceDB was opened again after a failure."]
-    memory_long_term_store_rows_total: Annotated[Counter, "Rows written to LanceDB."]
+    learning_pending_messages: Annotated[Gauge, "On the leader: new messages that wait for the chat model."]
+    memory_long_term_store_errors_total: Annotated[
+        Counter,
+        "Failed LanceDB operations: `open`, `write`, `forget`, `optimize`, `clear`, `search`. They fail no request.",
+        "operation",
+    ]
+    memory_long_term_store_retries_total: Annotated[
+        Counter, "Times that LanceDB was reopened after a failure, which happens 1 to 60 s later."
+    ]
+    memory_long_term_store_rows_total: Annotated[Counter, "Rows written to LanceDB: chunks of messages, and documents."]
     memory_long_term_store_duration_seconds: Annotated[
-        Histogram, "One call of LanceDB: a batch written, or its files merged.", REMOTE_SECONDS, "operation"
+        Histogram,
+        "Time of one LanceDB operation: `write` for a batch, `optimize` for merging files or building an index "
+        "segment.",
+        REMOTE_SECONDS,
+        "operation",
     ]
     raft_term: Annotated[Gauge, "Raft term."]
     raft_commit_index: Annotated[Gauge, "Highest committed log index."]
-    raft_applied_index: Annotated[Gauge, "Log index that reads see."]
+    raft_applied_index: Annotated[Gauge, "Highest log index that reads see."]
     raft_is_leader: Annotated[Gauge, "1 on the leader, else 0."]
-    raft_members_away: Annotated[Gauge, "Members that the leader cannot reach."]
+    raft_members_away: Annotated[
+        Gauge, "On the leader: members that it has not reached for two seconds. 0 on other nodes."
+    ]
     raft_leader_changes_total: Annotated[Counter, "Elections whose outcome this node has seen."]
-    snapshot_build_total: Annotated[Counter, "Snapshots of this node's own: its base moved."]
-    snapshot_install_total: Annotated[Counter, "Snapshots of another node that took the place of the log."]
-    history_reduced_entries_total: Annotated[Counter, "Old entries of which a part or all was left out."]
-    history_reduced_bytes_total: Annotated[Counter, "Payload bytes of old entries that were left out."]
+    snapshot_build_total: Annotated[Counter, "Snapshots that this node has taken."]
+    snapshot_install_total: Annotated[Counter, "Snapshots received from another node, which replaced this node's log."]
+    history_reduced_entries_total: Annotated[
+        Counter, "Old log entries that were shortened or dropped because of `ENGRAM_HISTORY_DAYS`."
+    ]
+    history_reduced_bytes_total: Annotated[Counter, "Payload bytes removed from old log entries."]
     snapshot_last_index: Annotated[Gauge, "Index of the newest snapshot."]
-    log_fsync_duration_seconds: Annotated[Histogram, "Making one batch of entries durable.", DISK_SECONDS]
-    log_batch_entries: Annotated[Histogram, "Entries that share one flush.", BATCH_ENTRIES]
-    commit_duration_seconds: Annotated[Histogram, "From the proposal of an entry to its commit.", REQUEST_SECONDS]
-    projection_lag_entries: Annotated[Gauge, "Committed entries not folded yet.", "projection"]
+    log_fsync_duration_seconds: Annotated[
+        Histogram, "Time to make one batch of log entries durable. Every write waits for it.", DISK_SECONDS
+    ]
+    log_batch_entries: Annotated[Histogram, "Log entries that share one flush.", BATCH_ENTRIES]
+    commit_duration_seconds: Annotated[
+        Histogram, "Time from the proposal of a log entry to its commit.", REQUEST_SECONDS
+    ]
+    projection_lag_entries: Annotated[
+        Gauge, "Committed log entries that a read model has not applied yet.", "projection"
+    ]
     reembedding_remaining: Annotated[
-        Gauge, "Messages with vectors of another model than the one in use, as last counted."
+        Gauge,
+        "Messages that still have vectors of a previous embedder, as last counted. If it stops falling, `GET "
+        "/admin/reembed` says why, or the new model refuses these messages.",
     ]
     read_model_digest: Annotated[
         Gauge,
-        "The last 32 bits of the digest of a read model: equal on nodes whose digests are of the same index.",
+        "The last 32 bits of a read model's digest. Equal on nodes whose digests were taken at the same log index.",
         "model",
     ]
-    read_model_digest_index: Annotated[Gauge, "Log index that the digests were taken at."]
-    verify_findings: Annotated[Gauge, "Faults that the last verification of this node found."]
-    http_requests_total: Annotated[Counter, "Requests answered.", "method", "route", "status"]
-    http_keyless_total: Annotated[Counter, "Requests without an API key.", "route"]
-    tenant_messages: Annotated[Gauge, "Messages of a tenant.", "tenant"]
-    tenant_bytes: Annotated[Gauge, "Bytes of their text.", "tenant"]
-    tenant_requests_total: Annotated[Counter, "Authenticated requests, by tenant.", "tenant"]
-    http_at_work: Annotated[Gauge, "Requests in progress."]
-    http_turned_away_total: Annotated[Counter, "Requests rejected while queued, by reason.", "reason"]
-    http_request_duration_seconds: Annotated[
-        Histogram, "From a request's head to its answer.", REQUEST_SECONDS, "method", "route"
+    read_model_digest_index: Annotated[Gauge, "Log index at which the digests were taken. 0 before the first."]
+    verify_findings: Annotated[
+        Gauge, "Faults that this node's last verification found. 0 before the first since its start."
     ]
-    fronts: Annotated[Gauge, "Frontend processes that serve HTTP."]
-    disk_free_bytes: Annotated[Gauge, "Free disk space, by folder.", "folder"]
-    last_backup_timestamp_seconds: Annotated[Gauge, "When a backup last completed."]
-    spans_dropped_total: Annotated[Counter, "Spans of traces that the collector did not get."]
-    tls_expires_seconds: Annotated[Gauge, "Time left of a certificate, by listener.", "listener"]
-    event_loop_lag_seconds: Annotated[Histogram, "How late the event loop woke a timer.", REQUEST_SECONDS]
+    http_requests_total: Annotated[
+        Counter, "Requests answered. `route` is the pattern, not the path.", "method", "route", "status"
+    ]
+    http_keyless_total: Annotated[
+        Counter, "With `ENGRAM_AUTH=optional`: requests without an API key, which would otherwise be refused.", "route"
+    ]
+    tenant_messages: Annotated[
+        Gauge, "Messages of each of the 100 largest tenants. The rest are added up as `other`.", "tenant"
+    ]
+    tenant_bytes: Annotated[Gauge, "Bytes of text in a tenant's messages.", "tenant"]
+    tenant_requests_total: Annotated[Counter, "Admitted requests for a tenant's memory and API keys.", "tenant"]
+    http_at_work: Annotated[Gauge, "Requests in progress, at most 64 in each process."]
+    http_turned_away_total: Annotated[
+        Counter,
+        "Requests rejected under load: `late` (waited too long), `full` (too many of the tenant were waiting), `rate` "
+        "(over the tenant's rate limit).",
+        "reason",
+    ]
+    http_request_duration_seconds: Annotated[
+        Histogram, "Time from a request's headers to its response.", REQUEST_SECONDS, "method", "route"
+    ]
+    fronts: Annotated[Gauge, "Running frontend processes. 0 until several clients keep the node busy."]
+    disk_free_bytes: Annotated[
+        Gauge, "Free space on the disk of the log, and on that of the read models (`projections`).", "folder"
+    ]
+    last_backup_timestamp_seconds: Annotated[
+        Gauge, "Unix time at which this node last finished sending a backup. 0 if it has not since its start."
+    ]
+    spans_dropped_total: Annotated[Counter, "Trace spans that did not reach the collector."]
+    tls_expires_seconds: Annotated[
+        Gauge,
+        "Time until the certificate of a listener (`http`, `raft`) expires. Negative once it has expired.",
+        "listener",
+    ]
+    event_loop_lag_seconds: Annotated[
+        Histogram,
+        "How late the event loop ran a timer. A blocking call delays every request by this much.",
+        REQUEST_SECONDS,
+    ]
 
     def __init__(self, *, version: str) -> None:
         self.registry = self.exposed_registry = CollectorRegistry()
@@ -143,7 +220,7 @@ class Metrics:
         self._embedding_duration_by_model = cache(self.memory_embedding_duration_seconds.labels)
         self._failures: Mapping[str, int] = {}
         """Values at the last scrape."""
-        self.build_info = Info("engram_build", "Versions of engram and Python.", registry=self.registry)
+        self.build_info = Info("engram_build", "Always 1. The labels hold the versions.", registry=self.registry)
         self.build_info.info({"version": version, "python": platform.python_version()})
         ProcessCollector(registry=self.registry)
 

@@ -1,11 +1,12 @@
-"""The environment variables of a node, each with its default and its parser.
+"""The environment variables of a node, each with its default, its parser and its description.
 
 Each value is checked by itself here; `engram.settings.config` reads them and checks them together.
-`docs/settings.md` says what each name means; a test compares the two lists.
+`make reference` generates `docs/settings.md` from this module.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
+from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, Generic, Literal, TypeVar
 
@@ -41,6 +42,19 @@ COMMON_WRONG_NAMES: Final = {
 """Wrong names that people try, and the right ones: by spelling alone, another setting would be suggested."""
 
 
+class Group(StrEnum):
+    """The sections of the settings reference, in order."""
+
+    NODE = "Node"
+    SECURITY = "Security"
+    MEMORY = "Memory"
+    SEARCH = "Embedders and rerankers"
+    SUMMARIES = "Summaries"
+    LEARNING = "Statements and notes"
+    CLUSTER = "Cluster"
+    LOGGING = "Logs and traces"
+
+
 @dataclass(frozen=True)
 class Setting(Generic[T]):
     """One environment variable. `parse` raises ValueError with what is wrong, without the value."""
@@ -48,6 +62,12 @@ class Setting(Generic[T]):
     name: str
     default: T
     parse: Callable[[str], T]
+    _: KW_ONLY
+    group: Group
+    description: str
+    """Markdown, with links relative to `docs/`. The reference adds the default and the range of an integer."""
+    default_text: str | None = None
+    """The default in Markdown, where printing `default` would mislead: it is computed, or is written differently."""
     old_name: str | None = None
     secret: bool = False
     """Its value appears in no message, no log line and no `repr`."""
@@ -74,99 +94,726 @@ RAFT_TLS_MODES: Mapping[str, RaftTls] = {"off": "off", "both": "both", "required
 LOG_FORMATS: Mapping[str, LogFormat] = {"pretty": "pretty", "json": "json"}
 AUTH_MODES: Mapping[str, Literal["auto", "optional", "off"]] = {"auto": "auto", "optional": "optional", "off": "off"}
 BOOLEAN_VALUES: Mapping[str, bool] = {"on": True, "off": False, "true": True, "false": False, "1": True, "0": False}
+_LANCE_SCHEMES = ", ".join(f"`{scheme}`" for scheme in parsers.LANCE_SCHEMES)
 
-BIND_ADDR = Setting("ENGRAM_BIND_ADDR", Address("127.0.0.1", 3000), parsers.parse_bind_address)
-ADVERTISE_ADDR = Setting[Address | None]("ENGRAM_ADVERTISE_ADDR", None, parsers.parse_peer_address)
-TLS_ADDR = Setting[Address | None]("ENGRAM_TLS_ADDR", None, parsers.parse_bind_address)
-TLS_CERT = Setting[Path | None]("ENGRAM_TLS_CERT", None, parsers.parse_path, is_path=True)
-TLS_KEY = Setting[Path | None]("ENGRAM_TLS_KEY", None, parsers.parse_path, is_path=True)
-DATA_DIR = Setting("ENGRAM_DATA_DIR", Path("./data"), parsers.parse_path, is_path=True)
-LOG_PATH = Setting[Path | None]("RAFT_DB_PATH", None, parsers.parse_path, is_path=True)
-LANCE_URI = Setting[str | None]("LANCE_DB_PATH", None, parsers.parse_lance_uri, old_name="LANCEDB_PATH", is_path=True)
-REDIS_URL = Setting[str | None]("REDIS_URL", None, parsers.parse_redis_url, secret=True)
-OPENAI_API_KEY = Setting[str | None]("OPENAI_API_KEY", None, parsers.parse_header_value, secret=True)
-OPENAI_BASE_URL = Setting[str | None]("OPENAI_BASE_URL", None, parsers.url_parser("http", "https"), secret=True)
-EMBEDDER = Setting[EmbedderChoice]("EMBEDDER", "auto", parsers.choice_parser(EMBEDDERS))
-EMBEDDER_MODEL = Setting[str | None]("ENGRAM_EMBEDDER_MODEL", None, parsers.parse_text, is_path=True)
-RERANKER = Setting[str | None]("RERANKER", None, parsers.parse_model_name, is_path=True)
-EMBEDDING_MODEL = Setting("EMBEDDING_MODEL", "text-embedding-3-small", parsers.parse_text)
-EMBEDDING_QUERY_PREFIX = Setting[str | None]("EMBEDDING_QUERY_PREFIX", None, parsers.parse_text)
-EMBEDDING_TEXT_PREFIX = Setting[str | None]("EMBEDDING_TEXT_PREFIX", None, parsers.parse_text)
-EMBEDDING_DIMENSION = Setting[int | None]("EMBEDDING_DIMENSION", None, parsers.integer_parser(1, 65536))
-EMBEDDING_CHUNK_BYTES = Setting[int | None]("EMBEDDING_CHUNK_BYTES", None, parsers.integer_parser(100, 32_768))
-SHORT_TERM_COUNT = Setting("SHORT_TERM_COUNT", 20, parsers.integer_parser(1, 100_000))
-EMBEDDING_MAX_CONCURRENCY = Setting("EMBEDDING_MAX_CONCURRENCY", 10, parsers.integer_parser(1, 1000))
-MPSC_CHANNEL_SIZE = Setting("MPSC_CHANNEL_SIZE", 1000, parsers.integer_parser(1, 100_000))
-OTEL_ENDPOINT = Setting[str | None]("OTEL_EXPORTER_OTLP_ENDPOINT", None, parsers.parse_text)
-OTEL_HEADERS = Setting[str | None]("OTEL_EXPORTER_OTLP_HEADERS", None, parsers.parse_text, secret=True)
-OTEL_SERVICE = Setting("OTEL_SERVICE_NAME", "engram", parsers.parse_text)
-OTEL_EXPORTER = Setting("OTEL_TRACES_EXPORTER", "otlp", parsers.parse_text)
-OTEL_PROTOCOL = Setting("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf", parsers.parse_text)
-OTEL_SAMPLER = Setting("OTEL_TRACES_SAMPLER", "parentbased_traceidratio", parsers.parse_text)
-OTEL_SAMPLE_RATIO = Setting("OTEL_TRACES_SAMPLER_ARG", "1.0", parsers.parse_text)
-LOG_LEVEL = Setting[LogLevel]("LOG_LEVEL", "info", parsers.parse_log_level, old_name="RUST_LOG")
-LOG_FORMAT = Setting[LogFormat]("LOG_FORMAT", "pretty", parsers.choice_parser(LOG_FORMATS))
-NODE_ID = Setting[int | None]("NODE_ID", None, parsers.integer_parser(1, 2**63 - 1))
-RAFT_ADDR = Setting[Address | None]("RAFT_ADDR", None, parsers.parse_peer_address)
-RAFT_ADVERTISE_ADDR = Setting[Address | None]("RAFT_ADVERTISE_ADDR", None, parsers.parse_peer_address)
-RAFT_TLS = Setting[RaftTls | None]("RAFT_TLS", None, parsers.choice_parser(RAFT_TLS_MODES))
-RAFT_TLS_DIR = Setting[Path | None]("RAFT_TLS_DIR", None, parsers.parse_path, is_path=True)
-CLUSTER_PEERS = Setting[dict[int, Address]]("CLUSTER_PEERS", {}, parsers.parse_peers)
-CLUSTER_HTTP_PEERS = Setting[dict[int, Address]]("CLUSTER_HTTP_PEERS", {}, parsers.parse_peers)
-SNAPSHOT_LOG_THRESHOLD = Setting("SNAPSHOT_LOG_THRESHOLD", 1000, parsers.integer_parser(1, 2**31 - 1))
-FRONTENDS = Setting[int | None]("ENGRAM_FRONTS", None, parsers.parse_frontend_count)
-RECALL_CACHE_MB = Setting("ENGRAM_RECALL_CACHE_MB", 128, parsers.integer_parser(1, 1_048_576))
-RECALLS = Setting("ENGRAM_RECALLS", 1000, parsers.integer_parser(0, 100_000))
-SESSION_DAYS = Setting("ENGRAM_SESSION_DAYS", 0, parsers.integer_parser(0, 36_500))
-HISTORY_DAYS = Setting[int | None]("ENGRAM_HISTORY_DAYS", None, parsers.integer_parser(1, 36_500))
-RECORD_HISTORY_DAYS = Setting("ENGRAM_RECORD_HISTORY_DAYS", 30, parsers.integer_parser(0, 36_500))
-VERIFY_HOUR = Setting[int | None]("ENGRAM_VERIFY_HOUR", 3, parsers.parse_hour)
-AUTH = Setting[Literal["auto", "optional", "off"]]("ENGRAM_AUTH", "auto", parsers.choice_parser(AUTH_MODES))
-OPERATOR_KEY = Setting[str | None]("ENGRAM_OPERATOR_KEY", None, parsers.parse_api_key, secret=True)
-OPERATOR_KEY_FILE = Setting[Path | None]("ENGRAM_OPERATOR_KEY_FILE", None, parsers.parse_path, is_path=True)
-METRICS_KEY = Setting[str | None]("ENGRAM_METRICS_KEY", None, parsers.parse_api_key, secret=True)
-METRICS_KEY_FILE = Setting[Path | None]("ENGRAM_METRICS_KEY_FILE", None, parsers.parse_path, is_path=True)
-AUDIT = Setting("ENGRAM_AUDIT", "off", parsers.one_of_parser("off", "reads"))
-JWT_ISSUER = Setting[str | None]("ENGRAM_JWT_ISSUER", None, parsers.parse_text)
-JWT_AUDIENCE = Setting[str | None]("ENGRAM_JWT_AUDIENCE", None, parsers.parse_text)
-JWT_AUDIENCE_CLAIM = Setting("ENGRAM_JWT_AUDIENCE_CLAIM", "aud", parsers.parse_text)
-JWT_USER_CLAIM = Setting("ENGRAM_JWT_USER_CLAIM", "engram_user", parsers.parse_text)
+BIND_ADDR = Setting(
+    "ENGRAM_BIND_ADDR",
+    Address("127.0.0.1", 3000),
+    parsers.parse_bind_address,
+    group=Group.NODE,
+    description="The `host:port` on which HTTP is served. The host may be a name, or an IPv6 address in brackets. "
+    "Port 0 picks a free port; in a cluster that requires `ENGRAM_ADVERTISE_ADDR`.",
+)
+DATA_DIR = Setting(
+    "ENGRAM_DATA_DIR",
+    Path("./data"),
+    parsers.parse_path,
+    is_path=True,
+    group=Group.NODE,
+    description="The folder for all of the node's data.",
+)
+LOG_PATH = Setting[Path | None](
+    "RAFT_DB_PATH",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.NODE,
+    default_text="`raft/engram.db` in the data folder",
+    description="The file of the log. It is the one file that must not be lost: everything else can be rebuilt from "
+    "it.",
+)
+LANCE_URI = Setting[str | None](
+    "LANCE_DB_PATH",
+    None,
+    parsers.parse_lance_uri,
+    old_name="LANCEDB_PATH",
+    is_path=True,
+    group=Group.NODE,
+    default_text="`lancedb` in the data folder",
+    description="The location of the [long-term store](operations.md#the-long-term-store): a folder, or a LanceDB URI "
+    f"with one of the schemes {_LANCE_SCHEMES}. Outside the data folder each node writes to its own table, "
+    "`memories_{store id}`, so nodes can share a location. Delete the table yourself when you retire its "
+    "node.",
+)
+FRONTENDS = Setting[int | None](
+    "ENGRAM_FRONTS",
+    None,
+    parsers.parse_frontend_count,
+    group=Group.NODE,
+    default_text="`auto`",
+    description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
+    "than one core](operations.md#more-than-one-core). `auto` starts them when several clients keep the "
+    "node busy: one per core, but at most 8 and at most one per 512 MB of memory, and none on a single "
+    "core.",
+)
+UMASK = Setting(
+    "ENGRAM_UMASK",
+    0o077,
+    parsers.parse_umask,
+    group=Group.NODE,
+    default_text="`077`",
+    description="The octal umask for new files and folders in the data folder. `077` keeps them private to the node's "
+    "user; `027` lets its group read them.",
+)
+DISK_RESERVE_MB = Setting[int | None](
+    "ENGRAM_DISK_RESERVE_MB",
+    None,
+    parsers.integer_parser(0, 1_000_000),
+    group=Group.NODE,
+    default_text="`256`, or a twentieth of the disk if that is less",
+    description="With less free space than this on the data folder's disk, writes are refused with 507. Reading and "
+    "deleting continue. 0 turns the check off.",
+)
+WRITE_TIMEOUT_MS = Setting(
+    "ENGRAM_WRITE_TIMEOUT_MS",
+    5000,
+    parsers.integer_parser(1, 600_000),
+    group=Group.NODE,
+    description="How long a write may take before it is answered with 504, which means that its outcome is unknown.",
+)
+SNAPSHOT_LOG_THRESHOLD = Setting(
+    "SNAPSHOT_LOG_THRESHOLD",
+    1000,
+    parsers.integer_parser(1, 2**31 - 1),
+    group=Group.NODE,
+    description="How many log entries are applied after a snapshot before the next one is taken.",
+)
+VERIFY_HOUR = Setting[int | None](
+    "ENGRAM_VERIFY_HOUR",
+    3,
+    parsers.parse_hour,
+    group=Group.NODE,
+    description="The hour in UTC at which the node [verifies its data](reliability.md#on-a-running-node) each day. "
+    "With `off` it verifies only on request.",
+)
+
+AUTH = Setting[Literal["auto", "optional", "off"]](
+    "ENGRAM_AUTH",
+    "auto",
+    parsers.choice_parser(AUTH_MODES),
+    group=Group.SECURITY,
+    description="When requests need an [API key](security.md#keys).\n\n"
+    "* `auto`: required as soon as the first key exists.\n"
+    "* `optional`: requests without a key are still accepted. Use it while you distribute keys.\n"
+    "* `off`: never checked. Use it behind a proxy that authenticates clients.",
+)
+OPERATOR_KEY = Setting[str | None](
+    "ENGRAM_OPERATOR_KEY",
+    None,
+    parsers.parse_api_key,
+    secret=True,
+    group=Group.SECURITY,
+    description="An API key with every right, of at least 32 characters. It is not stored in the log. Use it to "
+    "create the first keys, and when all others are lost.",
+)
+OPERATOR_KEY_FILE = Setting[Path | None](
+    "ENGRAM_OPERATOR_KEY_FILE",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.SECURITY,
+    description="A file that holds the operator key, in place of `ENGRAM_OPERATOR_KEY`. It is read again when it "
+    "changes.",
+)
+METRICS_KEY = Setting[str | None](
+    "ENGRAM_METRICS_KEY",
+    None,
+    parsers.parse_api_key,
+    secret=True,
+    group=Group.SECURITY,
+    description="An API key of at least 32 characters that can only read `/metrics`, [for "
+    "Prometheus](security.md#keys-of-prometheus-and-of-jobs). Setting it does not make the node require "
+    "keys.",
+)
+METRICS_KEY_FILE = Setting[Path | None](
+    "ENGRAM_METRICS_KEY_FILE",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.SECURITY,
+    description="A file that holds the metrics key, in place of `ENGRAM_METRICS_KEY`. It is read again when it "
+    "changes.",
+)
+AUDIT = Setting(
+    "ENGRAM_AUDIT",
+    "off",
+    parsers.one_of_parser("off", "reads"),
+    group=Group.SECURITY,
+    description="With `reads`, the node records who reads memory in an [audit log](security.md#who-read-what).",
+)
+TLS_ADDR = Setting[Address | None](
+    "ENGRAM_TLS_ADDR",
+    None,
+    parsers.parse_bind_address,
+    group=Group.SECURITY,
+    description="The `host:port` on which [HTTPS](security.md#tls-for-clients) is served, in addition to "
+    "`ENGRAM_BIND_ADDR`. Requires `ENGRAM_TLS_CERT` and `ENGRAM_TLS_KEY`.",
+)
+TLS_CERT = Setting[Path | None](
+    "ENGRAM_TLS_CERT",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.SECURITY,
+    description="A PEM file with the certificate for HTTPS, followed by those of its issuers.",
+)
+TLS_KEY = Setting[Path | None](
+    "ENGRAM_TLS_KEY",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.SECURITY,
+    description="A PEM file with the certificate's private key, without a password.",
+)
+HOSTS = Setting[frozenset[str]](
+    "ENGRAM_HOSTS",
+    frozenset(),
+    parsers.comma_list_parser(parsers.parse_host),
+    group=Group.SECURITY,
+    description="Further host names under which clients reach this node, separated by commas. They are compared with "
+    "a request's `Host` header.",
+)
+CORS_ORIGINS = Setting[frozenset[str]](
+    "ENGRAM_CORS_ORIGINS",
+    frozenset(),
+    parsers.comma_list_parser(parsers.parse_origin),
+    group=Group.SECURITY,
+    description="Origins whose pages may call the API from a browser, such as `https://app.example.com`, separated by "
+    "commas.",
+)
+JWT_ISSUER = Setting[str | None](
+    "ENGRAM_JWT_ISSUER",
+    None,
+    parsers.parse_text,
+    group=Group.SECURITY,
+    description="The `iss` claim of the [tokens of your own issuer](security.md#tokens-of-your-own-issuer) that the "
+    "node accepts. Requires `ENGRAM_JWT_AUDIENCE` and `ENGRAM_JWT_KEYS`.",
+)
+JWT_AUDIENCE = Setting[str | None](
+    "ENGRAM_JWT_AUDIENCE",
+    None,
+    parsers.parse_text,
+    group=Group.SECURITY,
+    description="The audience that a token must name. With several, separated by commas, one of them is enough.",
+)
+JWT_KEYS = Setting[Path | str | None](
+    "ENGRAM_JWT_KEYS",
+    None,
+    parsers.parse_jwks_location,
+    is_path=True,
+    group=Group.SECURITY,
+    description="The issuer's public keys (JWKS): a file or an `https` URL.",
+)
+JWT_AUDIENCE_CLAIM = Setting(
+    "ENGRAM_JWT_AUDIENCE_CLAIM",
+    "aud",
+    parsers.parse_text,
+    group=Group.SECURITY,
+    description="The claim that holds a token's audience.",
+)
+JWT_USER_CLAIM = Setting(
+    "ENGRAM_JWT_USER_CLAIM",
+    "engram_user",
+    parsers.parse_text,
+    group=Group.SECURITY,
+    description="The claim that names the user whose sessions a token may access, such as `sub`, `oid` or `email`. "
+    "Once this is set, tokens without the claim are refused.",
+)
 JWT_RIGHTS = Setting[frozenset[str]](
     "ENGRAM_JWT_RIGHTS",
     frozenset(),
     parsers.comma_list_parser(parsers.one_of_parser("read", "write", "forget", "tenant")),
+    group=Group.SECURITY,
+    description="The rights of a token that names none: any of `read`, `write`, `forget` and `tenant`, separated by "
+    "commas.",
 )
-JWT_KEYS = Setting[Path | str | None]("ENGRAM_JWT_KEYS", None, parsers.parse_jwks_location, is_path=True)
-HOSTS = Setting[frozenset[str]]("ENGRAM_HOSTS", frozenset(), parsers.comma_list_parser(parsers.parse_host))
-CORS_ORIGINS = Setting[frozenset[str]](
-    "ENGRAM_CORS_ORIGINS", frozenset(), parsers.comma_list_parser(parsers.parse_origin)
+
+SHORT_TERM_COUNT = Setting(
+    "SHORT_TERM_COUNT",
+    20,
+    parsers.integer_parser(1, 100_000),
+    group=Group.MEMORY,
+    description="How many of the latest messages form the conversation section of a context.",
+)
+SESSION_DAYS = Setting(
+    "ENGRAM_SESSION_DAYS",
+    0,
+    parsers.integer_parser(0, 36_500),
+    group=Group.MEMORY,
+    description="A session is [forgotten](users.md#keep-sessions-for-a-time) after this many days without a write. 0 "
+    "keeps sessions for ever.",
+)
+HISTORY_DAYS = Setting[int | None](
+    "ENGRAM_HISTORY_DAYS",
+    None,
+    parsers.integer_parser(1, 36_500),
+    group=Group.MEMORY,
+    description="History older than this many days is [reduced to what the current memory "
+    "needs](moving-data.md#keep-less-history). If unset, all history is kept.",
+)
+RECORD_HISTORY_DAYS = Setting(
+    "ENGRAM_RECORD_HISTORY_DAYS",
+    30,
+    parsers.integer_parser(0, 36_500),
+    group=Group.MEMORY,
+    description="For how many days earlier versions of documents are kept. 0 keeps them for ever.",
+)
+RECALLS = Setting(
+    "ENGRAM_RECALLS",
+    1000,
+    parsers.integer_parser(0, 100_000),
+    group=Group.MEMORY,
+    description="How many recent context and search requests are kept in RAM for inspection in the "
+    "[console](console.md). The query and its options are kept, not the response. 0 keeps none.",
+)
+RECALL_CACHE_MB = Setting(
+    "ENGRAM_RECALL_CACHE_MB",
+    128,
+    parsers.integer_parser(1, 1_048_576),
+    group=Group.MEMORY,
+    description="RAM for the search indexes of the sessions in use.",
+)
+REDIS_URL = Setting[str | None](
+    "REDIS_URL",
+    None,
+    parsers.parse_redis_url,
+    secret=True,
+    group=Group.MEMORY,
+    description="Also keep recent messages and facts [in Redis](operations.md#short-term-memory-in-redis): "
+    "`redis://[user:password@]host:port/database`, or `rediss://` for TLS. If unset, the node's own store "
+    "serves them.",
+)
+
+EMBEDDER = Setting[EmbedderChoice](
+    "EMBEDDER",
+    "auto",
+    parsers.choice_parser(EMBEDDERS),
+    group=Group.SEARCH,
+    description="The [embedder](models.md), which turns texts into vectors for search.\n\n"
+    "* `auto`: `minilm` if `ENGRAM_EMBEDDER_MODEL` is set, else `openai` if `OPENAI_API_KEY` or "
+    "`OPENAI_BASE_URL` is set, else `builtin`.\n"
+    "* `builtin`: ships with engram and needs no download.\n"
+    "* `minilm`: a pretrained model for English that runs in the node.\n"
+    "* `multilingual`: a pretrained model for some 50 languages that runs in the node.\n"
+    "* `openai`: OpenAI, or any server with its API.",
+)
+EMBEDDER_MODEL = Setting[str | None](
+    "ENGRAM_EMBEDDER_MODEL",
+    None,
+    parsers.parse_text,
+    is_path=True,
+    group=Group.SEARCH,
+    description="For `minilm` and `multilingual`: [another pretrained model](models.md#use-another-pretrained-model). "
+    "Give its folder, or its name on huggingface.co, such as `intfloat/e5-small-v2`. `name@revision` "
+    "selects a branch, tag or commit.",
+)
+RERANKER = Setting[str | None](
+    "RERANKER",
+    None,
+    parsers.parse_model_name,
+    is_path=True,
+    group=Group.SEARCH,
+    default_text="`off`",
+    description="A [model that reorders](models.md#rerank-the-best-hits) the first ten hits of each search and "
+    "context: `minilm`, or the name or folder of another cross-encoder.",
+)
+OPENAI_API_KEY = Setting[str | None](
+    "OPENAI_API_KEY",
+    None,
+    parsers.parse_header_value,
+    secret=True,
+    group=Group.SEARCH,
+    description="The API key for OpenAI, or for the server at `OPENAI_BASE_URL`.",
+)
+OPENAI_BASE_URL = Setting[str | None](
+    "OPENAI_BASE_URL",
+    None,
+    parsers.url_parser("http", "https"),
+    secret=True,
+    group=Group.SEARCH,
+    description="The URL of a [model server](models.md#use-a-model-server) with OpenAI's API. It works with or "
+    "without a key. A server on this machine is reached without `http_proxy`. Redirects to another host "
+    "are not followed.",
+)
+EMBEDDING_MODEL = Setting(
+    "EMBEDDING_MODEL",
+    "text-embedding-3-small",
+    parsers.parse_text,
+    group=Group.SEARCH,
+    description="For `openai`: the name of the embedding model.",
+)
+EMBEDDING_DIMENSION = Setting[int | None](
+    "EMBEDDING_DIMENSION",
+    None,
+    parsers.integer_parser(1, 65536),
+    group=Group.SEARCH,
+    default_text="that of the model",
+    description="The dimension of the vectors: 256 for `builtin`, 384 for `minilm` and `multilingual`. Set it for a "
+    "server's model other than OpenAI's own.",
+)
+EMBEDDING_QUERY_PREFIX = Setting[str | None](
+    "EMBEDDING_QUERY_PREFIX",
+    None,
+    parsers.parse_text,
+    group=Group.SEARCH,
+    description="For `openai`, else for `ENGRAM_EMBEDDER_MODEL`: the text that the model expects before a query, such "
+    "as `query:` for e5. A space is added after it.",
+)
+EMBEDDING_TEXT_PREFIX = Setting[str | None](
+    "EMBEDDING_TEXT_PREFIX",
+    None,
+    parsers.parse_text,
+    group=Group.SEARCH,
+    description="The text that the model expects before a stored text, such as `passage:`. Changing either prefix "
+    "counts as [changing the model](models.md#change-the-embedder).",
+)
+EMBEDDING_CHUNK_BYTES = Setting[int | None](
+    "EMBEDDING_CHUNK_BYTES",
+    None,
+    parsers.integer_parser(100, 32_768),
+    group=Group.SEARCH,
+    default_text="`2000`, or less if the server reads less",
+    description="For `openai`: a longer message gets one vector for each chunk of this many bytes.",
+)
+EMBEDDING_MAX_CONCURRENCY = Setting(
+    "EMBEDDING_MAX_CONCURRENCY",
+    10,
+    parsers.integer_parser(1, 1000),
+    group=Group.SEARCH,
+    description="The maximum number of concurrent requests to an embedding server.",
+)
+MPSC_CHANNEL_SIZE = Setting(
+    "MPSC_CHANNEL_SIZE",
+    1000,
+    parsers.integer_parser(1, 100_000),
+    group=Group.SEARCH,
+    description="The maximum number of messages in one pass of the embedding worker.",
 )
 EMBEDDER_HOSTS = Setting[frozenset[str]](
-    "ENGRAM_EMBEDDER_HOSTS", frozenset(), parsers.comma_list_parser(parsers.parse_host_and_port)
+    "ENGRAM_EMBEDDER_HOSTS",
+    frozenset(),
+    parsers.comma_list_parser(parsers.parse_host_and_port),
+    group=Group.SEARCH,
+    description="Embedding servers that a request to [re-embed](operations.md#another-embedding-model) may name, as "
+    "`host` or `host:port`, separated by commas. This machine and the server at `OPENAI_BASE_URL` are "
+    "always allowed.",
 )
-UMASK = Setting("ENGRAM_UMASK", 0o077, parsers.parse_umask)
-DISK_RESERVE_MB = Setting[int | None]("ENGRAM_DISK_RESERVE_MB", None, parsers.integer_parser(0, 1_000_000))
-REPLACE_LOST_DISKS = Setting("ENGRAM_REPLACE_LOST_DISKS", True, parsers.choice_parser(BOOLEAN_VALUES))  # noqa: FBT003 - a default
-HEARTBEAT_MS = Setting("ENGRAM_HEARTBEAT_MS", 100, parsers.integer_parser(1, 60_000))
-ELECTION_MS = Setting("ENGRAM_ELECTION_MS", 300, parsers.integer_parser(2, 600_000))
-WRITE_TIMEOUT_MS = Setting("ENGRAM_WRITE_TIMEOUT_MS", 5000, parsers.integer_parser(1, 600_000))
-SUMMARIZER = Setting[SummarizerChoice]("SUMMARIZER", "extractive", parsers.choice_parser(SUMMARIZERS))
-SUMMARIZER_MODEL = Setting("SUMMARIZER_MODEL", "gpt-4o-mini", parsers.parse_text)
-SUMMARIZER_BASE_URL = Setting[str | None]("SUMMARIZER_BASE_URL", None, parsers.url_parser("http", "https"), secret=True)
-SUMMARIZER_API_KEY = Setting[str | None]("SUMMARIZER_API_KEY", None, parsers.parse_header_value, secret=True)
-CONSOLIDATION_THRESHOLD = Setting("CONSOLIDATION_THRESHOLD", 50, parsers.integer_parser(2, 100_000))
-CONSOLIDATION_TARGET_WINDOW = Setting("CONSOLIDATION_TARGET_WINDOW", 20, parsers.integer_parser(1, 100_000))
-CONSOLIDATION_MAX_WORKERS = Setting("CONSOLIDATION_MAX_WORKERS", 2, parsers.integer_parser(1, 1000))
-CONSOLIDATION_CHANNEL_SIZE = Setting("CONSOLIDATION_CHANNEL_SIZE", 100, parsers.integer_parser(1, 100_000))
-KNOWLEDGE_EXTRACTOR = Setting("KNOWLEDGE_EXTRACTOR", "rules", parsers.one_of_parser("rules", "mock", "openai", "off"))
-KNOWLEDGE_MAX_WORKERS = Setting("KNOWLEDGE_MAX_WORKERS", 4, parsers.integer_parser(1, 1000))
-KNOWLEDGE_MODEL = Setting[str | None]("KNOWLEDGE_MODEL", None, parsers.parse_text)
-KNOWLEDGE_BASE_URL = Setting[str | None]("KNOWLEDGE_BASE_URL", None, parsers.url_parser("http", "https"), secret=True)
-KNOWLEDGE_API_KEY = Setting[str | None]("KNOWLEDGE_API_KEY", None, parsers.parse_header_value, secret=True)
-KNOWLEDGE_TOKENS_PER_DAY = Setting("KNOWLEDGE_TOKENS_PER_DAY", 2_000_000, parsers.integer_parser(1, 10**12))
-KNOWLEDGE_DELAY_S = Setting("KNOWLEDGE_DELAY_S", 60, parsers.integer_parser(0, 86_400))
-KNOWLEDGE_CHECK = Setting("KNOWLEDGE_CHECK", True, parsers.choice_parser(BOOLEAN_VALUES))  # noqa: FBT003 - a default
-KNOWLEDGE_CHANNEL_SIZE = Setting("KNOWLEDGE_CHANNEL_SIZE", 500, parsers.integer_parser(1, 100_000), used=False)
+
+SUMMARIZER = Setting[SummarizerChoice](
+    "SUMMARIZER",
+    "extractive",
+    parsers.choice_parser(SUMMARIZERS),
+    group=Group.SUMMARIES,
+    description="What writes the [summaries](recall.md#summaries) of long sessions.\n\n"
+    "* `extractive`: selects sentences from the messages, without a model.\n"
+    "* `openai`: a [chat model](models.md#use-a-chat-model). Requires an API key or a base URL.\n"
+    "* `mock`: a stand-in for tests.\n"
+    "* `off`: nothing is summarized.",
+)
+SUMMARIZER_MODEL = Setting(
+    "SUMMARIZER_MODEL",
+    "gpt-4o-mini",
+    parsers.parse_text,
+    group=Group.SUMMARIES,
+    description="For `openai`: the name of the chat model.",
+)
+SUMMARIZER_BASE_URL = Setting[str | None](
+    "SUMMARIZER_BASE_URL",
+    None,
+    parsers.url_parser("http", "https"),
+    secret=True,
+    group=Group.SUMMARIES,
+    default_text="`OPENAI_BASE_URL`",
+    description="For `openai`: a separate server for summaries. It never receives `OPENAI_API_KEY`, and has no effect "
+    "on `EMBEDDER=auto`.",
+)
+SUMMARIZER_API_KEY = Setting[str | None](
+    "SUMMARIZER_API_KEY",
+    None,
+    parsers.parse_header_value,
+    secret=True,
+    group=Group.SUMMARIES,
+    default_text="`OPENAI_API_KEY`, or none if `SUMMARIZER_BASE_URL` is set",
+    description="The API key for summaries.",
+)
+CONSOLIDATION_THRESHOLD = Setting(
+    "CONSOLIDATION_THRESHOLD",
+    50,
+    parsers.integer_parser(2, 100_000),
+    group=Group.SUMMARIES,
+    description="A session is summarized when it has more than this many messages that no summary covers.",
+)
+CONSOLIDATION_TARGET_WINDOW = Setting(
+    "CONSOLIDATION_TARGET_WINDOW",
+    20,
+    parsers.integer_parser(1, 100_000),
+    group=Group.SUMMARIES,
+    description="How many of the latest messages are left unsummarized. Must be below `CONSOLIDATION_THRESHOLD`.",
+)
+CONSOLIDATION_MAX_WORKERS = Setting(
+    "CONSOLIDATION_MAX_WORKERS",
+    2,
+    parsers.integer_parser(1, 1000),
+    group=Group.SUMMARIES,
+    description="The maximum number of concurrent requests for summaries.",
+)
+CONSOLIDATION_CHANNEL_SIZE = Setting(
+    "CONSOLIDATION_CHANNEL_SIZE",
+    100,
+    parsers.integer_parser(1, 100_000),
+    group=Group.SUMMARIES,
+    description="The maximum number of sessions in one pass of the summary worker, and of sessions that wait for a "
+    "requested summary.",
+)
+
+KNOWLEDGE_EXTRACTOR = Setting(
+    "KNOWLEDGE_EXTRACTOR",
+    "rules",
+    parsers.one_of_parser("rules", "mock", "openai", "off"),
+    group=Group.LEARNING,
+    description="What is extracted from messages.\n\n"
+    "* `rules`: [statements](knowledge.md) that users make about themselves and others, found without a "
+    "model. `mock` is another name for it.\n"
+    "* `openai`: the same, and a chat model writes [notes](learning.md) about each user. Without an API "
+    "key or a base URL, the node warns and writes no notes.\n"
+    "* `off`: nothing. Only the statements that clients write are kept.",
+)
+KNOWLEDGE_MODEL = Setting[str | None](
+    "KNOWLEDGE_MODEL",
+    None,
+    parsers.parse_text,
+    group=Group.LEARNING,
+    default_text="`SUMMARIZER_MODEL`",
+    description="The name of the chat model that writes notes.",
+)
+KNOWLEDGE_BASE_URL = Setting[str | None](
+    "KNOWLEDGE_BASE_URL",
+    None,
+    parsers.url_parser("http", "https"),
+    secret=True,
+    group=Group.LEARNING,
+    default_text="`OPENAI_BASE_URL`",
+    description="A separate server for notes. It never receives `OPENAI_API_KEY`, and has no effect on "
+    "`EMBEDDER=auto`.",
+)
+KNOWLEDGE_API_KEY = Setting[str | None](
+    "KNOWLEDGE_API_KEY",
+    None,
+    parsers.parse_header_value,
+    secret=True,
+    group=Group.LEARNING,
+    default_text="`OPENAI_API_KEY`, or none if `KNOWLEDGE_BASE_URL` is set",
+    description="The API key for notes.",
+)
+KNOWLEDGE_TOKENS_PER_DAY = Setting(
+    "KNOWLEDGE_TOKENS_PER_DAY",
+    2_000_000,
+    parsers.integer_parser(1, 10**12),
+    group=Group.LEARNING,
+    description="The chat model's daily token budget for each tenant.",
+)
+KNOWLEDGE_DELAY_S = Setting(
+    "KNOWLEDGE_DELAY_S",
+    60,
+    parsers.integer_parser(0, 86_400),
+    group=Group.LEARNING,
+    description="The model reads a session once it has had no new message for this many seconds. A shorter delay "
+    "means more calls.",
+)
+KNOWLEDGE_MAX_WORKERS = Setting(
+    "KNOWLEDGE_MAX_WORKERS",
+    4,
+    parsers.integer_parser(1, 1000),
+    group=Group.LEARNING,
+    description="The maximum number of concurrent requests for notes, each for a different user. Use 1 for a model on "
+    "the same machine.",
+)
+KNOWLEDGE_CHECK = Setting(
+    "KNOWLEDGE_CHECK",
+    True,  # noqa: FBT003 - a default
+    parsers.choice_parser(BOOLEAN_VALUES),
+    group=Group.LEARNING,
+    default_text="`on`",
+    description="With `off`, notes go into contexts even if the model has not passed [its "
+    "check](learning.md#the-check-of-a-model).",
+)
+KNOWLEDGE_CHANNEL_SIZE = Setting(
+    "KNOWLEDGE_CHANNEL_SIZE",
+    500,
+    parsers.integer_parser(1, 100_000),
+    used=False,
+    group=Group.LEARNING,
+    description="Has no effect in this version. The node checks the value and warns.",
+)
+
+NODE_ID = Setting[int | None](
+    "NODE_ID",
+    None,
+    parsers.integer_parser(1, 2**63 - 1),
+    group=Group.CLUSTER,
+    description="This node's number. Setting it makes the node a member of a [cluster](cluster.md), or a candidate "
+    "that waits to be added. It must be unique in the cluster, and stay the same for as long as the node "
+    "keeps its log. Without it the node runs standalone, and warns about cluster addresses and "
+    "certificates that are set.",
+)
+RAFT_ADDR = Setting[Address | None](
+    "RAFT_ADDR",
+    None,
+    parsers.parse_peer_address,
+    group=Group.CLUSTER,
+    description="The `host:port` on which the node listens for other nodes (gRPC). Required with `NODE_ID`. Without "
+    "`RAFT_TLS`, anyone who reaches this port is trusted. `0.0.0.0` also listens on IPv6, so a firewall "
+    "must close the port for both.",
+)
+RAFT_ADVERTISE_ADDR = Setting[Address | None](
+    "RAFT_ADVERTISE_ADDR",
+    None,
+    parsers.parse_peer_address,
+    group=Group.CLUSTER,
+    default_text="`RAFT_ADDR`",
+    description="The `host:port` at which other nodes reach this one. Required if `RAFT_ADDR` binds all interfaces.",
+)
+CLUSTER_PEERS = Setting[dict[int, Address]](
+    "CLUSTER_PEERS",
+    {},
+    parsers.parse_peers,
+    group=Group.CLUSTER,
+    description="The nodes that form the cluster, as `id:host:port,...` with the addresses that they advertise. It "
+    "can be the same on all nodes. Later, a member that is not at its recorded address is looked for "
+    "here, which is needed when all nodes move at once.",
+)
+ADVERTISE_ADDR = Setting[Address | None](
+    "ENGRAM_ADVERTISE_ADDR",
+    None,
+    parsers.parse_peer_address,
+    group=Group.CLUSTER,
+    default_text="this node's entry in `CLUSTER_HTTP_PEERS`, else `ENGRAM_BIND_ADDR`",
+    description="The `host:port` at which clients reach this node, and to which they are redirected while it leads. "
+    "If the default would be an address that binds all interfaces, the host of `RAFT_ADVERTISE_ADDR` is "
+    "used with its port.",
+)
+CLUSTER_HTTP_PEERS = Setting[dict[int, Address]](
+    "CLUSTER_HTTP_PEERS",
+    {},
+    parsers.parse_peers,
+    group=Group.CLUSTER,
+    description="Where clients reach the nodes, as `id:host:port,...`. It can be the same on all nodes. An address "
+    "that a node advertises itself takes precedence.",
+)
+RAFT_TLS_DIR = Setting[Path | None](
+    "RAFT_TLS_DIR",
+    None,
+    parsers.parse_path,
+    is_path=True,
+    group=Group.CLUSTER,
+    description="The folder with `ca.crt`, `node.crt` and `node.key` for [TLS between "
+    "nodes](security.md#tls-between-nodes), as `engram cluster certs` creates them.",
+)
+RAFT_TLS = Setting[RaftTls | None](
+    "RAFT_TLS",
+    None,
+    parsers.choice_parser(RAFT_TLS_MODES),
+    group=Group.CLUSTER,
+    default_text="`required` if `RAFT_TLS_DIR` is set, else `off`",
+    description="Whether connections between nodes use TLS.\n\n"
+    "* `required`: always.\n"
+    "* `both`: plain connections work, too. Use it while a cluster switches over.\n"
+    "* `off`: never.",
+)
+REPLACE_LOST_DISKS = Setting(
+    "ENGRAM_REPLACE_LOST_DISKS",
+    True,  # noqa: FBT003 - a default
+    parsers.choice_parser(BOOLEAN_VALUES),
+    group=Group.CLUSTER,
+    default_text="`on`",
+    description="With `on`, the leader automatically replaces a member that comes back with an empty disk. With "
+    "`off`, you do.",
+)
+HEARTBEAT_MS = Setting(
+    "ENGRAM_HEARTBEAT_MS",
+    100,
+    parsers.integer_parser(1, 60_000),
+    group=Group.CLUSTER,
+    description="The time between a leader's heartbeats.",
+)
+ELECTION_MS = Setting(
+    "ENGRAM_ELECTION_MS",
+    300,
+    parsers.integer_parser(2, 600_000),
+    group=Group.CLUSTER,
+    description="A node starts an election after hearing from no leader for a random time between this and twice "
+    "this. Must be at least twice `ENGRAM_HEARTBEAT_MS`.",
+)
+
+LOG_LEVEL = Setting[LogLevel](
+    "LOG_LEVEL",
+    "info",
+    parsers.parse_log_level,
+    old_name="RUST_LOG",
+    group=Group.LOGGING,
+    description="`off`, `error`, `warning`, `info` or `debug`. Libraries log only warnings and errors at any level. "
+    "Of directives such as `info,engram=debug`, the one for `engram` counts.",
+)
+LOG_FORMAT = Setting[LogFormat](
+    "LOG_FORMAT",
+    "pretty",
+    parsers.choice_parser(LOG_FORMATS),
+    group=Group.LOGGING,
+    description="`pretty` for reading, or `json` for one object per line on standard error. Errors in the settings "
+    "are always plain text.",
+)
+OTEL_ENDPOINT = Setting[str | None](
+    "OTEL_EXPORTER_OTLP_ENDPOINT",
+    None,
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="The `http://` or `https://` URL of a collector for [traces](operations.md#traces). Requires the "
+    "extra `otel`.",
+)
+OTEL_HEADERS = Setting[str | None](
+    "OTEL_EXPORTER_OTLP_HEADERS",
+    None,
+    parsers.parse_text,
+    secret=True,
+    group=Group.LOGGING,
+    description="Headers for the collector, as `name=value`, separated by commas.",
+)
+OTEL_PROTOCOL = Setting(
+    "OTEL_EXPORTER_OTLP_PROTOCOL",
+    "http/protobuf",
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="Only the default is supported. With another protocol the node warns and records no traces.",
+)
+OTEL_SERVICE = Setting(
+    "OTEL_SERVICE_NAME",
+    "engram",
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="The node's service name in traces.",
+)
+OTEL_EXPORTER = Setting(
+    "OTEL_TRACES_EXPORTER",
+    "otlp",
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="`none` turns traces off, regardless of the other settings.",
+)
+OTEL_SAMPLER = Setting(
+    "OTEL_TRACES_SAMPLER",
+    "parentbased_traceidratio",
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="`always_on`, `always_off` or `traceidratio`. With the prefix `parentbased_`, a request's "
+    "`traceparent` header decides for that request.",
+)
+OTEL_SAMPLE_RATIO = Setting(
+    "OTEL_TRACES_SAMPLER_ARG",
+    "1.0",
+    parsers.parse_text,
+    group=Group.LOGGING,
+    description="For `traceidratio`: the share of traces that are recorded, from 0 to 1.",
+)
 
 SETTINGS: Sequence[Setting[Any]] = [value for value in list(globals().values()) if isinstance(value, Setting)]
 """All of them, in the order above."""
