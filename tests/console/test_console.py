@@ -1,7 +1,6 @@
 """The console in a real browser, which looks at a real node: `make console`."""
 
 import json
-import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,17 +8,13 @@ import pytest
 
 pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
 
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from tests.console.looking import HOSTILE, call_api, open_screen, wait_until_idle
+from tests.console.looking import HOSTILE, call_api, check_looks, open_screen, wait_until_idle
 from tests.console.stories import import_stories
 from tests.server_process import ServerProcess, find_free_port
 
 PHONE = {"width": 390, "height": 844}
-WIDE = {"width": 1280, "height": 900}
-LOOKS = [("dark", PHONE), ("light", WIDE), *([("light", PHONE), ("dark", WIDE)] if os.environ.get("ALL_LOOKS") else [])]
-"""Each colour and each width once; with ALL_LOOKS=1 each colour in each width."""
 
 
 @pytest.fixture(scope="module")
@@ -63,13 +58,8 @@ OPEN_ALL = "for (const one of document.querySelectorAll('main details:not(.menu,
 def test_every_screen_renders_without_accessibility_violations(page: Page, name: str) -> None:
     open_screen(page, SCREENS[name])
     page.evaluate(OPEN_ALL)
-    for scheme, size in LOOKS:
-        page.emulate_media(color_scheme=scheme)
-        page.set_viewport_size(size)
-        report = Axe().run(page)
 
-        assert report.violations_count == 0, (scheme, size, report.generate_report())
-        assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], "it scrolls sideways"
+    check_looks(page, name.replace(" ", "-"))
     assert len(page.inner_text("main")) > 50
 
 
@@ -111,7 +101,7 @@ RELEASED = {
     "#/sessions/weekend/search?q=allergic&top=3": "I'm allergic to walnuts",
     "#/sessions/weekend/changes?kinds=facts": "Allergic to walnuts.",
     "#/recalls?session=new-year": "Somewhere like that hotel",
-    "#/node": "All is well",
+    "#/node": "Healthy",
     "#/cluster": "One node",
 }
 """Addresses of version 0.1.0: people have them in their notes."""
@@ -140,13 +130,28 @@ def test_an_endless_name_does_not_widen_a_phone(page: Page, node: ServerProcess)
         )
 
 
+def test_a_node_with_documents_alone_points_to_its_users(
+    browser: Browser, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    with (
+        ServerProcess(tmp_path_factory.mktemp("documents"), find_free_port(), {}) as node,
+        browser.new_context(base_url=node.url) as context,
+    ):
+        call_api(node, "PUT", "/documents/mem0.ann/k", {"value": {"data": "Plays the oboe"}, "user_id": "ann"})
+        page = open_screen(context.new_page(), "")
+        page.get_by_role("link", name="See the users").click()
+        page.locator("a.row", has_text="ann").click()
+
+        expect(page.get_by_role("list", name="Documents")).to_contain_text("Plays the oboe")
+
+
 def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
     open_screen(page, "#/recalls")
     page.get_by_label("X-Request-ID").fill("agent-43")
     page.keyboard.press("Enter")
     page.locator("a.recall", has_text="nuts").click()
 
-    expect(page.locator("h1")).to_contain_text("A first message of ann")
+    expect(page.locator("h1")).to_contain_text("Context for ann")
     expect(page.locator(".sheet")).to_contain_text("Allergic to walnuts.")
 
 
@@ -217,7 +222,7 @@ def test_live_shows_what_is_written_now(page: Page, node: ServerProcess) -> None
 def test_an_unreachable_node_is_reported_and_reconnected(page: Page) -> None:
     open_screen(page, "#/health")
     page.route("**/recalls?*", lambda route: route.abort())
-    page.locator("#nav").get_by_role("link", name="Recalls").click()
+    page.locator("#nav").get_by_role("link", name="Traces").click()
     expect(page.get_by_role("alert")).to_contain_text("The node does not answer")
     page.unroute("**/recalls?*")
 
@@ -247,9 +252,9 @@ def test_an_invalid_value_stays_in_its_field_with_the_error(page: Page) -> None:
 def test_a_link_to_nothing_leads_back_to_the_list(page: Page, fragment: str) -> None:
     open_screen(page, fragment)
     expect(page.locator("h1")).to_have_text("Nothing here")
-    page.get_by_role("link", name="All conversations", exact=True).click()
+    page.get_by_role("link", name="All sessions", exact=True).click()
 
-    expect(page.locator("h1")).to_have_text("Conversations")
+    expect(page.locator("h1")).to_have_text("Sessions")
 
 
 def test_a_node_with_keys_asks_for_one_and_keeps_the_login_until_it_is_ended(
@@ -263,12 +268,14 @@ def test_a_node_with_keys_asks_for_one_and_keeps_the_login_until_it_is_ended(
         page = context.new_page()
         page.goto("/#/live")
         page.goto("/#/sessions")
-        page.get_by_label("Key", exact=True).fill("x" * 32)
+        page.get_by_label("API key", exact=True).fill("x" * 32)
         page.keyboard.press("Enter")
         expect(page.get_by_role("alert")).to_contain_text("This key is not known here.")
-        page.get_by_label("Key", exact=True).fill(key)
+        page.get_by_label("API key", exact=True).fill(key)
         page.keyboard.press("Enter")
         expect(page.locator("main")).to_contain_text("Nothing is remembered yet")
+        expect(page.locator("main")).to_contain_text("engram demo")
+        check_looks(page, "empty")
         [cookie] = context.cookies()
         assert (cookie["httpOnly"], cookie["sameSite"]) == (True, "Strict")
         assert key not in json.dumps([cookie, page.evaluate("({ ...localStorage, ...sessionStorage })")])
@@ -279,7 +286,7 @@ def test_a_node_with_keys_asks_for_one_and_keeps_the_login_until_it_is_ended(
         expect(page.locator("h1")).to_have_text("Live")
 
         page.get_by_role("button", name="Log out").click()
-        expect(page.get_by_label("Key", exact=True)).to_be_visible()
+        expect(page.get_by_label("API key", exact=True)).to_be_visible()
         assert context.cookies() == []
 
 
@@ -296,7 +303,7 @@ def test_a_read_only_key_sees_no_write_controls(browser: Browser, tmp_path_facto
         created = context.request.post("/keys", data={"name": "reader", "rights": ["read"]}, headers=headers)
         page = context.new_page()
         page.goto("/#/users/ann")
-        page.get_by_label("Key", exact=True).fill(created.json()["key"])
+        page.get_by_label("API key", exact=True).fill(created.json()["key"])
         page.keyboard.press("Enter")
 
         expect(page.locator("h1")).to_have_text("ann")

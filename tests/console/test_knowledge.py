@@ -46,12 +46,12 @@ def test_a_future_statement_does_not_count_as_known(page: Page) -> None:
     open_screen(page, "#/users/ann")
 
     expect(page.locator(".statements li", has_text="the harbour")).to_contain_text("not before 1 Jan 2999")
-    expect(page.get_by_role("heading", name="Known now")).to_have_text("Known now 1")
+    expect(page.get_by_role("heading", name="Facts and statements")).to_have_text("Facts and statements 1")
 
 
 def test_a_conversation_shows_its_statements_with_their_past(page: Page) -> None:
     open_screen(page, "#/sessions/plan")
-    page.get_by_text("Statements of this conversation").click()
+    page.get_by_text("Statements of this session").click()
 
     expect(page.locator(".known .own")).to_have_text("Goes to: Bragalearned here, 2 May 2020")
     expect(page.locator(".statements > li", has_text="Goes to: Braga")).to_contain_text("before: Faro")
@@ -65,7 +65,7 @@ def test_a_statement_is_forgotten_however_often_it_was_made(page: Page, node: Se
         )
         state(node, "sessions/twice", relation="likes", object="tea", message_id=f"m{number}")
     open_screen(page, "#/sessions/twice")
-    page.get_by_text("Statements of this conversation").click()
+    page.get_by_text("Statements of this session").click()
     page.locator(".statements li").hover()
     page.get_by_role("button", name="Forget this: Likes: tea").click()
 
@@ -81,7 +81,7 @@ def test_a_person_with_many_statements_shows_the_latest_first(page: Page, node: 
     expect(page.locator(".statements")).to_contain_text("book 599")
     page.get_by_role("button", name="More").click()
 
-    expect(page.get_by_role("heading", name="Known now")).to_have_text("Known now 600")
+    expect(page.get_by_role("heading", name="Facts and statements")).to_have_text("Facts and statements 600")
     expect(page.locator(".statements p")).to_have_count(500)
 
 

@@ -79,7 +79,9 @@ def test_keys_alone_reach_a_conversation_a_comparison_and_each_screen(page: Page
     page.keyboard.press("?")
     expect(page.get_by_role("dialog")).to_be_visible()
     page.keyboard.press("Escape")
-    for key, title in (("p", "People"), ("r", "Recalls"), ("l", "Live"), ("h", "All is well"), ("c", "Conversations")):
+    for key, title in zip(
+        "utlhsprc", ["Users", "Traces", "Live", "Healthy", "Sessions", "Users", "Traces", "Sessions"], strict=True
+    ):
         page.keyboard.press("g")
         page.keyboard.press(key)
         expect(page.locator("h1")).to_have_text(title)
@@ -195,19 +197,21 @@ def test_a_message_a_conversation_and_a_person_are_forgotten(page: Page, node: S
     open_screen(page, "#/sessions/gone")
     page.locator(".message", has_text="text 1").hover()
     page.locator(".message", has_text="text 1").get_by_label("Details of this message").click()
-    page.get_by_role("button", name="Forget this message").click()
+    page.get_by_role("button", name="Forget: text 1").click()
+    page.get_by_role("dialog").get_by_role("button", name="Forget").click()
     expect(page.locator("main .message")).to_have_count(1)
-    page.get_by_label("More about this conversation").click()
+    page.get_by_label("More about this session").click()
     page.get_by_role("button", name="Forget …").click()
     page.get_by_role("button", name="Forget it").click()
-    expect(page.locator("h1")).to_have_text("Conversations")
+    expect(page.locator("h1")).to_have_text("Sessions")
 
     open_screen(page, "#/users/bob")
     everything = page.get_by_role("button", name="Forget everything")
     expect(everything).to_be_disabled()
     page.get_by_label("Type bob to forget everything").fill("bob")
     everything.click()
-    expect(page.locator("h1")).to_have_text("Nothing here")
+    expect(page.locator("#toast")).to_have_text("The user “\u2068bob\u2069” was forgotten.")
+    expect(page.locator("h1")).to_have_text("Users")
 
     assert call_api(node, "GET", "/sessions?user_id=bob")["sessions"] == []
 

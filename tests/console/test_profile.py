@@ -1,6 +1,5 @@
 """What a model has noted: on a person's page, in contexts, among the events, and on the health screen: `make console`."""
 
-import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -8,14 +7,11 @@ import pytest
 
 pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
 
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from tests.console.looking import HOSTILE, call_api, open_screen
+from tests.console.looking import HOSTILE, call_api, check_looks, open_screen
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess, find_free_port
-
-LOOKS = (("dark", 390), ("light", 1280))
 
 
 @pytest.fixture(scope="module")
@@ -38,18 +34,6 @@ def say(node: ServerProcess, user: str, *texts: str, year: int = 2020) -> None:
     messages = [{"role": "user", "content": text, "timestamp": f"{year}-05-01T12:00:00Z"} for text in texts]
     call_api(node, "POST", f"/sessions/{user}-{year}/messages", {"messages": messages, "session": {"user_id": user}})
     assert any(call_api(node, "POST", f"/users/{user}/learn")["pending_messages"] == 0 for _ in range(5))
-
-
-def check_looks(page: Page, name: str) -> None:
-    """Fail on an accessibility violation, on a phone or a desktop. With STEPS=FOLDER, take pictures."""
-    for scheme, width in LOOKS:
-        page.emulate_media(color_scheme=scheme)
-        page.set_viewport_size({"width": width, "height": 900})
-        report = Axe().run(page)
-        if folder := os.environ.get("STEPS"):
-            page.screenshot(path=f"{folder}/{name}-{width}.png", full_page=True)
-        assert report.violations_count == 0, (scheme, report.generate_report())
-        assert page.evaluate("document.documentElement.scrollWidth") <= width, "it scrolls sideways"
 
 
 def test_the_profile_has_the_current_notes_by_kind_as_text(page: Page) -> None:
@@ -142,6 +126,27 @@ def test_a_note_in_a_context_is_explained_and_links_to_its_message(page: Page) -
     section.get_by_role("link", name="said on").click()
 
     expect(page.locator(".message.here")).to_contain_text("walnuts")
+
+
+def test_a_note_is_corrected_and_forgotten_in_a_context(page: Page, node: ServerProcess) -> None:
+    say(node, "fay", "[work] I am a diver")
+    section = open_screen(page, "#/users/fay/context").locator("section.profile")
+    section.locator("summary").click()
+    section.get_by_role("button", name="Correct").click()
+    page.get_by_role("dialog").get_by_label("Text").fill("Works as a driver.")
+    page.get_by_role("button", name="Save").click()
+    section.locator("summary", has_text="Works as a driver.").click()
+    section.get_by_role("button", name="Forget").click()
+    page.get_by_role("dialog").get_by_role("button", name="Forget").click()
+
+    expect(section).to_have_count(0)
+    assert call_api(node, "GET", "/users/fay/notes")["notes"] == []
+
+
+def test_an_instruction_that_a_model_noted_is_listed_once(page: Page) -> None:
+    open_screen(page, "#/users/ann")
+
+    expect(page.get_by_role("list", name="Standing instructions")).to_have_count(1)
 
 
 def test_a_conversation_lists_the_notes_that_the_model_gets(page: Page) -> None:
@@ -240,7 +245,7 @@ def test_a_read_only_key_for_one_user_sees_notes_without_actions(
         key = context.request.post("/keys", data={"name": "r", "rights": ["read"], "user_id": "ann"}, headers=headers)
         page = context.new_page()
         page.goto("/#/users/ann")
-        page.get_by_label("Key", exact=True).fill(key.json()["key"])
+        page.get_by_label("API key", exact=True).fill(key.json()["key"])
         page.keyboard.press("Enter")
 
         expect(page.locator(".notes li")).to_contain_text("I am a baker")

@@ -85,7 +85,7 @@ def test_why_did_it_say_that_yesterday(page: Page) -> None:
 
 def test_what_was_left_out_and_why(page: Page) -> None:
     walk = Walk(page, "left")
-    walk.click(page.locator("#nav").get_by_role("link", name="Recalls"))
+    walk.click(page.locator("#nav").get_by_role("link", name="Traces"))
     walk.click(page.locator("main a.recall").first)
 
     expect(page.locator("main")).to_contain_text("of 250 tokens")

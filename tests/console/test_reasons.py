@@ -82,7 +82,7 @@ def test_a_recall_is_repeated_with_its_date(page: Page, node: ServerProcess) -> 
     [
         ("Which order had the cracked lid?", "To my home", r"next message, and may correct “.My order 88-20417"),
         ("Which order had the cracked lid?", "A new lid is on its way", r"answer to “.My order"),
-        ("Where did we leave off?", "My order", "may continue the previous conversation"),
+        ("Where did we leave off?", "My order", "may continue the previous session"),
         ("What did we talk about 4 days ago?", "My order", "at the time that the question names"),
     ],
 )

@@ -7,8 +7,8 @@ import aiohttp
 from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, render_declarations
 
-SIZE_MAX = 249_000
-"""The total size of all files. The first page load needs less than half of it."""
+SIZE_MAX = 285_000
+"""The total size of all files. The first page load needs about half of it."""
 
 
 async def test_each_file_is_served_with_a_strict_content_security_policy(http: aiohttp.ClientSession) -> None:

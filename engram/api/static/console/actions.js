@@ -3,20 +3,20 @@
 
 import { ApiError, request } from "./api.js";
 import { clearCache } from "./session_cache.js";
-import { h, setChildren } from "./dom.js";
+import { h, setChildren, showToast } from "./dom.js";
 import { icon } from "./icons.js";
 import { formatCount } from "./format.js";
 
 const UNDO_DELAY_S = 5;
 
 /** Clear the cache, and render the current screen again. */
-function reloadScreen() {
+export function reloadScreen() {
   clearCache();
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
 /** @param {unknown} error */
-function renderError(error) {
+export function renderError(error) {
   return h("span", { class: "warning", role: "alert" }, error instanceof ApiError ? error.message : String(error));
 }
 
@@ -26,9 +26,8 @@ function renderError(error) {
  * @param {string} title
  * @param {string} subject
  * @param {() => Promise<unknown>} action
- * @param {string} [label] Visible text for the button, where there is space for it.
  */
-function renderUndoableButton(title, subject, action, label = "") {
+function renderUndoableButton(title, subject, action) {
   const container = h("span", { class: "act may-forget" });
   const button = h(
     "button",
@@ -40,7 +39,6 @@ function renderUndoableButton(title, subject, action, label = "") {
       onclick: startCountdown,
     },
     icon("gone"),
-    label,
   );
   let timer = 0;
   function startCountdown() {
@@ -129,7 +127,7 @@ export function renderCorrectButton(path, note, kindLabels) {
 /**
  * Return a form that pins a new fact.
  *
- * @param {string[]} owner The path of a user, or of a conversation.
+ * @param {string[]} owner The path of a user, or of a session.
  */
 export function renderPinForm(owner) {
   const fact = h("input", {
@@ -160,21 +158,7 @@ export function renderPinForm(owner) {
 }
 
 /**
- * @param {string} session
- * @param {string} message
- */
-export function renderForgetMessageButton(session, message) {
-  const path = ["sessions", session, "messages", message];
-  return renderUndoableButton(
-    "Forget this message",
-    "for good",
-    () => request(path, { method: "DELETE" }),
-    "Forget this message",
-  );
-}
-
-/**
- * Return a button that deletes a conversation, after a confirmation dialog.
+ * Return a button that deletes a session, after a confirmation dialog.
  *
  * @param {import("./answers.d.ts").SessionView} session
  * @param {string} title
@@ -183,7 +167,7 @@ export function renderForgetConversationButton({ session_id: id, counts }, title
   const status = h("p", {});
   const dialog = h(
     "dialog",
-    { "aria-label": "Forget this conversation?" },
+    { "aria-label": "Forget this session?" },
     h("h2", {}, `Forget “${title}”?`),
     h(
       "p",
@@ -208,6 +192,7 @@ export function renderForgetConversationButton({ session_id: id, counts }, title
           clearCache();
           dialog.close();
           location.hash = "#/";
+          showToast("The session was forgotten.");
         },
       }, "Forget it"),
     ),
@@ -228,7 +213,7 @@ export function renderForgetConversationButton({ session_id: id, counts }, title
  */
 export function renderForgetUserForm(user, counts) {
   const amounts = [
-    formatCount(counts.sessions, "conversation"),
+    formatCount(counts.sessions, "session"),
     formatCount(counts.facts, "fact"),
     counts.documents ? formatCount(counts.documents, "document") : "",
   ];
@@ -254,7 +239,9 @@ export function renderForgetUserForm(user, counts) {
         button.disabled = true;
         try {
           await request(["users", user], { method: "DELETE" });
-          reloadScreen();
+          clearCache();
+          location.replace("#/users");
+          showToast(`The user “\u2068${user}\u2069” was forgotten.`);
         } catch (error) {
           setChildren(status, [renderError(error)]);
         }

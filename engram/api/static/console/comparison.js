@@ -34,7 +34,7 @@ export function renderComparison(route, context, otherContext, otherParameters) 
   const endLink = linkWithChanges(route, Object.fromEntries(otherParameters.map((name) => [name, null])));
   const field = createFieldFactory(route.query);
   const verdict = [
-    `${formatCount(ownKeys.size - removedCount, "piece")} in both. `,
+    `${formatCount(ownKeys.size - removedCount, "item")} in both. `,
     removedCount ? h("span", { class: "minus" }, `− ${formatNumber(removedCount)} only as asked`) : "",
     addedCount ? h("span", { class: "plus" }, `+ ${formatNumber(addedCount)} only ${description}`) : "",
   ];
@@ -84,7 +84,7 @@ export function renderComparison(route, context, otherContext, otherParameters) 
 function describeSetting(name, value) {
   const descriptions = /** @type {Record<string, string>} */ ({
     "other-budget": `with a budget of ${formatNumber(Number(value))}`,
-    "other-scope": { session: "with this conversation alone", agent: "with all of this agent" }[value] ??
+    "other-scope": { session: "with this session alone", agent: "with all of this agent" }[value] ??
       "with all of this user",
     "other-at": "at another moment",
     "other-q": `for “${value}”`,

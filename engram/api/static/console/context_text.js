@@ -2,6 +2,8 @@
 
 import { buildApiUrl, request } from "./api.js";
 import { copyToClipboard, h, setChildren, userText } from "./dom.js";
+import { findItemLoader } from "./editables.js";
+import { renderMemoryActions } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { explainItem, findCandidate, renderScores } from "./explanations.js";
@@ -51,8 +53,9 @@ export function splitContextText({ context: text, sections }) {
  * @param {Context} context
  * @param {string[]} path The API path.
  * @param {Parameters} parameters
+ * @param {string | null} user
  */
-export function renderContextText(context, path, parameters) {
+export function renderContextText(context, path, parameters, user) {
   const text = h("div", { class: "sheet", role: "group", "aria-label": "The text that the model gets" });
   const sections = splitContextText(context);
   let displayedText = context.context;
@@ -63,7 +66,9 @@ export function renderContextText(context, path, parameters) {
     }
     setChildren(
       text,
-      sections ? sections.map((section) => renderSection(context, section)) : [h("pre", {}, userText(displayedText))],
+      sections
+        ? sections.map((section) => renderSection(context, section, user))
+        : [h("pre", {}, userText(displayedText))],
     );
   }
   /** @param {string} format */
@@ -118,8 +123,9 @@ function formatModelInput({ system, messages }) {
 /**
  * @param {Context} context
  * @param {Section} section
+ * @param {string | null} user
  */
-function renderSection(context, { name, heading, pieces }) {
+function renderSection(context, { name, heading, pieces }, user) {
   let previousReason = "";
   return h(
     "section",
@@ -129,7 +135,7 @@ function renderSection(context, { name, heading, pieces }) {
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
       const isSame = short === previousReason; // a repeated reason is shown once
       previousReason = short;
-      return renderPiece(context, piece, isSame ? "" : short, full);
+      return renderPiece(context, piece, isSame ? "" : short, full, user);
     }),
   );
 }
@@ -139,9 +145,11 @@ function renderSection(context, { name, heading, pieces }) {
  * @param {Piece} piece
  * @param {string} short
  * @param {string} full
+ * @param {string | null} user
  */
-function renderPiece(context, { section, item, text }, short, full) {
-  const isMessage = section === "memories" || section === "conversation" || section === "profile";
+function renderPiece(context, { section, item, text }, short, full, user) {
+  const load = findItemLoader(section, item, user);
+  const isMessage = ["memories", "conversation", "wishes", "profile"].includes(section);
   const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
   const candidate = section === "memories" ? findCandidate(context, item) : undefined;
   const source = linkTo(
@@ -163,6 +171,7 @@ function renderPiece(context, { section, item, text }, short, full) {
         formatCount(item.tokens, "token"),
         section === "today" ? "" : [" · ", item.session_id ? h("a", { href: source }, timeText) : timeText],
       ),
+      load && renderMemoryActions(item.excerpt ?? "", load, item.role !== "tool"),
     ),
   );
 }

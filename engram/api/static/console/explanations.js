@@ -35,7 +35,7 @@ const LIFT_LABELS = {
   lexical: ["has the same words", "same words"],
   dense: ["means something similar", "same meaning"],
   asked: ["answers a question like this", "answers such a question"],
-  speaker: ["was said by the person asked about", "said by who is asked about"],
+  speaker: ["was said by the user asked about", "said by who is asked about"],
   when: ["mentions a time, as the question asks when", "mentions a time"],
   near: ["was said around the time asked about", "said around that time"],
   assistant: ["was said by the assistant", "said by the assistant"],
@@ -72,7 +72,10 @@ export function explainItem(context, section, item, position, count) {
         full: `A fact, kept since ${formatDate(item.timestamp)}. Facts come first, whatever is asked.`,
       };
     case "knowledge":
-      return { short: "true now", full: `True since ${formatDate(item.timestamp)}. What was true before is left out.` };
+      return {
+        short: "a current statement",
+        full: `True since ${formatDate(item.timestamp)}. What was true before is left out.`,
+      };
     case "profile":
       return {
         short: "noted about the user",
@@ -82,7 +85,7 @@ export function explainItem(context, section, item, position, count) {
       };
     case "wishes":
       return {
-        short: "a standing wish",
+        short: "a standing instruction",
         full: `The user asked on ${formatDate(item.timestamp)} that it always be so.`,
       };
     case "summaries":
@@ -140,7 +143,7 @@ function explainRelatedMemory(context, { reason, anchor: reference }) {
     case "follow_up":
       return { short: "what the user said next", full: `It is the user's next message, and may correct ${quote}` };
     case "ending":
-      return { short: "how that conversation ended", full: `It ends the conversation with ${quote}` };
+      return { short: "how that session ended", full: `It ends the session with ${quote}` };
     case "later":
       return {
         short: "said later, may change a match",
@@ -150,9 +153,8 @@ function explainRelatedMemory(context, { reason, anchor: reference }) {
       return { short: "from the time asked about", full: "It was said at the time that the question names." };
     case "previous_conversation":
       return {
-        short: "end of the previous conversation",
-        full:
-          "The question names hardly a subject, so it may continue the previous conversation, which ended with this.",
+        short: "end of the previous session",
+        full: "The question names hardly a subject, so it may continue the previous session, which ended with this.",
       };
     default:
       return undefined;

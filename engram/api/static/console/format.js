@@ -4,9 +4,9 @@
 export const SECTION_LABELS = {
   today: "date",
   core: "facts",
-  knowledge: "knowledge",
+  knowledge: "statements",
   profile: "profile",
-  wishes: "wishes",
+  wishes: "standing instructions",
   summaries: "summaries",
   memories: "memories",
   conversation: "conversation",
@@ -25,16 +25,16 @@ export function listFailedDependencies(dependencies) {
 
 /** @type {Record<string, string>} */
 export const EVENT_LABELS = {
-  SessionCreated: "session made",
+  SessionCreated: "session created",
   MessageAppended: "message",
   MessageEmbedded: "vectors",
   MessageDeleted: "message forgotten",
-  FactPinned: "remembered",
+  FactPinned: "fact",
   FactUnpinned: "fact forgotten",
   MessagesSummarized: "summary",
   SessionDeleted: "session forgotten",
   VisibilityChanged: "visibility",
-  WorkAbandoned: "work given up",
+  WorkAbandoned: "job abandoned",
   RecordPut: "document",
   RecordDeleted: "forgotten",
   SessionExpired: "session expired",

@@ -3,6 +3,8 @@
 import { renderForgetButton, renderPinForm } from "./actions.js";
 import { request } from "./api.js";
 import { h, setChildren, userText } from "./dom.js";
+import { findItemLoader } from "./editables.js";
+import { renderCorrectIcon } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { buildKnowledgeRows } from "./statements.js";
@@ -26,9 +28,9 @@ export async function renderKnowledgePanel(session, message, signal) {
     h("h2", {}, message ? `Known on ${formatDayAndTime(message.timestamp)}` : "Known now"),
     facts.length
       ? h("ul", { class: "known" }, ...facts.map((fact) => renderFactRow(session, fact, !message)))
-      : h("p", { class: "empty" }, message ? "No fact yet." : "No fact yet. An agent keeps one, or you do:"),
+      : h("p", { class: "empty" }, "No fact yet."),
     message ? "" : renderPinForm(["sessions", id]),
-    renderLazyList("Statements of this conversation", "statements", () => loadStatementRows(id, message)),
+    renderLazyList("Statements of this session", "statements", () => loadStatementRows(id, message)),
     session.counts.summaries
       ? renderLazyList("Summaries of older messages", "", () => loadSummaryRows(id, message))
       : "",
@@ -65,16 +67,18 @@ function renderFactRow(session, fact, isNow) {
     : isOwn
     ? `learned here, ${since}`
     : sessionId
-    ? h("a", { href: linkTo(owner, { at: index }) }, `${since}, in another conversation`)
+    ? h("a", { href: linkTo(owner, { at: index }) }, `${since}, in another session`)
     : h("a", { href: linkTo(owner) }, `since ${since}, known of `, userText(session.user_id));
   const plain = (excerpt ?? "").replace(/ \(since [\d-]+\)$/, ""); // the date is shown below it
   const text = isStated ? plain.charAt(0).toUpperCase() + plain.slice(1) : excerpt ?? "";
+  const load = isNow && !isStated && findItemLoader(section, fact, session.user_id);
   return h(
     "li",
     { class: isOwn ? "own" : null },
     icon("fact"),
     h("span", {}, userText(text), h("small", {}, source)),
-    isNow && !isStated ? renderForgetButton([[...owner, isNote ? "notes" : "core-memory", id]], text) : "",
+    load ? renderCorrectIcon(text, load) : "",
+    load ? renderForgetButton([[...owner, isNote ? "notes" : "core-memory", id]], text) : "",
   );
 }
 
@@ -101,7 +105,7 @@ async function loadStatementRows(id, message) {
   const parameters = { as_of: message?.index, history: true };
   const { edges } = /** @type {KnowledgeView} */ (await request(["sessions", id, "knowledge"], { parameters }));
   const rows = buildKnowledgeRows(["sessions", id], [], edges, message ? Date.now() : Infinity).slice(0, 200);
-  return rows.length ? rows.map((row) => row.render()) : [h("li", { class: "empty" }, "Nothing is stated.")];
+  return rows.length ? rows.map((row) => row.render()) : [h("li", { class: "empty" }, "No statements.")];
 }
 
 /**

@@ -1,6 +1,8 @@
-// Renders messages: users in bubbles, agents as plain text, and each tool call together with its result.
+// Renders messages: users in bubbles, agents without, and each tool call together with its result.
 
-import { renderForgetMessageButton } from "./actions.js";
+import { loadMessage } from "./editables.js";
+import { renderMarkdown } from "./markdown.js";
+import { renderMemoryActions } from "./memory_dialog.js";
 import { renderAvatar } from "./session_cache.js";
 import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
@@ -113,7 +115,7 @@ function renderMessage(session, message, messages, position) {
         : "",
       renderMessageMenu(session, message),
     ),
-    h("div", { class: "text" }, userText(message.content || "(no text)")),
+    renderMarkdown(message.content || "(no text)"),
     ...callRows,
   );
 }
@@ -134,7 +136,10 @@ function renderMessageMenu(session, message) {
  * @param {SessionView} session
  * @param {MessageView} message
  */
-function renderMessageDetails(session, { id, timestamp, created_at, index, tokens, embedding, metadata, data }) {
+function renderMessageDetails(
+  session,
+  { id, content, timestamp, created_at, index, tokens, embedding, metadata, data },
+) {
   const properties = {
     id,
     said: formatDateTime(timestamp),
@@ -155,7 +160,8 @@ function renderMessageDetails(session, { id, timestamp, created_at, index, token
     ...extras.map(([name, value]) =>
       h("div", {}, h("p", { class: "label" }, name), h("pre", {}, JSON.stringify(value, null, 2)))
     ),
-    renderForgetMessageButton(session.session_id, id),
+    h("details", {}, h("summary", {}, "Plain text"), h("pre", {}, userText(content))),
+    renderMemoryActions(content, () => loadMessage(session.session_id, id)),
   );
 }
 

@@ -13,9 +13,9 @@ const REASON_LABELS = {
   budget: "No room in the budget",
   top_k: "Others fit better",
   unrelated: "Nothing to do with the question",
-  threshold: "Not alike enough",
-  repeats: "Said already by a piece that is there",
-  duplicate: "Said already by a piece that is there",
+  threshold: "Not similar enough",
+  repeats: "Said already by an item that is there",
+  duplicate: "Said already by an item that is there",
   unpaired: "A call of a tool without its result",
 };
 
@@ -94,7 +94,7 @@ function renderReasonGroup(reason, items, isOpen) {
       "summary",
       {},
       (REASON_LABELS[reason] ?? reason) + remainingText,
-      h("span", { class: "count" }, `· ${formatCount(items.length, "piece")}`),
+      h("span", { class: "count" }, `· ${formatCount(items.length, "item")}`),
     ),
     h("ul", {}, ...items.slice(0, ROWS_MAX).map(renderOmittedRow)),
   );

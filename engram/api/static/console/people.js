@@ -1,81 +1,124 @@
-// The people screen: recently active users first, then all others.
+// The users screen: recently active users first, then all others; and a search for ids.
 
-import { request } from "./api.js";
-import { fetchConversations, getTitle, renderAvatar } from "./session_cache.js";
+import { ApiError, ignoreForbidden, request } from "./api.js";
+import { fetchSessionsByDate, getLastTime, getTitle, renderAvatar } from "./session_cache.js";
 import { h, setChildren, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { renderPagedList } from "./paged_list.js";
-import { linkTo } from "./router.js";
+import { createSubmitHandler, linkTo } from "./router.js";
 import { formatCount, formatDateTime, formatNumber, formatShortTime } from "./format.js";
 
 /** @import { SessionView, UserList, UserView } from "./answers.d.ts" */
-/** @typedef {{ id: string, latest: SessionView | null }} Person */
+/** @typedef {{ id: string, latest?: SessionView }} UserRow */
 
-/** The first page has the users of the latest conversations; this cursor starts the API's list of all others. */
+/** The first page has the users of the latest sessions; this cursor starts the API's list of all others. */
 const ALL_USERS_CURSOR = "others";
+const RECENT_USERS_MAX = 200;
 
 /**
- * @param {import("./router.js").Route} _route
+ * @param {import("./router.js").Route} route
  * @param {AbortSignal} signal
  */
-export async function renderPeopleScreen(_route, signal) {
-  /** @type {Set<string>} */
-  const listedIds = new Set();
+export async function renderUsersScreen(route, signal) {
+  const searchText = route.query.get("q") ?? "";
+  const matches = (/** @type {string} */ id) => id.toLowerCase().includes(searchText.toLowerCase());
+  const firstRows = await loadFirstRows(searchText, matches, signal);
+  const listedIds = new Set(firstRows.map((row) => row.id));
   const list = await renderPagedList(
     async (cursor) => {
-      if (cursor === null) {
-        const { sessions } = await fetchConversations();
-        /** @type {Person[]} */
-        const rows = [];
-        for (const session of sessions) {
-          if (!session.user_id || listedIds.has(session.user_id)) continue;
-          listedIds.add(session.user_id);
-          rows.push({ id: session.user_id, latest: session });
-        }
-        return { rows, next: ALL_USERS_CURSOR };
-      }
-      const parameters = { limit: 100, cursor: cursor === ALL_USERS_CURSOR ? null : cursor };
-      const page = /** @type {UserList} */ (await request(["users"], { parameters, signal }));
-      const others = page.users.map((user) => user.user_id).filter((id) => !listedIds.has(id));
-      return { rows: others.map((id) => ({ id, latest: null })), next: page.next_cursor };
+      if (cursor === null) return { rows: firstRows, next: ALL_USERS_CURSOR };
+      // The API lists users by a hash of their ids, so a search has to read all pages.
+      const parameters = { limit: 200, cursor: cursor === ALL_USERS_CURSOR ? null : cursor };
+      const page =
+        /** @type {UserList | null} */ (await request(["users"], { parameters, signal }).catch(ignoreForbidden));
+      const others = (page?.users ?? []).map((user) => user.user_id).filter((id) => matches(id) && !listedIds.has(id));
+      return { rows: others.map((id) => ({ id })), next: page?.next_cursor ?? null };
     },
-    renderPersonRow,
-    "Nobody yet. A conversation belongs to a user once its first write names a `user_id`.",
+    renderUserRow,
+    searchText ? "No user has this in their id." : "No users yet. A user appears once a write names a user_id.",
   );
   return h(
     "section",
     { class: "people" },
-    h("h1", {}, "People"),
+    h("h1", {}, "Users"),
     h("p", { class: "sub" }, "Whom your agents talked to. Open one to see what is known."),
+    h(
+      "form",
+      {
+        class: "ask slim",
+        role: "search",
+        "aria-label": "Users",
+        onsubmit: createSubmitHandler(route, (value) => String(value).trim()),
+      },
+      h("label", { for: "user" }, "User id"),
+      h("input", { id: "user", name: "q", value: searchText, placeholder: "or a part of it", autocomplete: "off" }),
+      h("button", {}, "Find"),
+    ),
     list,
   );
 }
 
-/** @param {Person} person */
-function renderPersonRow({ id, latest }) {
+/**
+ * Return the user with exactly the id searched for, and then the matching users of the latest sessions.
+ *
+ * @param {string} searchText
+ * @param {(id: string) => boolean} matches
+ * @param {AbortSignal} signal
+ * @returns {Promise<UserRow[]>}
+ */
+async function loadFirstRows(searchText, matches, signal) {
+  const [{ sessions }, exact] = await Promise.all([
+    fetchSessionsByDate(),
+    searchText && request(["users", searchText], { signal }).catch((error) => {
+      if (!(error instanceof ApiError)) throw error; // a text that is no id is still searched for
+    }),
+  ]);
+  /** @type {Map<string, UserRow>} */
+  const rows = new Map(exact ? [[searchText, { id: searchText }]] : []);
+  for (const session of sessions) {
+    const id = session.user_id;
+    if (id && matches(id) && !rows.has(id)) rows.set(id, { id, latest: session });
+  }
+  return [...rows.values()].slice(0, RECENT_USERS_MAX);
+}
+
+/** @param {UserRow} row */
+function renderUserRow({ id, latest }) {
   const amount = h("span", { class: "amount" });
-  const latestTitle = h("span", { class: "last" }, latest ? ["“", userText(getTitle(latest)), "”"] : " ");
-  const time = latest?.last?.timestamp ?? latest?.created_at;
+  const preview = h("span", { class: "last" }, "\u00a0");
+  const time = h("time", {});
+  /** @param {string} at @param {import("./dom.js").Child[]} content */
+  function showLatest(at, ...content) {
+    setChildren(preview, content);
+    Object.assign(time, { dateTime: at, title: formatDateTime(at), textContent: formatShortTime(at) });
+  }
+  const showSession = (/** @type {SessionView} */ session) =>
+    showLatest(getLastTime(session), "“", userText(getTitle(session)), "”");
+  if (latest) showSession(latest);
   const link = h(
     "a",
     { class: "row", href: linkTo(["users", id]) },
     renderAvatar(id),
-    h("span", { class: "what" }, userText(id, "title"), latestTitle),
+    h("span", { class: "what" }, userText(id, "title"), preview),
     amount,
-    time ? h("time", { datetime: time, title: formatDateTime(time) }, formatShortTime(time)) : "",
+    time,
   );
   onceVisible(link, async () => {
-    const { counts } = /** @type {UserView} */ (await request(["users", id]));
+    const { counts, updated_at: updatedAt } = /** @type {UserView} */ (await request(["users", id]));
     const facts = formatCount(counts.facts, "fact");
     setChildren(amount, [
       h(
         "span",
-        { title: formatCount(counts.sessions, "conversation") },
-        icon("talk", "conversations"),
+        { title: formatCount(counts.sessions, "session") },
+        icon("talk", "sessions"),
         formatNumber(counts.sessions),
       ),
       h("span", { title: facts }, icon("fact", "facts"), formatNumber(counts.facts)),
     ]);
+    if (latest) return;
+    const [session] = counts.sessions ? (await fetchSessionsByDate({ user_id: id })).sessions : [];
+    if (session) showSession(session);
+    else showLatest(updatedAt, counts.documents ? formatCount(counts.documents, "document") : "No messages");
   });
   return link;
 }

@@ -78,7 +78,7 @@ function explainEmptyProfile(learning) {
   if (learning.model === null) {
     const source = [code("OPENAI_API_KEY"), " or ", code("KNOWLEDGE_BASE_URL")];
     return [
-      h("p", {}, "Learning is off. A chat model can keep notes about each person."),
+      h("p", {}, "Learning is off. A chat model can keep notes about each user."),
       h("p", {}, "To turn it on, set ", code("KNOWLEDGE_EXTRACTOR=openai"), " with ", source, "."),
     ];
   }

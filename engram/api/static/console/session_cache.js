@@ -14,15 +14,47 @@ const listCache = new Map();
 /** @type {Map<string, Promise<SessionView | null>>} */
 const sessionCache = new Map();
 
+const SORTED_SESSIONS_MAX = 1000;
+const DAY_MS = 86_400_000;
+
+/** @param {SessionView} session */
+export function getLastTime(session) {
+  return session.last?.timestamp ?? session.created_at;
+}
+
 /**
- * Return a page of conversations, the most recently active first.
+ * Return sessions by the date of their last message, the latest first.
+ *
+ * The API orders them by when that message was stored, so an import of old sessions comes before today's. Therefore this reads
+ * on while a page ends with an old session, up to SORTED_SESSIONS_MAX, and sorts what it has read.
+ *
+ * @param {Record<string, string | null>} [filter]
+ * @param {string | null} [cursor]
+ * @returns {Promise<SessionList>}
+ */
+export async function fetchSessionsByDate(filter = {}, cursor = null) {
+  const getTime = (/** @type {SessionView} */ session) => Date.parse(getLastTime(session));
+  let page = await fetchConversations(filter, cursor);
+  const sessions = [...page.sessions];
+  while (
+    page.next_cursor && sessions.length < SORTED_SESSIONS_MAX &&
+    getTime(sessions[sessions.length - 1]) < Date.now() - DAY_MS
+  ) {
+    page = await fetchConversations(filter, page.next_cursor, Math.min(200, SORTED_SESSIONS_MAX - sessions.length));
+    sessions.push(...page.sessions);
+  }
+  return { sessions: sessions.sort((a, b) => getTime(b) - getTime(a)), next_cursor: page.next_cursor };
+}
+
+/**
+ * Return a page of sessions, those that were written to last first.
  *
  * @param {Record<string, string | null>} [filter]
  * @param {string | null} [cursor]
  */
-export function fetchConversations(filter = {}, cursor = null) {
+export function fetchConversations(filter = {}, cursor = null, limit = 50) {
   const activeFilter = Object.fromEntries(Object.entries(filter).filter(([, value]) => value));
-  const parameters = { ...activeFilter, cursor, order: "active", preview: true, limit: 50 };
+  const parameters = { ...activeFilter, cursor, order: "active", preview: true, limit };
   const key = JSON.stringify(parameters);
   const cached = listCache.get(key);
   if (cached && performance.now() - cached.at < CACHE_TTL_MS) return cached.list;
@@ -81,7 +113,7 @@ export function listUserIds(sessions) {
 }
 
 /**
- * Return an avatar: round for a person, square for an agent.
+ * Return an avatar: round for a user, square for an agent.
  *
  * @param {string | null | undefined} id
  * @param {"user" | "agent"} [kind]

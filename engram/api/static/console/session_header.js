@@ -1,23 +1,40 @@
-// The header of the conversation screens: title, user, agent and tabs.
+// The header of the session screens: title, user, agent and tabs.
 
 import { renderForgetConversationButton } from "./actions.js";
+import { request } from "./api.js";
 import { getTitle, renderAvatar } from "./session_cache.js";
 import { copyToClipboard, h, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { formatDate, formatDateTime, formatDay, formatNumber, formatTime } from "./format.js";
 
-/** @import { SessionView } from "./answers.d.ts" */
+/** @import { Outline, SessionView } from "./answers.d.ts" */
 
-const TABS = [["", "Conversation"], ["context", "What the model gets"], ["changes", "Log"]];
+const TABS = [["", "Messages"], ["context", "What the model gets"], ["changes", "Log"]];
+
+/**
+ * Return what the header needs.
+ *
+ * @param {string} id
+ * @param {AbortSignal} signal
+ * @returns {Promise<[SessionView, Outline]>}
+ */
+export function fetchSessionWithOutline(id, signal) {
+  return Promise.all([
+    /** @type {Promise<SessionView>} */ (request(["sessions", id], { parameters: { preview: true }, signal })),
+    /** @type {Promise<Outline>} */ (request(["sessions", id, "outline"], { signal })),
+  ]);
+}
 
 /**
  * @param {SessionView} session
+ * @param {Outline} outline Has the dates of the messages, which in an imported session are older than the session.
  * @param {string} screen
  */
-export function renderSessionHeader(session, screen) {
-  const { session_id: id, user_id: user, agent_id: agent, created_at: startedAt, last } = session;
-  const endedAt = last?.timestamp ?? startedAt;
+export function renderSessionHeader(session, outline, screen) {
+  const { session_id: id, user_id: user, agent_id: agent, created_at: createdAt } = session;
+  const times = outline.points.map((point) => point.timestamp).sort((a, b) => Date.parse(a) - Date.parse(b));
+  const [startedAt, endedAt] = [times[0] ?? createdAt, times.at(-1) ?? createdAt];
   const isOneDay = formatDay(startedAt) === formatDay(endedAt);
   return h(
     "header",
@@ -39,14 +56,14 @@ export function renderSessionHeader(session, screen) {
     ),
     h(
       "nav",
-      { class: "tabs", "aria-label": "Conversation" },
+      { class: "tabs", "aria-label": "Session" },
       ...TABS.map(([name, label]) =>
         h("a", {
           href: linkTo(["sessions", id, ...(name ? [name] : [])]),
           "aria-current": label === screen ? "page" : null,
         }, label)
       ),
-      h("a", { href: linkTo(["recalls"], { session: id }) }, "Recalls"),
+      h("a", { href: linkTo(["recalls"], { session: id }) }, "Traces"),
     ),
   );
 }
@@ -56,7 +73,7 @@ function renderSessionMenu(session) {
   const { session_id: id, counts, metadata } = session;
   const properties = {
     id,
-    began: formatDateTime(session.created_at),
+    created: formatDateTime(session.created_at),
     messages: formatNumber(counts.messages),
     tokens: formatNumber(counts.tokens),
     "shared knowledge": session.visibility === "Shared" ? "may use it" : "may not use it",
@@ -64,7 +81,7 @@ function renderSessionMenu(session) {
   return h(
     "details",
     { class: "more menu" },
-    h("summary", { "aria-label": "More about this conversation" }, "···"),
+    h("summary", { "aria-label": "More about this session" }, "···"),
     h(
       "div",
       { class: "box" },

@@ -9,11 +9,11 @@ const SHORTCUTS = [
   ["k, up", "the row before"],
   ["Home, End", "the first row, the last, and more beyond it"],
   ["Enter", "open the row"],
-  ["[ and ]", "a message back in time, and on"],
+  ["[ and ]", "a message back in time, or forward"],
   [".", "now"],
   ["c", "compare, or end the comparison"],
-  ["g, then c p r l h", "conversations, people, recalls, live, health"],
-  ["?", "these keys"],
+  ["g, then s u t l h", "sessions, users, traces, live, health"],
+  ["?", "these shortcuts"],
   ["Esc", "close, or leave a field"],
 ];
 
@@ -25,8 +25,17 @@ function areSingleKeysEnabled() {
 
 const ROW_SELECTOR = "main a.row, main .piece > summary";
 
-/** @type {Record<string, string>} The link for each letter after "g". */
-const GO_TO_LINKS = { c: "#/", p: "#/users", r: "#/recalls", l: "#/live", h: "#/health" };
+/** @type {Record<string, string>} The link for each letter after "g"; c, p and r are the letters of version 0.1. */
+const GO_TO_LINKS = {
+  s: "#/",
+  u: "#/users",
+  t: "#/recalls",
+  c: "#/",
+  p: "#/users",
+  r: "#/recalls",
+  l: "#/live",
+  h: "#/health",
+};
 
 let isAfterGoKey = false;
 
@@ -63,9 +72,9 @@ export function showShortcutHelp() {
     },
   });
   setChildren(dialog, [
-    h("h2", {}, "Keys"),
+    h("h2", {}, "Keyboard shortcuts"),
     h("dl", {}, SHORTCUTS.flatMap(([key, description]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, description)])),
-    h("p", {}, checkbox, h("label", { for: "single" }, " Single letters are keys")),
+    h("p", {}, checkbox, h("label", { for: "single" }, " Enable single-key shortcuts")),
     h("form", { method: "dialog" }, h("button", {}, "Close")),
   ]);
   dialog.showModal();

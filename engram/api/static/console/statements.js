@@ -3,6 +3,8 @@
 import { renderForgetButton } from "./actions.js";
 import { renderTitle } from "./session_cache.js";
 import { h, userText } from "./dom.js";
+import { loadFact, loadStatement } from "./editables.js";
+import { renderCorrectIcon } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { formatDate, formatStatement, truncate } from "./format.js";
@@ -13,7 +15,7 @@ import { formatDate, formatStatement, truncate } from "./format.js";
 /**
  * Return what was known at a moment, the latest first.
  *
- * @param {string[]} owner The path of a user, or of a conversation.
+ * @param {string[]} owner The path of a user, or of a session.
  * @param {FoundFact[]} facts
  * @param {EdgeView[]} edges
  * @param {number} moment Infinity: now.
@@ -100,6 +102,7 @@ function renderStatement(owner, edge, previous, tense, isNow) {
         h("ul", {}, ...previous.map(renderPreviousValue)),
       )
       : "",
+    isNow && paths.length ? renderCorrectIcon(text, () => loadStatement(owner, paths[0].at(-1) ?? "")) : "",
     isNow && paths.length ? renderForgetButton(paths, text) : "",
   );
 }
@@ -142,6 +145,7 @@ function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, in
     icon("fact"),
     h("p", {}, userText(fact)),
     h("small", {}, `since ${formatDate(at)}`, source),
+    isNow ? renderCorrectIcon(fact, () => loadFact(path, id)) : "",
     isNow ? renderForgetButton([[...path, "core-memory", id]], fact) : "",
   );
 }

@@ -1,0 +1,202 @@
+// How each kind of memory is corrected and forgotten through the API. A correction writes the new text before it deletes
+// the old one, so a failure in between loses nothing.
+
+import { ApiError, request } from "./api.js";
+import { formatStatement } from "./format.js";
+
+/** @import { EdgeView, FactList, Item, KnowledgeView, MessageList, MessageView, NoteList } from "./answers.d.ts" */
+
+/**
+ * @typedef {object} Editable
+ * @property {string} noun
+ * @property {string} text What a correction edits.
+ * @property {string} [summary] What is forgotten, if that is more than `text`.
+ * @property {string} [fieldLabel]
+ * @property {string} [correctionHint]
+ * @property {string} [messageId]
+ * @property {() => Promise<unknown>} forget
+ * @property {(text: string) => Promise<unknown>} [correct]
+ * @property {{ ids: string[], text: string, forget: () => Promise<unknown> }} [reply] The assistant's turn after it.
+ */
+
+const REPLY_MESSAGES_MAX = 50;
+const ERASED_HINT = "The old text is erased.";
+
+/** @param {string[][]} paths */
+function deleteAll(...paths) {
+  return Promise.all(paths.map((path) => request(path, { method: "DELETE" })));
+}
+
+/** Return an id that makes a repeated write harmless. `crypto.randomUUID` is missing on pages without HTTPS. */
+function generateId() {
+  return `correction-${crypto.getRandomValues(new BigUint64Array(1))[0].toString(36)}`;
+}
+
+/**
+ * @param {string} noun
+ * @returns {never}
+ */
+function throwGone(noun) {
+  throw new ApiError(`this ${noun} no longer exists`, "", 404);
+}
+
+/**
+ * Return the loader for an item of a context; null if it cannot be changed by itself, like the date or a summary.
+ *
+ * @param {string} section
+ * @param {Item} item
+ * @param {string | null} user The user of the context, who owns the items without a session.
+ * @returns {(() => Promise<Editable>) | null}
+ */
+export function findItemLoader(section, { id, session_id: session }, user) {
+  const owner = session ? ["sessions", session] : ["users", user ?? ""];
+  if (["memories", "conversation", "wishes"].includes(section)) return () => loadMessage(session, id);
+  if (section === "core") return () => loadFact(owner, id);
+  if (section === "knowledge") return () => loadStatement(owner, id);
+  if (section === "profile") return () => loadNote(owner, id);
+  return null;
+}
+
+/**
+ * Messages never change, so a correction is a new message with the time and the speaker of the old one.
+ *
+ * @param {string} session
+ * @param {string} id
+ * @returns {Promise<Editable>}
+ */
+export async function loadMessage(session, id) {
+  const path = ["sessions", session, "messages"];
+  const [message, { messages: later }] = await Promise.all([
+    /** @type {Promise<MessageView>} */ (request([...path, id])),
+    /** @type {Promise<MessageList>} */ (request(path, { parameters: { after: id, limit: REPLY_MESSAGES_MAX } })),
+  ]);
+  const { role, name, timestamp, metadata, data } = message;
+  const replacement = { id: generateId(), role, name, timestamp, metadata, data };
+  const turnEnd = later.findIndex((next) => next.role !== "assistant" && next.role !== "tool");
+  const turn = role === "user" ? later.slice(0, turnEnd < 0 ? undefined : turnEnd) : [];
+  const forget = () => deleteAll([...path, id]);
+  async function correct(/** @type {string} */ content) {
+    await request(path, { method: "POST", body: { ...replacement, content } });
+    await forget();
+  }
+  return {
+    noun: "message",
+    text: message.content,
+    messageId: id,
+    correctionHint: `${ERASED_HINT} The new message keeps its date, and moves to the end of its session.`,
+    forget,
+    correct: isPlainText(message) ? correct : undefined,
+    reply: !turn.length ? undefined : {
+      ids: turn.map((next) => next.id),
+      text: turn.findLast((next) => next.role === "assistant" && next.content)?.content ?? "",
+      forget: () => deleteAll(...turn.map((next) => [...path, next.id])),
+    },
+  };
+}
+
+/**
+ * Return whether a message is all text: a replacement would lose tool calls and attachments.
+ *
+ * @param {MessageView} message
+ */
+function isPlainText({ role, original }) {
+  const { content, tool_calls: calls, function_call: call, type = "message" } = Object(original);
+  const hasOtherParts = Array.isArray(content) && content.some((part) => !/text$/.test(part?.type));
+  return role !== "tool" && type === "message" && !calls?.length && !call && !hasOtherParts;
+}
+
+/**
+ * @param {string[]} owner The path of a user, or of a session.
+ * @param {string} id
+ * @returns {Promise<Editable>}
+ */
+export async function loadFact(owner, id) {
+  const path = [...owner, "core-memory"];
+  const { facts } = /** @type {FactList} */ (await request(path));
+  return {
+    noun: "fact",
+    text: (facts.find((fact) => fact.id === id) ?? throwGone("fact")).fact,
+    correctionHint: ERASED_HINT,
+    forget: () => deleteAll([...path, id]),
+    correct: (fact) => request(path, { method: "PUT", body: { fact, replaces: id } }),
+  };
+}
+
+/**
+ * Yield the pages of a list with everything that it has, also what was replaced.
+ *
+ * @template {{ next_cursor?: string | null }} Page
+ * @param {string[]} path
+ * @returns {AsyncGenerator<Page>}
+ */
+async function* fetchHistory(path) {
+  let cursor;
+  do {
+    /** @type {Page} */
+    const page = await request(path, { parameters: { history: true, cursor } });
+    yield page;
+    cursor = page.next_cursor;
+  } while (cursor);
+}
+
+/**
+ * @param {string[]} owner
+ * @param {string} id
+ * @returns {Promise<Editable>}
+ */
+export async function loadStatement(owner, id) {
+  const path = [...owner, "knowledge"];
+  /** @type {EdgeView[]} */
+  const edges = [];
+  for await (const page of /** @type {AsyncGenerator<KnowledgeView>} */ (fetchHistory(path))) edges.push(...page.edges);
+  const edge = edges.find(({ sources }) => sources.some((source) => source.statement_id === id)) ??
+    throwGone("statement");
+  const { from: subject, relationship_type: relation, valid_from, valid_to } = edge;
+  // The API does not return `replaces`. Without it, a value that this statement ended would be true again.
+  const hasEndedAnother = edges.some((other) =>
+    other.from === subject && other.relationship_type === relation && other.valid_to === valid_from
+  );
+  const replacement = {
+    id: generateId(),
+    subject,
+    relation,
+    valid_from,
+    valid_to,
+    replaces: hasEndedAnother || undefined,
+  };
+  const forget = () =>
+    deleteAll(...edge.sources.flatMap(({ statement_id: id }) => id ? [[...path, "statements", id]] : []));
+  return {
+    noun: "statement",
+    text: edge.to,
+    summary: formatStatement(subject, relation, edge.to),
+    fieldLabel: formatStatement(subject, relation, ""),
+    correctionHint: ERASED_HINT,
+    forget,
+    async correct(object) {
+      await request(path, { method: "POST", body: { statements: [{ ...replacement, object }] } });
+      await forget();
+    },
+  };
+}
+
+/**
+ * @param {string[]} owner
+ * @param {string} id
+ * @returns {Promise<Editable>}
+ */
+async function loadNote(owner, id) {
+  const path = [...owner, "notes"];
+  for await (const { notes } of /** @type {AsyncGenerator<NoteList>} */ (fetchHistory(path))) {
+    const note = notes.find((candidate) => candidate.id === id);
+    if (!note) continue;
+    return {
+      noun: "note",
+      text: note.text,
+      correctionHint: "The message that it comes from stays as it is.",
+      forget: () => deleteAll([...path, id]),
+      correct: (text) => request([...path, id], { method: "PATCH", body: { text } }),
+    };
+  }
+  throwGone("note");
+}
