@@ -131,7 +131,7 @@ export function toArray<T>(name: string, values: Iterable<T>): T[] {
 export function checkSession(adapter: string, session: Session): Session {
   if (typeof session?.addAll === "function") return session;
   throw new InvalidError(
-    `${adapter} got ${describeType(session)}; it takes a session: engram.session("trip", { user_id: "ann" })`,
+    `${adapter} got ${describeType(session)}; it takes a session: engram.user("ann").session()`,
   );
 }
 

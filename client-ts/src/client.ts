@@ -22,6 +22,7 @@ import {
   type SearchOptions,
   toModelContext,
 } from "./search_context.ts";
+import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import { Session } from "./session.ts";
 import { User } from "./user.ts";
@@ -83,6 +84,11 @@ export class Engram {
     this.learning = new Learning(this.#transport);
   }
 
+  /** Not a method: a message belongs to a user or a session. Throws an error that names the right call. */
+  add(..._: never[]): never {
+    throw new InvalidError('engram has no add; call engram.user("ann").add(text), or engram.session(id).add(text)');
+  }
+
   /** Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist. */
   session(id: string, owner: wire.Owner = {}): Session {
     return new Session(this.#transport, id, checkOptions("engram.session", owner, OWNER_OPTIONS));
@@ -109,9 +115,9 @@ export class Engram {
   }
 
   /** Search all sessions of a user, an agent, or both; return the most relevant messages, best first. */
-  async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<wire.SearchResults> {
+  async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<MessageHits> {
     options = checkOptions("engram.search", options, [...OWNER_IDS, "everybody", ...SEARCH_OPTIONS]);
-    return await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, options));
+    return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, options)));
   }
 
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
@@ -119,8 +125,8 @@ export class Engram {
     query: string | undefined,
     options: OwnerContextOptions & { format: "openai" | "anthropic" },
   ): Promise<ModelContext>;
-  context(query?: string, options?: OwnerContextOptions): Promise<wire.Context>;
-  async context(query?: string, options: OwnerContextOptions = {}): Promise<wire.Context | ModelContext> {
+  context(query?: string, options?: OwnerContextOptions): Promise<ContextResult>;
+  async context(query?: string, options: OwnerContextOptions = {}): Promise<ContextResult | ModelContext> {
     options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", ...CONTEXT_OPTIONS]);
     return toModelContext(options, await this.#transport.request(buildOwnerContextCall(query, options)));
   }
@@ -133,7 +139,7 @@ export class Engram {
     return new Documents(this.#transport, namespace, owner);
   }
 
-  /** Return a user without sending a request: the facts, knowledge and stored data of all sessions of that user. */
+  /** Return a user without sending a request: begin with its `add`, `context` and `search`. */
   user(id: string, ...extra: never[]): User {
     checkNoExtraArguments("engram.user", extra);
     return new User(this.#transport, id);

@@ -6,6 +6,7 @@ import { InvalidError, NotFoundError, TooLargeError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 import { Pages } from "./pagination.ts";
 import { type OwnerIds, pickOwnerIds } from "./search_context.ts";
+import { type DocumentHits, toDocumentHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 
@@ -125,14 +126,14 @@ export class Documents {
    * Return the most relevant documents, best first; without a query, the most recently changed. `filter` is a condition on the
    * value: `{ eq: { city: "Porto" } }`.
    */
-  async search(query?: string, options: DocumentSearchOptions = {}): Promise<wire.DocumentResults> {
+  async search(query?: string, options: DocumentSearchOptions = {}): Promise<DocumentHits> {
     options = checkOptions("documents.search", options, ["top_k", "as_of", ...OPERATION_FIELDS.search, ...CALL_OPTIONS]);
     const { signal, timeoutMs, as_of, top_k = 10, ...rest } = options;
     checkType("query", query, "string");
     const body = { prefix: this.namespace, query, limit: top_k, ...rest, ...this.#owner };
     const call = { route: routes.SEARCH_DOCUMENTS, query: { as_of }, signal, timeoutMs };
     try {
-      return await this.#transport.request({ ...call, body });
+      return toDocumentHits(await this.#transport.request({ ...call, body }));
     } catch (error) {
       if (!(error instanceof TooLargeError && error.code === "answer_too_large")) throw error;
     }
@@ -144,7 +145,7 @@ export class Documents {
     }
     // Writes can shift the pages.
     const hits = new Map(pages.flatMap((page) => page.results).map((hit) => [JSON.stringify([hit.namespace, hit.key]), hit]));
-    return { ...pages[0], results: [...hits.values()] };
+    return toDocumentHits({ ...pages[0], results: [...hits.values()] });
   }
 
   /**

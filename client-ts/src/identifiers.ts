@@ -1,5 +1,7 @@
 /** Generates ids where the caller gives none, before the first attempt: so a write that is retried takes effect once. */
 
+import { sha256 } from "./sha256.ts";
+
 const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 /** Return a UUID of version 7 (RFC 9562): one that was made a millisecond later is greater. */
@@ -13,6 +15,14 @@ export function newId(): string {
   const digits = [...bytes].map((byte) => byte.toString(16).padStart(2, "0"));
   const text = Date.now().toString(16).padStart(12, "0") + digits.join("");
   return text.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+/**
+ * Return the id of the session that `user.add` writes to. It is a hash, because the ids of erased sessions are kept. Stored data and
+ * the Python client depend on this formula.
+ */
+export function defaultSessionId(userId: string): string {
+  return `user-${sha256(`engram default session:${userId}`).slice(0, 32)}`;
 }
 
 /** Return whether a text has the form of an id from `newId`. */

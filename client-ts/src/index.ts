@@ -3,10 +3,9 @@
  *
  *     import { Engram } from "engram-js";
  *
- *     const engram = new Engram();
- *     const session = engram.session("trip", { user_id: "ann" });
- *     await session.add("We fly on the second of May.");
- *     const { messages } = await session.context("When do we leave?", { max_tokens: 2000, format: "openai" });
+ *     const user = new Engram().user("ann");
+ *     await user.add("We fly on the second of May.");
+ *     const { text } = await user.context("When do we fly?");
  *
  * Fields of requests and answers are named as in the HTTP API (`max_tokens`), options of the client itself in JavaScript's way
  * (`timeoutMs`).
@@ -18,11 +17,13 @@ export { Documents, type DocumentSearchOptions, type Operation, type PutOptions 
 export type { Drafted, Role } from "./message_batches.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
+export type { PinOptions } from "./facts.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";
 export { type Page, Pages } from "./pagination.ts";
+export type { ContextResult, DocumentHits, MessageHits } from "./results.ts";
 export type { ContextOptions, ModelContext, OwnerContextOptions, OwnerIds, Scope, SearchOptions } from "./search_context.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";
-export { type PinOptions, User } from "./user.ts";
+export { User, type UserContextOptions } from "./user.ts";
 export type * from "./wire.ts";

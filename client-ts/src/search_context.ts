@@ -2,6 +2,7 @@
 
 import { CALL_OPTIONS, checkType, fieldNames, READ_OPTIONS } from "./arguments.ts";
 import { type ApiCall, type AsOf, type CallOptions, formatTime, type Time, truncateQuery } from "./call.ts";
+import { addContextText, type ContextResult, type ContextText } from "./results.ts";
 import { BUILD_CONTEXT_OF_OWNER, GET_CONTEXT_OF_OWNER, type Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
 
@@ -85,7 +86,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
 ];
 
 /** A context whose `messages`, and `system` for Anthropic, go into the next request to a model as they are. */
-export interface ModelContext extends Omit<wire.Context, "messages" | "system"> {
+export interface ModelContext extends Omit<wire.Context, "messages" | "system">, ContextText {
   // Each SDK has types of its own for them.
   // deno-lint-ignore no-explicit-any
   messages: any[];
@@ -129,9 +130,9 @@ export function buildOwnerContextCall(query: string | undefined, options: OwnerC
   return { ...call, route: BUILD_CONTEXT_OF_OWNER, query: { as_of, min_index, consistency }, body };
 }
 
-/** Adapt a context for model APIs, which reject null as a system prompt. */
-export function toModelContext({ format = "text" }: ContextOptions, context: wire.Context): wire.Context | ModelContext {
-  if (format === "text") return context;
+/** Give a context its `text`, and adapt it for model APIs, which reject null as a system prompt. */
+export function toModelContext({ format = "text" }: ContextOptions, context: wire.Context): ContextResult | ModelContext {
+  if (format === "text") return addContextText(context);
   const { system, messages, ...rest } = context;
-  return { ...rest, messages: messages ?? [], ...(typeof system === "string" ? { system } : {}) };
+  return addContextText({ ...rest, messages: messages ?? [], ...(typeof system === "string" ? { system } : {}) });
 }

@@ -23,6 +23,7 @@ import {
 } from "./call.ts";
 import { batchMessages, type Drafted, type PreparedMessage, type Role } from "./message_batches.ts";
 import { EngramError, InvalidError } from "./errors.ts";
+import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
 import type { Transport } from "./transport.ts";
 import { Graph, SESSION_GRAPH_ROUTES } from "./graph.ts";
 import { Knowledge, SESSION_KNOWLEDGE_ROUTES } from "./knowledge.ts";
@@ -50,8 +51,8 @@ import {
   type SearchOptions,
   toModelContext,
 } from "./search_context.ts";
+import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
-import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./user.ts";
 import type * as wire from "./wire.ts";
 
 const PAGE_SIZE = 200;
@@ -270,14 +271,15 @@ export class Session {
   }
 
   /** Return the most relevant messages, best first. `scope` extends the search to all sessions of the agent or user. */
-  async search(query: string, options: SearchOptions & { scope?: Scope } = {}): Promise<wire.SearchResults> {
+  async search(query: string, options: SearchOptions & { scope?: Scope } = {}): Promise<MessageHits> {
     options = checkOptions("session.search", options, ["scope", ...SEARCH_OPTIONS]);
     const call = buildSearchCall(routes.SEARCH, [this.id], query, options);
     const response = await this.#transport.request<wire.SearchResults>({ ...call, owner: this.#ownerIds });
     const owner = this.#getScopeOwner(options.scope);
-    if (response.results.length || !owner) return response;
+    if (response.results.length || !owner) return toMessageHits(response);
     const ownerOptions = { ...options, ...owner, scope: undefined };
-    return await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, ownerOptions)); // the session may not exist yet
+    // The session may not exist yet.
+    return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, ownerOptions)));
   }
 
   /**
@@ -288,8 +290,8 @@ export class Session {
     query: string | undefined,
     options: ContextOptions & { scope?: Scope; format: "openai" | "anthropic" },
   ): Promise<ModelContext>;
-  context(query?: string, options?: ContextOptions & { scope?: Scope }): Promise<wire.Context>;
-  async context(query?: string, options: ContextOptions & { scope?: Scope } = {}): Promise<wire.Context | ModelContext> {
+  context(query?: string, options?: ContextOptions & { scope?: Scope }): Promise<ContextResult>;
+  async context(query?: string, options: ContextOptions & { scope?: Scope } = {}): Promise<ContextResult | ModelContext> {
     options = checkOptions("session.context", options, ["scope", ...CONTEXT_OPTIONS]);
     const call = buildContextCall(routes.GET_CONTEXT, [this.id], query, options);
     const pending = this.#transport.request<wire.Context>({ ...call, owner: this.#ownerIds });

@@ -1,10 +1,11 @@
-/** A user: facts and knowledge for all sessions of that user, and the export and deletion of everything. */
+/** A user: messages, searches, contexts, facts and statements across that user's sessions, and the deletion of everything. */
 
-import { CALL_OPTIONS, checkOptions } from "./arguments.ts";
-import { type ApiCall, type AsOf, type CallOptions, checkIdentifier, extractId } from "./call.ts";
-import { DeniedError, UnavailableError } from "./errors.ts";
+import { CALL_OPTIONS, checkOptions, findUnknownOptions } from "./arguments.ts";
+import { type AsOf, type CallOptions, checkIdentifier } from "./call.ts";
+import { InvalidError, UnavailableError } from "./errors.ts";
+import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
 import type { Transport } from "./transport.ts";
-import { isUuid, newId } from "./identifiers.ts";
+import { defaultSessionId } from "./identifiers.ts";
 import { Knowledge, USER_KNOWLEDGE_ROUTES } from "./knowledge.ts";
 import {
   ANSWER_OPTIONS,
@@ -16,21 +17,28 @@ import {
   Notes,
   USER_NOTE_ROUTES,
 } from "./learning.ts";
+import type { Drafted } from "./message_batches.ts";
+import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
+import {
+  buildOwnerContextCall,
+  buildSearchCall,
+  CONTEXT_OPTIONS,
+  type ModelContext,
+  type OwnerContextOptions,
+  SEARCH_OPTIONS,
+  type SearchOptions,
+  toModelContext,
+} from "./search_context.ts";
+import { type MessageOptions, Session } from "./session.ts";
 import type * as wire from "./wire.ts";
 
 /** The idle timeout of an export. */
 const IDLE_TIMEOUT_MS = 60_000;
 
-export interface PinOptions extends CallOptions {
-  id?: string;
-  /** The id of a fact that is erased in the same step. */
-  replaces?: string;
-}
+export type UserContextOptions = Omit<OwnerContextOptions, "user_id">;
 
-export const PIN_OPTIONS: readonly string[] = ["id", "replaces", ...CALL_OPTIONS];
-
-/** A user, who need not exist yet: the first session, fact or document creates the user. */
+/** A user, who need not exist yet: the first message, fact or document creates the user. */
 export class User {
   readonly id: string;
   /** What is true of the user, in all sessions. */
@@ -44,6 +52,49 @@ export class User {
     this.#transport = transport;
     this.knowledge = new Knowledge(transport, USER_KNOWLEDGE_ROUTES, this.id);
     this.notes = new Notes(transport, USER_NOTE_ROUTES, this.id);
+  }
+
+  /**
+   * Return a session that the user owns, without sending a request; without an id, the default session that `add` writes to.
+   * Session ids are shared by all users, so make them unique.
+   */
+  session(id?: string, owner: Omit<wire.Owner, "user_id"> = {}): Session {
+    owner = checkOptions("user.session", owner, ["agent_id", "metadata"]);
+    if (id === undefined && (owner.agent_id || owner.metadata)) {
+      throw new InvalidError("the default session takes no agent_id or metadata; pass a session id with them");
+    }
+    return new Session(this.#transport, id === undefined ? defaultSessionId(this.id) : id, { ...owner, user_id: this.id });
+  }
+
+  /** Add a message to the user's default session. The options are those of a session's `add`. */
+  async add(content: string, options: MessageOptions = {}): Promise<wire.Written> {
+    return await this.session().add(content, options);
+  }
+
+  /** Add messages to the user's default session, in order. They are given as for a session's `addAll`. */
+  async addAll(messages: Iterable<Drafted>, options: CallOptions = {}): Promise<wire.Written[]> {
+    return await this.session().addAll(messages, checkOptions("user.addAll", options));
+  }
+
+  /**
+   * Return the most relevant messages of all the user's sessions, best first; none for an unknown user.
+   * `user.session().forget(hit)` erases a hit, whichever session it is in.
+   */
+  async search(query: string, options: SearchOptions & { agent_id?: string } = {}): Promise<MessageHits> {
+    const ownerOptions = { ...checkOptions("user.search", options, ["agent_id", ...SEARCH_OPTIONS]), user_id: this.id };
+    return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, ownerOptions)));
+  }
+
+  /**
+   * Return what a model should know to answer `query`: facts, statements, standing instructions and related messages of all the
+   * user's sessions. `user.session().context(query, { scope: "user" })` also has the running conversation.
+   */
+  context(query: string | undefined, options: UserContextOptions & { format: "openai" | "anthropic" }): Promise<ModelContext>;
+  context(query?: string, options?: UserContextOptions): Promise<ContextResult>;
+  async context(query?: string, options: UserContextOptions = {}): Promise<ContextResult | ModelContext> {
+    options = checkOptions("user.context", options, ["agent_id", "without", "turns", ...CONTEXT_OPTIONS]);
+    const call = buildOwnerContextCall(query, { ...options, user_id: this.id });
+    return toModelContext(options, await this.#transport.request(call));
   }
 
   /** Return how much is stored for the user. */
@@ -109,39 +160,19 @@ export class User {
    * Erase all sessions, facts and documents of the user from every file; return what was erased. If an agent keeps writing to a
    * session, it is recreated, and belongs to the user only if the agent names the user.
    */
-  async forget(options: CallOptions = {}): Promise<wire.UserGone> {
-    options = checkOptions("user.forget", options);
+  async forget(...args: [] | [options: CallOptions]): Promise<wire.UserGone> {
+    // An explicit `undefined` is refused, too: it is what `forget(hit)` gets after a search without hits.
+    if (!args.every(isCallOptions)) {
+      throw new InvalidError(
+        "user.forget() erases the whole user and takes only an object with signal and timeoutMs; nothing was erased. " +
+          "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)",
+      );
+    }
+    const options = checkOptions("user.forget", args[0]);
     return await this.#transport.request({ ...options, route: routes.DELETE_USER, pathParams: [this.id] });
   }
 }
 
-/** Pin a fact to the session or user `owner`, and return its id. */
-export async function pinFact(
-  transport: Transport,
-  route: routes.Route,
-  owner: string,
-  body: object,
-  { id = newId(), replaces, signal, timeoutMs }: PinOptions,
-): Promise<string> {
-  const call = { route, pathParams: [owner], body: { ...body, id, replaces }, writtenIds: [id], signal, timeoutMs };
-  const { headers } = await transport.requestWithOutcome(call);
-  return decodeURIComponent(headers.get("Engram-Fact-Id") ?? id);
-}
-
-/** Send `call` with the id of a fact that is given as an id, a text or a view; return whether the fact existed. */
-export async function unpinFact(
-  transport: Transport,
-  call: ApiCall,
-  fact: string | wire.FactView,
-  readFacts: () => Promise<wire.FactView[]>,
-): Promise<boolean> {
-  let id = extractId(fact);
-  if (typeof fact === "string" && !isUuid(id)) {
-    // A key that may not read can name a fact by its id only.
-    const facts = await readFacts().catch((error) => error instanceof DeniedError ? undefined : Promise.reject(error));
-    const match = facts?.find((pinned) => pinned.id === fact) ?? facts?.find((pinned) => pinned.fact === fact);
-    if (match) id = match.id;
-    else if (facts && /\s/.test(id.trim())) return false; // a text would stay in the log as an id
-  }
-  return await transport.delete({ ...call, pathParams: [...call.pathParams!, id] });
+function isCallOptions(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === "[object Object]" && !findUnknownOptions(value!, CALL_OPTIONS).length;
 }

@@ -32,7 +32,16 @@ test("every method refuses an option that it does not have", async () => {
       setVisibility: ["Shared"],
       answer: ["q"],
     }],
-    [user, { pin: ["f"], unpin: ["f"], answer: ["q"] }],
+    [user, {
+      session: ["s"],
+      add: ["Hi"],
+      addAll: [[]],
+      search: ["q"],
+      context: ["q"],
+      pin: ["f"],
+      unpin: ["f"],
+      answer: ["q"],
+    }],
     [user.notes, { correct: ["n"], forget: ["n"] }],
     [engram.learning, {}],
     [user.knowledge, { state: ["a", "b"], stateAll: [[]], ask: ["a"], history: ["a"], forget: ["a"] }],
@@ -45,6 +54,7 @@ test("every method refuses an option that it does not have", async () => {
     for (
       const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((property) => property !== "constructor")
     ) {
+      if ((object === engram && name === "add") || (object === user && name === "forget")) continue; // they say more
       const call = () => object[name](...values[name] ?? [], { userId: "tia" });
       await assertInvalid(() => name === "export" && object === user ? call().next() : call(), /has no option "userId"/);
     }
@@ -73,7 +83,9 @@ test("the error names the option that was probably meant", async () => {
 });
 
 test("a delete refuses what it does not understand", async () => {
-  await assertInvalid(() => user.forget("I have a cat."), /user\.forget got a string/);
+  for (const argument of ["I have a cat.", { id: "m", text: "I have a cat." }, { userId: "tia" }, [], undefined, null]) {
+    await assertInvalid(() => user.forget(argument), /nothing was erased.*user\.session\(\)\.forget\(hit\)/);
+  }
   await assertInvalid(() => engram.user("ann", { agent_id: "a" }), /no option "agent_id"/);
   await assertInvalid(() => session.delete("m"), /session\.delete got a string/);
   await assertInvalid(() => session.clear({ before: "2026" }), /no option "before"/);

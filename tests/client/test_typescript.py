@@ -22,6 +22,7 @@ from pathlib import Path
 
 import pytest
 
+from engram_client import Engram
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.fake_note_taker import FakeNoteTaker
@@ -152,6 +153,25 @@ def test_the_examples_of_the_manual_have_right_types_and_run(installed: Path, no
     script = paths[0].rename(installed / "readme.mjs")  # it is JavaScript, too
     for program, _, arguments in RUNTIMES.values():
         assert "allergic to nuts" in run(program, *arguments, script, cwd=installed, environ={"ENGRAM_URL": node.url})
+
+
+DEFAULT_SESSION_IDS = """
+import { Engram } from "engram-js";
+
+console.log(JSON.stringify(JSON.parse(process.env.USER_IDS).map((id) => new Engram().user(id).session().id)));
+"""
+
+
+@needs_node
+def test_both_clients_name_the_same_default_session(installed: Path, engram: Engram) -> None:
+    user_ids = ["Zoë 東京 🚣", "🚣" * 200, *("a" * length for length in range(1, 201))]
+    program = installed / "default_session_ids.mjs"
+    program.write_text(DEFAULT_SESSION_IDS)
+
+    for path, _, arguments in RUNTIMES.values():
+        printed = run(path, *arguments, program, cwd=installed, environ={"USER_IDS": json.dumps(user_ids)})
+
+        assert json.loads(printed) == [engram.user(user_id).session().session_id for user_id in user_ids]
 
 
 TRUSTING = """

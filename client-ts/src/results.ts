@@ -1,0 +1,52 @@
+/**
+ * Makes contexts and search results printable and iterable. What is added is not enumerable, so the results stay plain objects:
+ * `JSON.stringify`, spreading and `assert.deepStrictEqual` see only the fields of the response.
+ */
+
+import type * as wire from "./wire.ts";
+
+/** What a context has besides the fields of the response. */
+export interface ContextText {
+  /** The whole context as one text for a prompt, in every format; the same as `context` and `String(...)`. */
+  readonly text: string;
+}
+
+export interface ContextResult extends wire.Context, ContextText {}
+
+/** Messages that were found, best first. Iterate over it, or use the array `results`. */
+export interface MessageHits extends wire.SearchResults, Iterable<wire.HitView> {}
+
+/** Documents that were found. Iterate over it, or use the array `results`. */
+export interface DocumentHits extends wire.DocumentResults, Iterable<wire.DocumentHitView> {}
+
+/** Give a context `text` and `toString`. */
+export function addContextText<T extends { context: string }>(context: T): T & ContextText {
+  Object.defineProperty(context, "text", { get: () => context.context, configurable: true });
+  return defineMethod(context, "toString", () => context.context) as T & ContextText;
+}
+
+/** Make the messages of a search iterable and printable. */
+export function toMessageHits(response: wire.SearchResults): MessageHits {
+  return toHits(response, (hit: wire.HitView) => `[${hit.timestamp.slice(0, 10)}] ${hit.role}: ${hit.text}`);
+}
+
+/** Make the documents of a search iterable and printable. */
+export function toDocumentHits(response: wire.DocumentResults): DocumentHits {
+  return toHits(
+    response,
+    (hit: wire.DocumentHitView) => `${[...hit.namespace, hit.key].join("/")}: ${JSON.stringify(hit.value)}`,
+  );
+}
+
+function toHits<Hit extends object, T extends { results: Hit[] }>(
+  response: T,
+  format: (hit: Hit) => string,
+): T & Iterable<Hit> {
+  for (const hit of response.results) defineMethod(hit, "toString", () => format(hit));
+  defineMethod(response, "toString", () => response.results.map(format).join("\n") || "(no hits)");
+  return defineMethod(response, Symbol.iterator, () => response.results.values()) as T & Iterable<Hit>;
+}
+
+function defineMethod<T extends object>(target: T, name: PropertyKey, value: () => unknown): T {
+  return Object.defineProperty(target, name, { value, configurable: true, writable: true });
+}

@@ -1,0 +1,64 @@
+// A user's messages, contexts and searches, without naming a session. ENGRAM_URL is a node.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
+const engram = new Engram();
+const uniqueId = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
+const texts = (hits) => [...hits].map((hit) => hit.text);
+
+test("a context has what its user said in any session, and nothing of others", async () => {
+  const [ann, bob] = [engram.user(uniqueId("ann")), engram.user(uniqueId("bob"))];
+  await ann.add("My boat is called Otter.", { at: new Date("2026-03-02T12:00:00Z") });
+  await ann.session(uniqueId("boats")).add("The boat is red.");
+  await bob.addAll([["user", "My boat is called Heron."]]);
+  for (const format of ["text", "openai", "anthropic"]) {
+    const context = await ann.context("What is my boat called?", { format });
+    assert.match(context.text, /\[2026-03-02\] user: My boat is called Otter\./);
+    assert.match(context.text, /The boat is red/);
+    assert.doesNotMatch(context.text, /Heron/);
+    assert.equal(`${context}`, context.context);
+  }
+  assert.deepEqual(texts(await bob.search("boat")), ["My boat is called Heron."]);
+});
+
+test("an unknown user has an empty context and no hits", async () => {
+  const user = engram.user(uniqueId("nobody"));
+  assert.equal((await user.context("boat")).text, "");
+  assert.equal((await user.session().context("boat")).text, "");
+  assert.deepEqual(texts(await user.search("boat")), []);
+  assert.equal(String(await user.session().search("boat", { scope: "user" })), "(no hits)");
+});
+
+test("a hit of any session is forgotten through the default session, and a forgotten user starts anew", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.session(uniqueId("boats")).add("My boat is red.");
+  const [hit] = await user.search("boat");
+  assert.equal(await user.session().forget(hit), true);
+  assert.deepEqual(texts(await user.search("boat")), []);
+  await user.add("My boat is blue.");
+  await user.forget({ timeoutMs: 30_000 });
+  await user.add("My boat is green.");
+  assert.deepEqual(texts(await user.search("boat")), ["My boat is green."]);
+});
+
+test("results print readably, and still equal their JSON", async () => {
+  const user = engram.user(uniqueId("ann"));
+  const documents = engram.documents([user.id]);
+  await user.add("My boat is red.", { at: new Date("2026-03-02T12:00:00Z") });
+  await documents.put("boat", { colour: "red" });
+  const [context, hits, documentHits] = [await user.context("boat"), await user.search("boat"), await documents.search("boat")];
+  assert.equal(`${hits}`, "[2026-03-02] user: My boat is red.");
+  assert.deepEqual([...hits].map(String), [`${hits}`]);
+  assert.deepEqual([...documentHits].map(String), [`${user.id}/boat: {"colour":"red"}`]);
+  for (const result of [context, hits, documentHits]) assert.deepEqual(result, JSON.parse(JSON.stringify(result)));
+  assert.ok(!("text" in { ...context }));
+});
+
+test("wrong guesses name the right call", async () => {
+  const user = engram.user("ann");
+  assert.throws(() => engram.add("Hi", { user_id: "ann" }), /engram\.user\("ann"\)\.add\(text\)/);
+  assert.throws(() => user.session(undefined, { agent_id: "a" }), /pass a session id/);
+  await assert.rejects(user.search("boat", { user_id: "bob" }), /no option "user_id"/);
+  await assert.rejects(user.context("boat", { user_id: "bob" }), /no option "user_id"/);
+});
