@@ -3,9 +3,9 @@
     from engram_client import Engram
 
     with Engram() as engram:
-        session = engram.session("trip", user_id="ann")
-        session.add("We fly on the second of May.")
-        print(session.context("When do we leave?").context)
+        user = engram.user("ann")
+        user.add("We fly on the second of May.")
+        print(user.context("When do we fly?").text)
 
 `AsyncEngram` is the asynchronous equivalent.
 

@@ -41,8 +41,10 @@ _log = logging.getLogger("engram_client")
 class LocalNode:
     """The node of a data folder: started by this program, or by another one."""
 
-    def __init__(self, folder: Path | None, settings: Mapping[str, str]) -> None:
+    def __init__(self, folder: Path | None, settings: Mapping[str, str], *, quiet: bool = True) -> None:
         """`folder`: the data folder; None: a temporary one, which is deleted at the end.
+
+        Unless `quiet`, the console's address is printed when the node starts, if standard error is a terminal or a notebook.
 
         Raises:
             UnavailableError: The package of the node is not installed.
@@ -50,18 +52,17 @@ class LocalNode:
         try:
             version("engram-server")
         except PackageNotFoundError:
-            raise UnavailableError(
-                "a local node needs the package engram-server: pip install . in engram's repository"
-            ) from None
+            raise UnavailableError("a local node needs the package engram-server: pip install engram-server") from None
         self.url = ""
         """The node's URL; empty until `ensure_started`."""
         self._settings = {"LOG_LEVEL": "warning", **settings, SETTING_NAMES_VARIABLE: ",".join(settings)}
+        self._quiet = quiet
         self._lock = threading.Lock()
         self._finalizers: list[weakref.finalize[..., LocalNode]] = []
         """Finalizers, which run in reverse order in `close`, or at the latest when the program ends."""
-        self._folder = folder or Path(tempfile.mkdtemp(prefix="engram-"))
+        self.folder = folder or Path(tempfile.mkdtemp(prefix="engram-"))
         if folder is None:
-            self._finalizers.append(weakref.finalize(self, _remove_temp_folder, self._folder, os.getpid()))
+            self._finalizers.append(weakref.finalize(self, _remove_temp_folder, self.folder, os.getpid()))
 
     def ensure_started(self, failed_url: str) -> str:
         """Return the node's URL, after `failed_url` did not answer: start the node, unless another thread has done so meanwhile.
@@ -72,6 +73,9 @@ class LocalNode:
         with self._lock:
             if self.url == failed_url:
                 self.url = self._start_or_join()
+                if not self._quiet and _is_interactive(sys.stderr):
+                    sys.stderr.write(f"engram console: {self.url}/\n")
+                    sys.stderr.flush()
             return self.url
 
     def close(self) -> None:
@@ -91,20 +95,27 @@ class LocalNode:
                 _stop_process(process, os.getpid())
                 log_tail = _read_log_tail(log)
             if "is locked" not in log_tail or monotonic_s() > deadline_s:
-                raise UnavailableError(f"the node of {self._folder} did not start:\n{log_tail}")
+                raise UnavailableError(f"the node of {self.folder} did not start:\n{log_tail}")
             with contextlib.suppress(FileNotFoundError):  # the other node has not written it yet, or is stopping
-                return (self._folder / ADDRESS_FILE).read_text().strip()
+                return (self.folder / ADDRESS_FILE).read_text().strip()
 
     def _spawn(self, log: IO[bytes]) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-P", "-m", "engram", "serve", "--while-stdin", "--host", "127.0.0.1", "--port", "0"]
         return subprocess.Popen(  # noqa: S603 - the arguments are fixed
-            [*command, "--data-dir", str(self._folder.absolute())],
+            [*command, "--data-dir", str(self.folder.absolute())],
             env={**os.environ, **self._settings},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=log,
             start_new_session=True,  # Ctrl-C is for the program, which may go on
         )
+
+
+def _is_interactive(stream: IO[str] | None) -> bool:
+    """Return whether a stream is a terminal, or the output of a Jupyter kernel."""
+    if stream is None:
+        return False
+    return type(stream).__module__.startswith("ipykernel.") or (hasattr(stream, "isatty") and stream.isatty())
 
 
 def _read_url(process: subprocess.Popen[bytes]) -> str:

@@ -43,7 +43,7 @@ def prepare_message(message: MessageInput) -> PreparedMessage:
         InvalidError: `message` has none of the accepted forms.
     """
     match message:
-        case NewMessage(content=Mapping() | SdkMessage() as whole):
+        case NewMessage(content=Mapping() | SdkMessage() | [{"role": _}, *_] as whole):
             raise InvalidError(f"content is {whole!r:.200}; it takes a text. `add_all([...])` takes whole messages")
         case NewMessage() | Mapping():
             pass

@@ -81,3 +81,9 @@ def url_origin(location: str) -> str:
     """Return the scheme, host and port of a URL."""
     parts = urlsplit(location)
     return f"{parts.scheme}://{parts.netloc}"
+
+
+def strip_credentials(url: str) -> str:
+    """Return a URL without the user name and password that it may have."""
+    parts = urlsplit(url)
+    return parts._replace(netloc=parts.netloc.rpartition("@")[2]).geturl()

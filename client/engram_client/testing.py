@@ -13,6 +13,8 @@ import pytest
 from engram_client.local import LocalNode
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.session import Session
+from engram_client.synchronous.transport import Transport
+from engram_client.synchronous.user import User
 
 
 @pytest.fixture(scope="session")
@@ -25,9 +27,13 @@ def engram_node() -> Iterator[str]:
 
 @pytest.fixture
 def engram(engram_node: str, request: pytest.FixtureRequest) -> Iterator[Engram]:
-    """A client whose sessions are isolated from those of other tests, even if their ids are equal."""
-    with _PrefixedEngram(engram_node, f"{request.node.name[:100]}/") as client:
+    """A client whose sessions are isolated from those of other tests, even if their ids are equal, and deleted afterwards."""
+    prefix = f"{request.node.name[:100]}/"
+    with _PrefixedEngram(engram_node, prefix) as client:
         yield client
+    with Engram(engram_node) as client:  # a user's searches and contexts would find these sessions in later tests
+        for session in client.sessions(prefix=prefix).all():
+            client.session(session.session_id).delete()
 
 
 class _PrefixedEngram(Engram):
@@ -42,6 +48,20 @@ class _PrefixedEngram(Engram):
 
     def create_session(self, session_id: str | None = None, **owner: Any) -> Session:
         return super().create_session(None if session_id is None else self._prefix + session_id, **owner)
+
+    def user(self, user_id: str) -> User:
+        return _PrefixedUser(self._transport, user_id, self._prefix)
+
+
+class _PrefixedUser(User):
+    """Puts a prefix before every session id, that of the default session included."""
+
+    def __init__(self, transport: Transport, user_id: str, prefix: str) -> None:
+        super().__init__(transport, user_id)
+        self._prefix = prefix
+
+    def session(self, session_id: str | None = None, **owner: Any) -> Session:
+        return super().session(self._prefix + super().session(session_id, **owner).session_id, **owner)
 
 
 Fault = Literal["request lost", "answer lost"] | int | None

@@ -23,7 +23,7 @@ WAIT_S_MAX: Final = 60
 POLL_S: Final = 0.05
 
 SERVER_MISSING: Final = (
-    "the package engram-server is not installed beside the hooks: run `pip install .` in engram's repository, "
+    "the package engram-server is not installed beside the hooks: run `pip install engram-server`, "
     "or set ENGRAM_URL to a node"
 )
 

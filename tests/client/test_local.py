@@ -1,6 +1,7 @@
 """A node that is started by the program that needs it."""
 
 import os
+import pty
 import signal
 import subprocess
 import sys
@@ -8,9 +9,11 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+import httpx2
 import pytest
 
 from engram_client import AsyncEngram, Engram, UnavailableError
+from engram_client.client_types import to_sync_client
 from tests.cluster.waiting import wait_until
 from tests.server_process import PROJECT
 
@@ -103,3 +106,56 @@ def test_a_misspelt_setting_is_named_with_a_guess(tmp_path: Path) -> None:
 def test_other_variables_reach_the_node_too(tmp_path: Path) -> None:
     with Engram.local(tmp_path, HF_HOME="models") as engram:
         assert engram.session("s").add("Hi").status == "created"
+
+
+@pytest.mark.node
+def test_the_console_address_starts_the_node_that_later_calls_use(tmp_path: Path) -> None:
+    with Engram.local(tmp_path) as engram:
+        assert "starts at the first call" in repr(engram)
+        assert address(tmp_path) is None
+
+        url = engram.console_url
+        engram.user("ann").add("Hi")
+
+        assert url == f"{address(tmp_path)}/"
+        assert repr(engram) == f"<Engram folder={str(tmp_path)!r} console_url={url!r}>"
+        assert "<title>" in httpx2.get(url, trust_env=False).text
+        assert httpx2.get(f"{url}users/ann", trust_env=False).status_code == 200
+
+
+@pytest.mark.node
+async def test_an_adapters_client_sends_only_to_the_local_node(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("INFO", "engram_client")
+    async with AsyncEngram.local(tmp_path) as engram:
+        await engram.user("ann").add("Hi")
+
+        with to_sync_client(engram, engram) as sync_client:
+            assert sync_client.user("ann").view().counts.messages == 1
+
+    assert [record.message for record in caplog.records if record.name == "engram_client"] == []
+
+
+def test_the_console_address_has_no_password() -> None:
+    with Engram("https://ann:secret@memory.example:8443") as engram:
+        assert repr(engram) == "<Engram console_url='https://memory.example:8443/'>"
+
+
+@pytest.mark.node
+def test_only_a_terminal_is_told_the_console_address(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with Engram.local(tmp_path) as engram:
+        engram.ready()
+        controller, device = pty.openpty()
+        with open(controller, "rb") as screen, open(device, "w") as terminal, monkeypatch.context() as patch:  # noqa: PTH123
+            patch.setattr(sys, "stderr", terminal)
+            with Engram.local(tmp_path, quiet=True) as quiet, Engram.local(tmp_path) as verbose:
+                quiet.ready()
+                print("the quiet one has started", file=terminal, flush=True)
+                verbose.ready()
+            lines = [screen.readline().decode().strip() for _ in range(2)]
+
+        assert lines == ["the quiet one has started", f"engram console: {engram.console_url}"]
+    assert capsys.readouterr() == ("", "")

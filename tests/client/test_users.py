@@ -1,9 +1,11 @@
-from datetime import UTC, datetime
+import inspect
+from datetime import UTC, datetime, timedelta
 
 import msgspec
 import pytest
 
-from engram_client import Engram, NotFoundError
+from engram_client import AsyncEngram, ConflictError, Engram, InvalidError, NotFoundError, Session, User
+from tests.server_process import ServerProcess
 
 
 def test_facts_of_a_user_are_in_the_contexts_of_every_session(engram: Engram, session_id: str) -> None:
@@ -73,3 +75,103 @@ def test_a_user_is_remembered_without_naming_a_session(engram: Engram, session_i
     assert "Heron" not in context.text
     assert str(context) == f"{context}" == context.text == context.context
     assert [hit.text for hit in bob.search("boat")] == ["My boat is called Heron."]
+
+
+@pytest.mark.parametrize(("name", "model"), [("add", Session), ("search", Engram), ("context", Engram)])
+def test_a_user_takes_the_same_options_with_the_same_defaults(name: str, model: type) -> None:
+    expected = inspect.signature(getattr(model, name)).parameters
+
+    assert inspect.signature(getattr(User, name)).parameters == {
+        name: parameter for name, parameter in expected.items() if name != "user_id"
+    }
+
+
+def test_the_options_of_a_user_reach_the_node(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    now = datetime(2026, 3, 3, 12, tzinfo=UTC)
+    user.add("The boat is red.", id="m", name="bot", at=now - timedelta(1), metadata={"a": 1}, data=[2])
+    user.session(session_id, agent_id="sailor").add("The boat has a sail.")
+
+    message = user.session().message("m")
+    context = user.context("What did we talk about yesterday?", now=now, max_tokens=500, format="anthropic")
+
+    assert (message.name, message.metadata, message.data) == ("bot", {"a": 1}, [2])
+    assert context.max_tokens == 500
+    assert "The boat is red." in (context.system or "")
+    assert "sail" not in user.context("boat", without={"sessions": [session_id]}).text
+    assert "red" not in user.context("boat", agent_id="sailor").text
+    assert [hit.text for hit in user.search("boat", agent_id="sailor")] == ["The boat has a sail."]
+    assert len(user.search("boat", top_k=1)) == 1
+    assert user.session().message(user.add("Noted.", role="assistant").id).role == "assistant"
+
+
+def test_an_unknown_user_has_an_empty_context_and_no_hits(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+
+    assert user.context("boat").text == ""
+    assert list(user.search("boat")) == []
+    assert not user.search("boat")
+
+
+def test_the_id_of_the_default_session_never_changes(engram: Engram) -> None:
+    assert engram.user("ann").session().session_id == "user-64e8fae013937503360b4150683bd304"
+
+
+def test_a_named_session_belongs_to_its_user(engram: Engram, session_id: str) -> None:
+    engram.user(f"ann {session_id}").session(session_id).add("Hi")
+
+    with pytest.raises(ConflictError):
+        engram.user(f"bob {session_id}").session(session_id).context()
+
+
+def test_the_default_session_has_no_agent(engram: Engram) -> None:
+    with pytest.raises(InvalidError, match="pass a session_id"):
+        engram.user("ann").session(agent_id="sailor")
+
+
+def test_a_hit_of_any_session_is_forgotten_through_the_default_session(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.session(session_id).add("My boat is red.")
+
+    assert user.session().forget(user.search("boat")[0])
+
+    assert list(user.search("boat")) == []
+
+
+def test_forgetting_a_user_with_an_argument_erases_nothing(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add("My boat is red.")
+
+    with pytest.raises(TypeError, match=r"user\.session\(\)\.forget\(hit\)"):
+        user.forget(user.search("boat")[0])  # type: ignore[arg-type]
+
+    assert len(user.search("boat")) == 1
+
+
+async def test_a_forgotten_user_starts_anew(node: ServerProcess, session_id: str) -> None:
+    async with AsyncEngram(node.url) as engram:
+        user = engram.user(session_id)
+        await user.add("My boat is red.")
+        await user.forget()
+
+        await user.add_all([("user", "My boat is green.")])
+
+        assert [hit.text for hit in await user.search("boat")] == ["My boat is green."]
+        assert (await user.view()).counts.sessions == 1
+
+
+def test_adding_to_the_client_names_the_right_call(engram: Engram) -> None:
+    with pytest.raises(AttributeError, match=r'call engram\.user\("ann"\)\.add\(text\)'):
+        engram.add("Hi", user_id="ann")  # type: ignore[attr-defined]
+
+
+def test_adding_a_list_of_messages_names_the_right_call(engram: Engram) -> None:
+    with pytest.raises(InvalidError, match="add_all"):
+        engram.user("ann").add([{"role": "user", "content": "Hi"}])  # type: ignore[arg-type]
+
+
+def test_forgetting_all_hits_at_once_names_the_right_call(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+
+    with pytest.raises(InvalidError, match="once for each hit"):
+        user.session().forget(user.search("boat"))  # type: ignore[arg-type]

@@ -6,7 +6,7 @@ from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Never, Self
 
 import httpx2
 
@@ -22,6 +22,7 @@ from engram_client.errors import InvalidError
 from engram_client.headers import build_headers
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
+from engram_client.node_pool import strip_credentials
 from engram_client.owner_queries import (
     build_context_params,
     build_owner,
@@ -58,6 +59,18 @@ from engram_client.wire import (
 )
 
 DEFAULT_URL: Final = "http://127.0.0.1:3000"
+
+_CALL_HINTS: Final = {
+    **dict.fromkeys(("add", "remember"), 'engram.user("ann").add(text)'),
+    "add_all": 'engram.user("ann").add_all(messages)',
+    "pin": 'engram.user("ann").pin(fact)',
+    "recall": 'engram.user("ann").context(question)',
+    **dict.fromkeys(
+        ("forget", "delete"),
+        'engram.user("ann").session().forget(hit) for one message, or engram.user("ann").forget() for the whole user',
+    ),
+}
+"""Methods that newcomers expect of the client, and the calls that do that work."""
 
 _read_cluster = make_json_reader(ClusterView)
 _read_created_session = make_json_reader(SessionMade)
@@ -125,18 +138,47 @@ class Engram:
         self.shared = SharedGraph(self._transport)
 
     @classmethod
-    def local(cls, folder: str | Path | None = None, *, redact: bool = False, **settings: str) -> Self:
+    def local(
+        cls, folder: str | Path | None = None, *, redact: bool = False, quiet: bool = False, **settings: str
+    ) -> Self:
         """Return a client of a local node, which the first call starts, and which ends with this program.
 
         Data is stored in `folder`; without one it is deleted at the end. If another program has started a node for the folder,
-        that one is shared. `settings` are those of a node, by their names: `EMBEDDER="minilm"`.
+        that one is shared. `settings` are those of a node, by their names: `EMBEDDER="minilm"`. In a terminal or a notebook
+        the console's address is printed to standard error when the node starts, unless `quiet`.
 
         Raises:
             UnavailableError: The package of the node, engram-server, is not installed.
         """
         engram = cls(DEFAULT_URL, redact=redact)
-        engram._transport.local_node = LocalNode(None if folder is None else Path(folder), settings)
+        engram._transport.local_node = LocalNode(None if folder is None else Path(folder), settings, quiet=quiet)
         return engram
+
+    @property
+    def console_url(self) -> str:
+        """The address of the console in a browser. A local node is started for it, which blocks until it serves.
+
+        Raises:
+            UnavailableError: The local node does not start.
+        """
+        local = self._transport.local_node
+        url = self._transport.urls[0] if local is None else local.ensure_started("")
+        return f"{strip_credentials(url)}/"
+
+    def __repr__(self) -> str:
+        local = self._transport.local_node
+        folder = "" if local is None else f" folder={str(local.folder)!r}"
+        state = (
+            f"console_url={self.console_url!r}" if self._transport.urls else "(starts at the first call or console_url)"
+        )
+        return f"<{type(self).__name__}{folder} {state}>"
+
+    if not TYPE_CHECKING:  # type checkers would accept any attribute
+
+        def __getattr__(self, name: str) -> Never:
+            message = f"{type(self).__name__!r} object has no attribute {name!r}"
+            hint = _CALL_HINTS.get(name)
+            raise AttributeError(f"{message}; call {hint}" if hint else message, name=name, obj=self)
 
     def __enter__(self) -> Self:
         return self

@@ -23,7 +23,7 @@ from engram_client.call import (
     make_page_reader,
     truncate_query,
 )
-from engram_client.errors import EngramError, NotFoundError
+from engram_client.errors import EngramError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
 from engram_client.owner_queries import (
@@ -206,6 +206,8 @@ class Session:
         It takes the id, or what `add`, `messages` or `search` returned; a hit can be of another session of the same owner.
         """
         message = message_id
+        if isinstance(message, SearchResults):
+            raise InvalidError("forget takes one message, not all search results; call it once for each hit")
         identifier = message.id if isinstance(message, MessageView | Written | HitView) else message
         call = self._build_call(routes.DELETE_MESSAGE, was_deleted, identifier)
         if isinstance(message, HitView) and message.session_id != self.session_id:

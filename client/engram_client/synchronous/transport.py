@@ -95,6 +95,13 @@ class Transport:
         self._lock = threading.Lock()
 
     @property
+    def urls(self) -> Sequence[str]:
+        """The addresses of the known nodes; none while a local node has not been started."""
+        if self.local_node is None:
+            return self._nodes.urls
+        return [self.local_node.url] if self.local_node.url else []
+
+    @property
     def seen_index(self) -> int:
         """The highest log index that a node has returned: later reads see at least that state."""
         return self._position.log_index
@@ -119,7 +126,7 @@ class Transport:
             EngramError: The call failed.
         """
         call = redact_call(call) if self._redact else call
-        if self.local_node is not None and not self.local_node.url:
+        if self.local_node is not None and self.local_node.url not in self._nodes:
             self._start_local_node(self.local_node, "")
         started_s = monotonic_s()
         retry = RetryState(call, self._nodes, now_s=started_s, timeout_s=self.timeout_s, rng=self._rng)
