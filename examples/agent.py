@@ -1,7 +1,7 @@
 """An agent with a tool that remembers across days.
 
-    make serve                              in one terminal
-    .venv/bin/python examples/agent.py      in another
+    engram serve                  in one terminal
+    python examples/agent.py      in another
 
 Its model is a rule, so that it needs no key: `openai_sdk.py` beside it asks a real one.
 """
@@ -10,7 +10,7 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from engram_client import Engram
+from engram_client import Engram, User
 
 TOOLS = {"book_table": lambda place, seats: f"A table for {seats} is booked at {place}."}
 
@@ -26,9 +26,9 @@ def ask_model(turns: Any) -> Any:
     return {"role": "assistant", "tool_calls": [{"id": "call_1", "type": "function", "function": call}]}
 
 
-def answer(memory: Engram, day: datetime, question: str) -> str:
+def answer(user: User, day: datetime, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    session = memory.session(f"{day:%A}", user_id="ann")
+    session = user.session(f"{user.user_id}-{day:%Y-%m-%d}")
     session.add(question, at=day)
     while True:
         reply = ask_model(session.context(question, format="openai", scope="user", now=day).messages)
@@ -40,6 +40,7 @@ def answer(memory: Engram, day: datetime, question: str) -> str:
             session.add_all([{"role": "tool", "tool_call_id": call["id"], "content": result}])
 
 
-with Engram() as memory:
-    print(answer(memory, datetime(2026, 5, 4, 19, tzinfo=UTC), "My favourite restaurant is Zum Anker."))
-    print(answer(memory, datetime(2026, 5, 8, 9, tzinfo=UTC), "Book a table at my favourite restaurant, please."))
+with Engram() as engram:
+    ann = engram.user("ann")
+    print(answer(ann, datetime(2026, 5, 4, 19, tzinfo=UTC), "My favourite restaurant is Zum Anker."))
+    print(answer(ann, datetime(2026, 5, 8, 9, tzinfo=UTC), "Book a table at my favourite restaurant, please."))

@@ -1,7 +1,7 @@
 """A conversation that is remembered, with Anthropic's SDK.
 
 engram serve                                     in one terminal
-pip install anthropic ./client                   in another, with ANTHROPIC_API_KEY set
+pip install anthropic engram-py                  in another, with ANTHROPIC_API_KEY set
 python examples/anthropic_sdk.py
 """
 
@@ -9,14 +9,13 @@ import os
 
 from anthropic import Anthropic
 
-from engram_client import Engram
+from engram_client import Engram, Session
 
 MODEL = os.environ.get("MODEL", "claude-haiku-5-5")
 
 
-def answer(memory: Engram, model: Anthropic, day: str, question: str) -> str:
-    """Answer in the conversation of a day, knowing what the user said on any other."""
-    session = memory.session(f"ann-{day}", user_id="ann")
+def answer(session: Session, model: Anthropic, question: str) -> str:
+    """Answer in a session, knowing what its user said in any other."""
     session.add(question)
     context = session.context(scope="user", max_tokens=2000, format="anthropic")
     system = f"Answer briefly. What you know of the user:\n\n{context.system}"
@@ -25,6 +24,7 @@ def answer(memory: Engram, model: Anthropic, day: str, question: str) -> str:
     return "".join(block.text for block in reply.content if block.type == "text")
 
 
-with Engram() as memory, Anthropic() as model:
-    print(answer(memory, model, "monday", "My boat is called Otter."))
-    print(answer(memory, model, "friday", "What is my boat called?"))
+with Engram() as engram, Anthropic() as model:
+    ann = engram.user("ann")
+    print(answer(ann.session("ann-new-boat"), model, "My boat is called Otter."))
+    print(answer(ann.session("ann-trip-planning"), model, "What is my boat called?"))

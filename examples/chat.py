@@ -1,6 +1,6 @@
 """A conversation that is remembered: a small loop over engram's REST API, with the standard library only.
 
-    make serve                                   in one terminal
+    engram serve                                 in one terminal
     python3 examples/chat.py                     in another; lines from a pipe work too
     python3 examples/chat.py --session holiday   talk about something else
 
@@ -126,7 +126,7 @@ def main() -> int:
         print(f"engram refused that: {error.read().decode(errors='replace')}", file=sys.stderr)
         return 1
     except OSError as error:
-        print(f"no engram at {options.url} ({error}); start one with: make serve", file=sys.stderr)
+        print(f"no engram at {options.url} ({error}); start one with: engram serve", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print()

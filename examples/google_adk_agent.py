@@ -1,7 +1,7 @@
 """An agent that remembers, with Google's Agent Development Kit.
 
 engram serve                                     in one terminal
-pip install "./client[google-adk]"               in another, with GOOGLE_API_KEY set
+pip install "engram-py[google-adk]"              in another, with GOOGLE_API_KEY set
 python examples/google_adk_agent.py
 """
 
@@ -36,8 +36,8 @@ async def main() -> None:
         runner = Runner(
             app_name="boats", agent=agent, session_service=sessions, memory_service=memory, auto_create_session=True
         )
-        print(await answer(runner, "monday", "My boat is called Otter."))
-        print(await answer(runner, "friday", "What is my boat called?"))
+        print(await answer(runner, "ann-monday", "My boat is called Otter."))
+        print(await answer(runner, "ann-friday", "What is my boat called?"))
 
 
 asyncio.run(main())

@@ -1,7 +1,7 @@
 """A conversation that is remembered, with LangChain.
 
 engram serve                                              in one terminal
-pip install langchain-openai "./client[langchain]"        in another, with OPENAI_API_KEY set
+pip install langchain-openai "engram-py[langchain]"       in another, with OPENAI_API_KEY set
 python examples/langchain_chat.py
 """
 

@@ -1,7 +1,7 @@
 """An agent with long-term memory, with LangGraph.
 
 engram serve                                              in one terminal
-pip install langchain-openai "./client[langgraph]"        in another, with OPENAI_API_KEY set
+pip install langchain-openai "engram-py[langgraph]"       in another, with OPENAI_API_KEY set
 python examples/langgraph_agent.py
 """
 

@@ -1,7 +1,7 @@
 """A conversation that is remembered, with LlamaIndex.
 
 engram serve                                                          in one terminal
-pip install llama-index-llms-openai "./client[llama-index]"           in another, with OPENAI_API_KEY set
+pip install llama-index-llms-openai "engram-py[llama-index]"          in another, with OPENAI_API_KEY set
 python examples/llama_index_chat.py
 """
 

@@ -1,7 +1,7 @@
 """An agent that remembers, with the OpenAI Agents SDK.
 
 engram serve                                     in one terminal
-pip install "./client[openai-agents]"            in another, with OPENAI_API_KEY set
+pip install "engram-py[openai-agents]"           in another, with OPENAI_API_KEY set
 python examples/openai_agent.py
 """
 

@@ -1,7 +1,7 @@
 """An agent that remembers, with Pydantic AI.
 
 engram serve                                                          in one terminal
-pip install "pydantic-ai-slim[openai]" "./client[pydantic-ai]"        in another, with OPENAI_API_KEY set
+pip install "pydantic-ai-slim[openai]" "engram-py[pydantic-ai]"       in another, with OPENAI_API_KEY set
 python examples/pydantic_ai_agent.py
 """
 

@@ -64,4 +64,4 @@ def test_missing_server_is_reported_in_one_line(free_port: int) -> None:
     completed = chat(f"http://127.0.0.1:{free_port}", "x", "Hello?")
 
     assert (completed.returncode, completed.stdout, len(completed.stderr.splitlines())) == (1, "", 1)
-    assert "make serve" in completed.stderr
+    assert "engram serve" in completed.stderr

@@ -31,6 +31,9 @@ NEEDS = {
 WITHOUT_SESSIONS = {"langgraph_agent"}
 """Examples that keep what the user says in documents."""
 
+IN_DEFAULT_SESSION = {"openai_sdk"}
+"""Examples that name no session."""
+
 PAGES = [PROJECT / "docs" / name for name in ("client.md", "agents.md")]
 
 
@@ -79,9 +82,8 @@ def test_example_recalls_mondays_message_on_friday(
         assert len(engram.documents().search().results) == 2
         return
     transcripts = [engram.session(each.session_id).messages().all() for each in engram.sessions()]
-    assert [[message.role for message in messages] for messages in transcripts if messages] == [
-        ["user", "assistant"]
-    ] * 2
+    roles = [[message.role for message in messages] for messages in transcripts if messages]
+    assert roles == ([["user", "assistant"] * 2] if name in IN_DEFAULT_SESSION else [["user", "assistant"]] * 2)
 
 
 def test_the_manual_shows_the_examples_as_they_are() -> None:
