@@ -1,7 +1,7 @@
 # `make docs` builds the manual into site/. `make reference` writes its generated pages.
 site_name: engram
 site_description: A memory service for LLM agents
-use_directory_urls: false  # so that site/index.html also works without a web server
+use_directory_urls: false  # so that site/index.html can be read without a web server; only the search needs one
 strict: true
 
 validation:
@@ -23,6 +23,9 @@ theme:
       scheme: default
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
+
+extra_css:
+  - site.css
 
 markdown_extensions:
   - tables
@@ -61,7 +64,7 @@ nav:
       - routes.md
       - errors.md
       - settings.md
-      - cli.md
+      - Command line: cli.md
       - metrics.md
       - events.md
       - glossary.md

@@ -191,9 +191,9 @@ DOCS_DIR = next(filter(Path.exists, (PACKAGE_DIR / "docs", PACKAGE_DIR.parent / 
 SERVE_DESCRIPTION = """\
 Run a node until SIGTERM or Ctrl-C.
 
-The first line of output has the node's URL. So has the file `address` in the data folder while
-the node runs; after `kill -9` that file is stale. If several nodes start in one data folder, one
-serves and the others exit with "is locked".
+The node's URL is in the first line of output, and in the file `address` in the
+data folder while the node runs. After `kill -9` that file is stale. If several
+nodes start in one data folder, one serves and the others exit with "is locked".
 """
 
 SERVE_EPILOG = f"""\
