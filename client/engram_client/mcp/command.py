@@ -17,7 +17,7 @@ from engram_client.mcp.tools import MemoryTools
 from engram_client.version import __version__
 from engram_hooks.files import HookError
 from engram_hooks.hook import is_turned_off
-from engram_hooks.node import wait_for_node
+from engram_hooks.node import SERVER_MISSING, is_server_installed, wait_for_node
 from engram_hooks.scope import find_repository, get_user
 
 try:
@@ -26,8 +26,8 @@ try:
     from engram_client.mcp.server import build_server
 except ModuleNotFoundError as error:
     raise SystemExit(
-        f"engram-mcp needs the package {(error.name or 'mcp').partition('.')[0]}. Install the client with its extra `mcp`, "
-        "in engram's repository: pip install './client[mcp]', or uv tool install './client[mcp]'"
+        f"engram-mcp needs the package {(error.name or 'mcp').partition('.')[0]}. Install the client with its extra `mcp`: "
+        "pip install 'engram-py[mcp]', or uv tool install 'engram-py[mcp]'"
     ) from None
 
 LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]")
@@ -115,6 +115,9 @@ def _open_storage(options: argparse.Namespace) -> MemoryStorage:
         repository, user = find_repository("."), get_user()
         if repository is None or is_turned_off():
             raise InvalidError("memory is turned off here, by ENGRAM_HOOKS or `git config engram.off`")
+        if not os.environ.get("ENGRAM_URL") and not is_server_installed():
+            # Only a warning: hooks that are installed elsewhere may start the node.
+            sys.stderr.write(f"engram-mcp: {SERVER_MISSING}\n")
         session_id = f"mcp-{hashlib.sha256(os.fsencode(f'{user} {repository}')).hexdigest()[:12]}"
         return MemoryStorage(session_id, user, agent_id=repository, find_url=_find_hooks_node, redact=True)
     if options.local is not None:

@@ -615,7 +615,24 @@ def test_without_the_server_a_local_memory_fails_at_the_start(
     monkeypatch.setattr("engram_client.local.version", missing)
 
     assert main(["--local", str(tmp_path)]) == 1
-    assert "needs the package engram-server: pip install" in capsys.readouterr().err
+    assert "needs the package engram-server: pip install engram-server" in capsys.readouterr().err
+
+
+def test_without_the_server_a_repository_memory_warns_at_the_start(tmp_path: Path) -> None:
+    program = """
+import os, sys
+from engram_client.mcp.command import main
+
+sys.path[:] = [path for path in sys.path if not os.path.isdir(os.path.join(path, "engram"))]
+main(["--repository"])
+"""
+
+    done = subprocess.run(
+        [sys.executable, "-c", program],
+        cwd=tmp_path, env={**environ("", ""), "HOME": str(tmp_path)}, input="", capture_output=True, text=True, check=True,
+    )  # fmt: skip
+
+    assert "pip install engram-server" in done.stderr
 
 
 def test_without_the_sdk_the_command_says_how_to_install_it() -> None:
@@ -627,7 +644,7 @@ def test_without_the_sdk_the_command_says_how_to_install_it() -> None:
 
     assert done.returncode == 1
     assert done.stderr.startswith("engram-mcp needs the package mcp.")
-    assert "pip install './client[mcp]'" in done.stderr
+    assert "pip install 'engram-py[mcp]'" in done.stderr
 
 
 async def test_pin_replaces_a_memory(host: Client) -> None:
