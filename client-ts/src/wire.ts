@@ -2,77 +2,104 @@
 
 /** The credentials for a console login. */
 export interface Login {
-  /** A key, or a token. */
+  /** An API key or a token; after ten wrong ones in a minute the address gets 429 `too_many_tries`. */
   key: string;
 }
 
 /** The process is alive. */
 export interface Health {
+  /** Always `ok`. */
   status?: "ok";
 }
 
 /** The node can serve requests. `waiting`, returned only with `waiting=true`: it can once other nodes are up. */
 export interface Ready {
+  /** `waiting`, only with `waiting=true`: the node lacks nothing but a leader. */
   status: "ready" | "waiting";
+  /** One entry per dependency; a 503 has the same list. */
   dependencies: Array<DependencyView>;
-  /** Of a cluster: its nodes. */
+  /** In a cluster: the number of its nodes. */
   members?: number;
 }
 
 /** The state of one dependency of the node. */
 export interface DependencyView {
+  /** The name of the dependency. */
   name: string;
+  /** Whether it works. */
   ready: boolean;
-  /** Without it the node is not ready; else it works with less. */
+  /** Whether the node needs it to be ready. */
   required: boolean;
+  /** Its state, for people. */
   detail: string;
 }
 
 /** The relations of one entity. */
 export interface EntityPage {
+  /** The name of the entity. */
   entity_name: string;
+  /** Outgoing relations first, then incoming ones. */
   related: Array<RelatedView>;
 }
 
 /** An entity that another one is related to. */
 export interface RelatedView {
+  /** The name of the other entity. */
   name: string;
+  /** What kind of thing it is. */
   entity_type: "Organization" | "Other" | "Person" | "Place";
+  /** The relation, such as `lives_in`. */
   relationship_type: string;
+  /** `Outgoing`: the other entity is the object; `Incoming`: it is the subject. */
   direction: "Incoming" | "Outgoing";
+  /** When it became true. */
   valid_from: string;
+  /** When it stopped being true; null: no end is known. */
   valid_to: string | null;
+  /** Whether it is true at `valid_at`. */
   current: boolean;
 }
 
 /** The path from one entity to another: empty if they are the same, null if there is none. */
 export interface PathView {
+  /** The first entity. */
   from: string;
+  /** The last entity. */
   to: string;
+  /** The fewest edges that connect them, at most 6. */
   path: Array<EdgeView> | null;
 }
 
 /** A relation between two entities that is or was valid. */
 export interface EdgeView {
+  /** The subject. */
   from: string;
+  /** The relation, such as `lives_in`. */
   relationship_type: string;
+  /** The object. */
   to: string;
-  /** Of its first source. */
+  /** The statement id of its first source; null if it was found in a message. */
   id: string | null;
+  /** When it became true. */
   valid_from: string;
+  /** When it stopped being true; null: no end is known. */
   valid_to: string | null;
-  /** Whether it holds at `valid_at`. */
+  /** Whether it is true at `valid_at`. */
   current: boolean;
-  /** `client`: it was stated; `rules`, `model`: found in a message. */
+  /**
+   * `client`: it was stated; `rules`: found in a message; `model`: from a note. The last two are forgotten with
+   * their message.
+   */
   by: "client" | "model" | "rules";
+  /** The statements and messages that say it. */
   sources: Array<Source>;
 }
 
 /** The source of an edge: a client's statement, or a message. */
 export interface Source {
-  /** Forgets it in `DELETE .../knowledge/statements/{statement_id}`. */
+  /** The id to delete the statement by; null: the source is a message. */
   statement_id: string | null;
-  /** Null: of all conversations of the user. */
+  /** Null: it belongs to the user, not to a session. */
   session_id: string | null;
   message_id: string | null;
   index: number;
@@ -84,29 +111,37 @@ export interface Source {
 
 /** A whole knowledge graph, without pages. */
 export interface KnowledgeExport {
-  /** `global`: of all shared sessions. */
+  /** The session, or `global` for all shared sessions. */
   session_id: string;
+  /** The entities that the edges mention. */
   entities: Array<EntityView>;
+  /** The statements, as edges between entities. */
   edges: Array<EdgeView>;
 }
 
 /** An entity that statements mention. */
 export interface EntityView {
+  /** The name of the entity. */
   name: string;
+  /** What kind of thing it is. */
   entity_type: "Organization" | "Other" | "Person" | "Place";
+  /** Always empty. */
   attributes?: Record<string, string>;
 }
 
-/** The combined knowledge of all `SharedKnowledge` sessions. */
+/** The combined knowledge of all `Shared` sessions. */
 export interface SharedKnowledgeView {
+  /** The entities that the edges mention. */
   entities: Array<EntityView>;
+  /** The statements, as edges between entities. */
   edges: Array<EdgeView>;
-  /** Sessions not read, as there are too many messages. */
+  /** Sessions that were not read, because only 200 000 messages are. */
   sessions_left_out?: number;
 }
 
 /** The sessions that mention an entity. */
 export interface EntitySources {
+  /** The name of the entity. */
   entity_name: string;
   /** Ids of sessions, sorted. */
   sources: Array<string>;
@@ -114,39 +149,59 @@ export interface EntitySources {
 
 /** Where shared sessions disagree. */
 export interface ConflictList {
+  /** One per subject and relation. */
   conflicts: Array<ConflictView>;
 }
 
 /** Different objects for a subject and a relation that can have only one at a time. */
 export interface ConflictView {
+  /** The subject. */
   from: string;
+  /** The relation, such as `lives_in`. */
   relationship_type: string;
+  /** The different objects. */
   targets: Array<string>;
+  /** The statements that disagree. */
   statements: Array<EdgeView>;
 }
 
 /** A session to create. */
 export interface NewSession {
+  /** Default: a generated id. */
   session_id?: string | null;
+  /** The agent that owns the session. */
   agent_id?: string | null;
+  /** The user who owns the session. */
   user_id?: string | null;
-  /** Your own labels, lists among them; at most 64 keys and 16 KiB. */
+  /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
 }
 
 /** The session's id; with `Prefer: return=representation` all of a `SessionView`. */
 export interface SessionMade {
   session_id: string;
+  /** The agent that owns the session. */
   agent_id?: string | null;
+  /** The user who owns the session. */
   user_id?: string | null;
+  /** The client's labels. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null>;
+  /** Whether the shared knowledge may use the session. */
   visibility?: "Private" | "Shared";
+  /** When it was created. */
   created_at?: string;
+  /**
+   * The latest time of any change; an import keeps original times, so it may not advance this, and never sets it
+   * back.
+   */
   updated_at?: string;
-  /** Log index of its last change. */
+  /** Log index of its last change; it always grows. */
   index?: number;
+  /** How much it holds. */
   counts?: Counts;
+  /** Background work that is still to do. */
   pending?: Work;
+  /** Background work that failed for good. */
   abandoned?: GivenUp;
   /** With `preview`: `title` of the metadata, else the user's first sentence. */
   title?: string | null;
@@ -157,16 +212,28 @@ export interface SessionMade {
 /** A session. */
 export interface SessionView {
   session_id: string;
+  /** The agent that owns the session. */
   agent_id: string | null;
+  /** The user who owns the session. */
   user_id: string | null;
+  /** The client's labels. */
   metadata: Record<string, string | number | boolean | Array<unknown> | null>;
+  /** Whether the shared knowledge may use the session. */
   visibility: "Private" | "Shared";
+  /** When it was created. */
   created_at: string;
+  /**
+   * The latest time of any change; an import keeps original times, so it may not advance this, and never sets it
+   * back.
+   */
   updated_at: string;
-  /** Log index of its last change. */
+  /** Log index of its last change; it always grows. */
   index: number;
+  /** How much it holds. */
   counts: Counts;
+  /** Background work that is still to do. */
   pending: Work;
+  /** Background work that failed for good. */
   abandoned: GivenUp;
   /** With `preview`: `title` of the metadata, else the user's first sentence. */
   title?: string | null;
@@ -176,17 +243,21 @@ export interface SessionView {
 
 /** How much a session holds. */
 export interface Counts {
+  /** The number of messages. */
   messages: number;
+  /** The number of pinned facts. */
   facts: number;
-  /** Of all its messages. */
+  /** The tokens of all messages. */
   tokens: number;
+  /** The number of summaries. */
   summaries: number;
-  /** Messages that a summary stands for. */
+  /** The messages that summaries cover. */
   summarized_messages: number;
 }
 
 /** Messages that wait for background work. */
 export interface Work {
+  /** Messages that wait for their vectors. */
   embedding: number;
 }
 
@@ -200,41 +271,53 @@ export interface GivenUp {
 
 /** The latest message of a session, as a preview. */
 export interface LastSaid {
+  /** Who wrote the message. */
   role: "assistant" | "system" | "tool" | "user";
+  /** The speaker. */
   name: string | null;
   /** Its first 200 characters, in one line. */
   text: string;
+  /** When the message was said: the client's time, else when it was stored. */
   timestamp: string;
 }
 
 /** A page of sessions. */
 export interface SessionList {
+  /** The sessions on this page. */
   sessions: Array<SessionView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** An overview of a session: sampled messages, and marks for other events. */
 export interface Outline {
+  /** The number of messages in the session. */
   messages: number;
+  /** At most `parts` messages, evenly spaced. */
   points: Array<OutlinePoint>;
-  /** Facts that are pinned, summaries, deletions: of each kind one at most in each part. */
+  /** Pinned facts, summaries and deletions: at most one of each kind per part. */
   marks: Array<OutlineMark>;
 }
 
 /** A message of a session, and its position. */
 export interface OutlinePoint {
+  /** The message's id. */
   id: string;
+  /** Who wrote the message. */
   role: "assistant" | "system" | "tool" | "user";
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
   /** How many messages were said before it, deleted ones included. */
   position: number;
   /** Log index at which it was added: a value for `as_of`. */
   index: number;
+  /** When the message was said: the client's time, else when it was stored. */
   timestamp: string;
 }
 
 /** Something besides messages that happened to a session. */
 export interface OutlineMark {
+  /** What happened. */
   kind: "deletion" | "fact" | "summary";
   /** How many messages were said before it, deleted ones included. */
   position: number;
@@ -244,35 +327,44 @@ export interface OutlineMark {
 
 /** Who may see what a session contributes to shared knowledge. */
 export interface VisibilityWanted {
-  /** `SharedKnowledge` or `Private`, in any case. */
+  /** `Shared` or `Private`, in upper or lower case. */
   visibility: string;
 }
 
 /** A message to append. Without `id` it gets one, which comes back in `Engram-Message-Id`. */
 export interface NewMessage {
+  /** Who wrote the message. */
   role: "assistant" | "system" | "tool" | "user";
   /** Not blank; at most 1 MiB in UTF-8. */
   content: string;
+  /** Makes the write idempotent; default: a generated id. */
   id?: string | null;
-  /** Who speaks, where the role does not say it. */
+  /** The speaker, if the role is not enough. */
   name?: string | null;
-  /** RFC 3339, with an offset. */
+  /** When it was said, with the user's UTC offset; default: now. */
   timestamp?: string | null;
-  /** Your own labels, lists among them; at most 64 keys and 16 KiB. */
+  /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
-  /** Any JSON up to 256 KiB: given back, neither searched nor counted. */
+  /**
+   * Any JSON up to 256 KiB, which is returned but neither searched nor counted as tokens; with it, `content` may be
+   * omitted.
+   */
   data?: unknown;
+  /** The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`. */
   session?: Owner | null;
 }
 
 /**
  * The attributes of the session, if this write creates it. An existing session keeps its attributes; another
- * `user_id` or `agent_id` than its own is a conflict.
+ * `user_id` or `agent_id` than its own is 409 `session_conflict`, and nothing is written. An omitted one is not
+ * compared. During an upgrade, a leader of version 0.1.0 ignores this.
  */
 export interface Owner {
+  /** The user who owns the session. */
   user_id?: string | null;
+  /** The agent that owns the session. */
   agent_id?: string | null;
-  /** Your own labels, lists among them; at most 64 keys and 16 KiB. */
+  /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
 }
 
@@ -281,30 +373,42 @@ export interface Owner {
  * have any other field of theirs. A message that is a `NewMessage` is not one of these.
  */
 export interface ChatMessage {
+  /** `developer` is stored as `system`, and `function` as `tool`. */
   role: "assistant" | "system" | "tool" | "user" | "developer" | "function";
+  /** A text, or the API's list of parts; null: the message only calls tools. */
   content?: string | Array<Record<string, unknown>> | null;
+  /** Makes the write idempotent; default: a generated id. */
   id?: string | null;
-  /** Who speaks, where the role does not say it. */
+  /** The speaker, if the role is not enough. */
   name?: string | null;
-  /** RFC 3339, with an offset. */
+  /** When it was said, with the user's UTC offset; default: now. */
   timestamp?: string | null;
-  /** Your own labels, lists among them; at most 64 keys and 16 KiB. */
+  /** Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null> | null;
-  /** Any JSON up to 256 KiB: given back, neither searched nor counted. */
+  /**
+   * Any JSON up to 256 KiB, which is returned but neither searched nor counted as tokens; with it, `content` may be
+   * omitted.
+   */
   data?: unknown;
+  /** The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`. */
   session?: Owner | null;
+  /** The tools that the assistant calls. */
   tool_calls?: Array<Record<string, unknown>> | null;
+  /** The call that this message is the result of. */
   tool_call_id?: string | null;
 }
 
 /** Messages to append together: all of them or none. */
 export interface NewMessages {
+  /** The messages, 3.5 MiB in all at most. */
   messages: Array<NewMessage | ChatMessage>;
+  /** The owner and metadata of the session, if this write creates it. */
   session?: Owner | null;
 }
 
 /** The results of a batch, in its order. */
 export interface MessagesDone {
+  /** One result per message. */
   messages: Array<Written>;
 }
 
@@ -312,57 +416,79 @@ export interface MessagesDone {
 export interface Written {
   id: string;
   index: number;
+  /** `duplicate`: the message was stored before, at `index`. */
   status: "created" | "duplicate";
 }
 
 /** A message. */
 export interface MessageView {
   id: string;
+  /** Who wrote the message. */
   role: "assistant" | "system" | "tool" | "user";
+  /** The text that searches look at. */
   content: string;
+  /** The speaker. */
   name: string | null;
   /** The client's time, else `created_at`. */
   timestamp: string;
+  /** When it was stored. */
   created_at: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
   index: number;
+  /** Whether it has its vectors. */
   embedding: "abandoned" | "done" | "pending";
+  /** The client's labels. */
   metadata: Record<string, string | number | boolean | Array<unknown> | null>;
   /** JSON that the client attached. */
   data?: unknown;
   /**
-   * The message as it was sent, where it said more than `role` and `content`: without `id`, `name`, `timestamp`,
-   * `metadata` and `data`, which stand beside.
+   * The message as it was sent, if it had more than `role` and `content`; without null fields, `id`, `name`,
+   * `timestamp`, `metadata` and `data`.
    */
   original?: unknown;
 }
 
 /** A page of messages. */
 export interface MessageList {
+  /** The messages on this page. */
   messages: Array<MessageView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** What changed after one log index, up to another. */
 export interface DifferenceView {
   session_id: string;
+  /** The log index after which changes are listed. */
   from_index: number;
+  /** The last log index that is included. */
   to_index: number;
-  /** When it was; null: before the first entry. */
+  /** The time of `from_index`; null: before the first entry. */
   from_at: string | null;
+  /** The time of `to_index`. */
   to_at: string | null;
-  /** Messages that are not forgotten since. */
+  /** New messages, except those deleted since. */
   added: Array<MessageView>;
+  /** Deleted messages. */
   deleted: Array<Gone>;
+  /** Messages that got vectors. */
   embedded: Array<GotVectors>;
+  /** New facts. */
   pinned: Array<FactView>;
+  /** Deleted facts. */
   unpinned: Array<Gone>;
+  /** New summaries. */
   summarized: Array<GotSummary>;
-  /** Null: the session did not exist. */
+  /** The visibility at `from_index`; null: the session did not exist. */
   visibility_before: "Private" | "Shared" | null;
+  /** The visibility at `to_index`. */
   visibility_after: "Private" | "Shared";
+  /** The counts at `from_index`; null: the session did not exist. */
   counts_before: Counts | null;
+  /** The counts at `to_index`. */
   counts_after: Counts;
+  /** With `query`: how its context changed. */
   context?: ContextChange | null;
 }
 
@@ -377,15 +503,19 @@ export interface Gone {
 export interface GotVectors {
   id: string;
   index: number;
+  /** The embedding model. */
   model: string;
 }
 
 /** A pinned fact. */
 export interface FactView {
   id: string;
+  /** The text. */
   fact: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
   index: number;
+  /** When it was pinned. */
   pinned_at: string;
 }
 
@@ -393,65 +523,105 @@ export interface FactView {
 export interface GotSummary {
   id: string;
   index: number;
+  /** The summary. */
   text: string;
+  /** The consecutive messages that it covers. */
   consumed_message_ids: Array<string>;
 }
 
 /** How the context for a query changed. */
 export interface ContextChange {
+  /** The query of the request. */
   query: string;
-  /** The context's text; null: the session did not exist. */
+  /** The context's text at `from_index`; null: the session did not exist. */
   before: string | null;
+  /** The context's text at `to_index`. */
   after: string;
+  /** Items that only the later context has. */
   added: Array<Shown>;
+  /** Items that only the earlier context has. */
   removed: Array<Shown>;
 }
 
 /** An item of a context, and where it comes from. */
 export interface Shown {
+  /** The section of the context. */
   section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
-  /** Empty: it is the user's, whatever the session. */
+  /** Empty: the item belongs to the user, not to a session. */
   session_id: string;
   index: number;
 }
 
 /**
  * A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a
- * model's API.
+ * model's API. The last user message and the newest message are always included. If one of them does not fit, its
+ * beginning and end are shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]`
+ * for the rest. A long memory is cut to the passage that matches, with `[…]`. Everything else is included whole,
+ * or listed in `omitted`. `[… messages left out …]` marks a gap in the conversation, and `[called
+ * book_table({"seats":4})]` a tool call, with the first 200 characters of its arguments. Memories are in
+ * chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated one is
+ * shown once, as in `- [2026-05-20, 40 times] user: ...`. If a memory is newer than the start of the conversation,
+ * the first message of each day in the conversation has a date, too. Further lines of a stored text are indented
+ * by four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
+ * message.
  */
 export interface Context {
+  /** The text for the prompt. */
   context: string;
+  /** Its length in cl100k_base tokens; never more than `max_tokens`. */
   tokens: number;
+  /** The budget of the request. */
   max_tokens: number;
+  /** The sections of the text, with the source of each item. */
   sections: Array<Part>;
+  /** What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`. */
   omitted: Array<LeftOut>;
+  /** The log index that the context was read at. */
   index: number;
+  /** With `format=anthropic`: the system prompt. */
   system?: string | null;
+  /** With `format=openai` or `anthropic`: the messages, ready to send. */
   messages?: Array<Turn> | null;
+  /** True: the embedder was unavailable, so only words and times were compared. */
   degraded?: boolean;
+  /** With `explain`: how the memories were chosen. */
   explain?: ContextExplained | null;
 }
 
 /** A section of the text. `tokens` counts it within the text; all of them add up to the context's. */
 export interface Part {
+  /** Which section it is. */
   name: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  /** Its share of the context's tokens. */
   tokens: number;
+  /** What it shows. */
   items: Array<Item>;
 }
 
 /** A piece that is shown, and where it comes from. `tokens` counts its text alone. */
 export interface Item {
+  /** The id of the message, fact, statement, note or summary. */
   id: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
+  /** Empty: the item belongs to the user, not to a session. */
   session_id: string;
+  /** The log index at which it was written; 0 for today's date. */
   index: number;
+  /** Its time; for a summary, that of the last message that it covers. */
   timestamp: string;
+  /** For a summary: the time of the first message that it covers. */
   since?: string | null;
+  /** For a message: who wrote it. */
   role?: "assistant" | "system" | "tool" | "user" | null;
+  /** For a message: the speaker. */
   name?: string | null;
+  /** For a memory, with `explain`: its score in the search. */
   score?: number | null;
+  /** For a memory, with `explain`: its cosine similarity to the query. */
   similarity?: number | null;
+  /** For a shortened message: the tokens that are not shown. */
   left_out_tokens?: number | null;
   /** Of a note: the message that it comes from. */
   message_id?: string | null;
@@ -461,9 +631,16 @@ export interface Item {
 
 /** A piece that is not shown. */
 export interface LeftOut {
+  /** The id of the message, fact, statement, note or summary. */
   id: string;
+  /** The section that it would be in. */
   section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
+  /**
+   * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
+   * `unpaired`: a tool call without its results, or the reverse.
+   */
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
   index?: number | null;
@@ -473,16 +650,27 @@ export interface LeftOut {
 
 /** One message in the form that a model's API takes. */
 export interface Turn {
+  /** Who wrote the message. */
   role: string;
+  /** A text, or the API's list of parts; null: the message only calls tools. */
   content: string | Array<Record<string, unknown>> | null;
+  /** The speaker. */
   name?: string | null;
+  /** The tools that the assistant calls. */
   tool_calls?: Array<Record<string, unknown>> | null;
+  /** The call that this message is the result of. */
   tool_call_id?: string | null;
+  /** A tool call in OpenAI's older form. */
   function_call?: Record<string, unknown> | null;
+  /** The model's refusal. */
   refusal?: string | null;
+  /** The reference to an audio response. */
   audio?: Record<string, unknown> | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
   reasoning_content?: string | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
   reasoning?: string | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
   reasoning_details?: Array<Record<string, unknown>> | null;
 }
 
@@ -492,17 +680,23 @@ export interface ContextExplained {
   query: string | null;
   /** Best first. */
   candidates: Array<CandidateExplained>;
+  /** What was searched; null if there was no query, or no room for memories. */
   search: ScopeExplained | null;
-  /** `read` of the session, `search`, `pack`. */
+  /** Milliseconds to `read` the session, to `search` and to `pack`. */
   took_ms: Record<string, number>;
 }
 
 /** A message that the search offered as a memory. */
 export interface CandidateExplained {
+  /** The message's id. */
   id: string;
+  /** Its session. */
   session_id: string;
+  /** Who wrote it. */
   role?: "assistant" | "system" | "tool" | "user" | null;
+  /** When it was said. */
   timestamp?: string | null;
+  /** The log index at which it was written. */
   index?: number | null;
   /** Its first 300 characters. */
   excerpt?: string;
@@ -519,23 +713,28 @@ export interface CandidateExplained {
    * `previous_conversation`: it is the end of the user's previous one.
    */
   reason?: "answer" | "ending" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  /** The message that brings it along. */
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
   tokens: number;
   /** Of the budget, when all was packed. */
   tokens_left: number;
+  /** Its score in the search. */
   score: number;
   /**
    * How much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly
    * anything, above 3 surely something; null if it was not among the best hits.
    */
   fit?: number | null;
+  /** The reasons for its rank in the search. */
   search: HitExplained | null;
 }
 
 /** A message of some session. */
 export interface MessageReference {
+  /** The message's id. */
   id: string;
+  /** Its session. */
   session_id: string;
 }
 
@@ -546,41 +745,41 @@ export interface HitExplained {
   /** Cosine of query and text; null without vectors. */
   similarity: number | null;
   /**
-   * BM25 of the message (`row`), what its reply lends it (`reply`), what it gains or loses by the turns of `talk`
-   * around it, BM25 of its `episode`.
+   * `row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
+   * `episode`: BM25 of its episode.
    */
   evidence: Record<string, number>;
   /**
-   * What each stage adds to `total`, in deviations: the fused `lexical` and `dense` scores, then the cues, 0 where
-   * the query or the message gives none; of the first ten also what the `reranker` adds, if there is one.
+   * What each stage adds to `total`: the `lexical` and `dense` scores; cues such as `speaker`, `when`, `near` and
+   * `identifier`, 0 if the query has none; and for the first ten hits the `reranker`, if there is one.
    */
   lifts: Record<string, number>;
-  /** Their sum; `score` is its logistic. */
+  /** The sum of `lifts`; `score` is its logistic function. */
   total: number;
 }
 
 /** What was searched, and what became of it. */
 export interface ScopeExplained {
-  /** Searched together; all statistics are of them. */
+  /** The number of sessions searched. */
   sessions: number;
-  /** That they hold. */
+  /** The number of messages in them. */
   messages: number;
   /** Messages that do not fit the filter. */
   filtered_out: number;
-  /** Messages that fit it, but are not among the best. */
+  /** Messages that match the filter, but are not among the best. */
   beyond_top_k: number;
-  /** Of the best, those left out for their score. */
+  /** The best hits that `min_score` left out. */
   below_min_score: number;
   /**
-   * `embed` by a remote embedder, `choose` of sessions, `load` of indexes, `filter`, `rank`, `fetch` of texts,
-   * `rerank`.
+   * Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `filter`, `rank`,
+   * `fetch` (texts) and `rerank`.
    */
   took_ms: Record<string, number>;
-  /** Of the best, those that `relevant_only` left out. */
+  /** The best hits that `relevant_only` left out. */
   not_relevant?: number;
-  /** Not searched, as the scope is too wide. */
+  /** Sessions that were not searched, because the scope is too wide. */
   sessions_left_out?: number;
-  /** That these hold. */
+  /** The number of messages in those sessions. */
   messages_left_out?: number;
   /** What the others were chosen by: `nearest` messages, then `latest`; or `latest` alone. */
   chosen_by?: "latest" | "nearest" | null;
@@ -588,32 +787,45 @@ export interface ScopeExplained {
 
 /** The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed. */
 export interface ContextBody {
+  /** Only sessions of this user. */
   user_id?: string | null;
+  /** Only sessions of this agent. */
   agent_id?: string | null;
-  /** What to recall. */
+  /** What memories are searched for. */
   query?: string | null;
-  /** The budget; default 8000. */
+  /** The budget in cl100k_base tokens; default 8000. */
   max_tokens?: number | null;
+  /** Omits memories with a lower cosine similarity. */
   similarity_threshold?: number | null;
-  /** Most memories to include. */
+  /** The most memories to include; default: as many as are relevant and fit. */
   long_term_top_k?: number | null;
-  /** RFC 3339, with an offset. */
+  /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
+  /** Adds the weekday and date; default: true if `now` is given without `as_of`. */
   today?: boolean | null;
+  /** True: explains how the memories were chosen. */
   explain?: boolean | null;
+  /** `openai` and `anthropic` add `messages` for that API; default `text`. */
   format?: "anthropic" | "openai" | "text" | null;
+  /** False: skips the node's reranker. */
   rerank?: boolean | null;
+  /** False: omits a model's notes about the user. */
   profile?: boolean | null;
+  /** What the caller has already. */
   without?: ContextWithout | null;
+  /** Memories are whole turns; cannot be combined with `long_term_top_k`. */
   turns?: ContextTurns | null;
 }
 
 /** What the caller has already. It is left out before the budget is spent; unknown ids are ignored. */
 export interface ContextWithout {
-  /** All messages of these sessions. */
+  /** The messages of these sessions, but not their facts. */
   sessions?: Array<string> | null;
+  /** These messages, also as standing instructions. */
   messages?: Array<ExcludedMessage> | null;
+  /** The facts with these ids. */
   facts?: Array<string> | null;
+  /** The statements with these ids. */
   statements?: Array<string> | null;
 }
 
@@ -633,21 +845,30 @@ export interface ContextTurns {
 
 /** What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed. */
 export interface OwnersQuery {
-  /** Not blank; at most 256 KiB in UTF-8. */
+  /** What to search for; not blank, at most 256 KiB in UTF-8. */
   query: string;
+  /** The most results. */
   top_k?: number | null;
-  /** What `last week` in the query is relative to; else the clock. */
+  /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
+  /** Which messages may be found. */
   filter?: Filter | null;
+  /** Omits hits with a lower score. */
   min_score?: number | null;
+  /** True: explains the rank of each hit, and what was searched. */
   explain?: boolean | null;
-  /** True: also what says the same as a later message, maybe with other numbers. */
+  /** True: returns every occurrence of a repeated message. */
   repeats?: boolean | null;
-  /** True: without hits that have nothing to do with the query, so there may be none. */
+  /**
+   * True: omits hits that are unrelated to the query, so there may be none; else the nearest messages are returned,
+   * however far they are.
+   */
   relevant_only?: boolean | null;
-  /** False: without the node's reranker, which takes time. */
+  /** False: skips the node's reranker. */
   rerank?: boolean | null;
+  /** Only sessions of this user. */
   user_id?: string | null;
+  /** Only sessions of this agent. */
   agent_id?: string | null;
   /** All sessions that the key may read. */
   everybody?: boolean | null;
@@ -658,92 +879,123 @@ export interface OwnersQuery {
  * compare them with: `role`, `name`, `timestamp`, `agent_id`, `user_id`, `session_id`, or `metadata.` and a key.
  */
 export interface Filter {
+  /** All of these filters hold. */
   and?: Array<Filter> | null;
+  /** At least one of these filters holds. */
   or?: Array<Filter> | null;
+  /** This filter does not hold. */
   not?: Filter | null;
-  /** Equal, and of the same type. */
+  /** Each field equals the given value, and has its type. */
   eq?: Record<string, string | number | boolean | null> | null;
-  /** Not equal; holds also where there is no such key. */
+  /** No field equals the given value; also holds for a missing key. */
   ne?: Record<string, string | number | boolean | null> | null;
-  /** Greater: numbers among numbers, texts among texts. */
+  /** Greater than the given value: numbers among numbers, texts among texts by code points. */
   gt?: Record<string, string | number> | null;
+  /** Greater than or equal to the given value. */
   gte?: Record<string, string | number> | null;
+  /** Less than the given value. */
   lt?: Record<string, string | number> | null;
+  /** Less than or equal to the given value. */
   lte?: Record<string, string | number> | null;
+  /** Each field equals one of its 1 to 100 values. */
   in?: Record<string, Array<unknown>> | null;
-  /** A text that has this one in it, case included, or a list that has this item. */
+  /** A text that contains the given one, with the same case, or a list with the given item. */
   contains?: Record<string, string | number | boolean> | null;
   /** Later than this. */
   after?: string | null;
   /** Earlier than this. */
   before?: string | null;
+  /** The message has one of these roles. */
   roles?: Array<"assistant" | "system" | "tool" | "user"> | null;
   /** At this time or later. */
   since?: string | null;
   /** The same as `before`. */
   until?: string | null;
-  /** Labels that must have these values. */
+  /** Each key exists and has the given value. */
   metadata?: Record<string, string | number | boolean | null> | null;
 }
 
 /** Hits, best first. */
 export interface SearchResults {
+  /** The messages found. */
   results: Array<HitView>;
-  /** No vectors could be used: words and time alone decided. */
+  /** True: the embedder was unavailable, so only words and times were compared. */
   degraded?: boolean;
   /** Sessions not searched, as the scope is too wide. */
   sessions_left_out?: number;
+  /** With `explain`: what was searched. */
   explain?: ScopeExplained | null;
 }
 
 /** A message that was found. */
 export interface HitView {
+  /** The text of the message. */
   text: string;
+  /** How well it matches the query. */
   score: number;
   id: string;
   session_id: string;
+  /** Who wrote the message. */
   role: "assistant" | "system" | "tool" | "user";
+  /** When the message was said: the client's time, else when it was stored. */
   timestamp: string;
   index: number;
   /** How often this was said, maybe with other numbers; the latest is shown. */
   times?: number;
+  /** With `explain`: the reasons for its rank. */
   explain?: HitExplained | null;
 }
 
 /** What to look for. */
 export interface SearchQuery {
-  /** Not blank; at most 256 KiB in UTF-8. */
+  /** What to search for; not blank, at most 256 KiB in UTF-8. */
   query: string;
+  /** The most results. */
   top_k?: number | null;
-  /** What `last week` in the query is relative to; else the clock. */
+  /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
+  /** Which messages may be found. */
   filter?: Filter | null;
+  /** Omits hits with a lower score. */
   min_score?: number | null;
+  /** True: explains the rank of each hit, and what was searched. */
   explain?: boolean | null;
-  /** True: also what says the same as a later message, maybe with other numbers. */
+  /** True: returns every occurrence of a repeated message. */
   repeats?: boolean | null;
-  /** True: without hits that have nothing to do with the query, so there may be none. */
+  /**
+   * True: omits hits that are unrelated to the query, so there may be none; else the nearest messages are returned,
+   * however far they are.
+   */
   relevant_only?: boolean | null;
-  /** False: without the node's reranker, which takes time. */
+  /** False: skips the node's reranker. */
   rerank?: boolean | null;
+  /** `agent` and `user` search all sessions of the session's agent or user. */
   scope?: "agent" | "session" | "user" | null;
 }
 
 /** What changed in a namespace after one log index, up to another. */
 export interface DocumentsDifferenceView {
+  /** The labels of the namespace. */
   namespace: Array<string>;
+  /** The log index after which changes are listed. */
   from_index: number;
+  /** The last log index that is included. */
   to_index: number;
-  /** When it was; null: before the first entry. */
+  /** The time of `from_index`; null: before the first entry. */
   from_at: string | null;
+  /** The time of `to_index`. */
   to_at: string | null;
+  /** Documents that were added or changed. */
   changed: Array<ChangedDocument>;
+  /** Documents that were deleted. */
   deleted: Array<DeletedDocument>;
 }
 
 /** A document that was added, or has another value. */
 export interface ChangedDocument {
+  /** The document's key. */
   key: string;
+  /** The new version. */
   index: number;
   /** Null: that version is not kept any more. */
   value: Record<string, unknown> | null;
@@ -763,7 +1015,9 @@ export interface DeletedDocument {
 
 /** A page of a session's events, in log order or the latest first. */
 export interface EventHistory {
+  /** The events on this page. */
   events: Array<EventView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
   /** The page before this one, in the same order; null: it is the first. */
   previous_cursor?: string | null;
@@ -775,27 +1029,39 @@ export interface EventView {
   index: number;
   /** Its index among the events of the entry. */
   position: number;
+  /** What happened. */
   type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEmbedded" | "MessagesSummarized" | "RecordDeleted" | "RecordPut" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
+  /** When it happened, by the leader's clock. */
   at: string;
-  /** Empty: it is about a `namespace` of documents, or about what is kept of a user beside the sessions. */
+  /** Empty: the event is about a `namespace` of documents, or about a user's own data. */
   session_id: string;
   /** The labels of a namespace of documents. */
   namespace?: Array<string>;
   /** With include=refused: it changed nothing. */
   refused?: boolean;
+  /** The agent that owns the session. */
   agent_id?: string;
+  /** The user who owns the session or the data. */
   user_id?: string;
+  /** The message that it is about. */
   message_id?: string;
+  /** The fact that it is about. */
   fact_id?: string;
+  /** The summary that it is about. */
   summary_id?: string;
   /** What was summarized. */
   message_ids?: Array<string>;
+  /** Who wrote the message. */
   role?: "assistant" | "system" | "tool" | "user";
+  /** The speaker of the message. */
   name?: string;
+  /** The text of the message, fact or summary. */
   text?: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens?: number;
   /** The client's own time for a message. */
   occurred_at?: string;
+  /** The metadata of the session or message. */
   metadata?: Record<string, string | number | boolean | Array<unknown> | null>;
   /** What the client attached to a message. */
   data?: unknown;
@@ -805,36 +1071,47 @@ export interface EventView {
   utc_offset_min?: number;
   /** Entry of the message, or of the last one that was summarized; 0: this one. */
   source_index?: number;
+  /** The model that made the vectors or the summary. */
   model?: string;
+  /** The length of the vectors. */
   dimension?: number;
+  /** The parts of the message that have vectors. */
   chunks?: Array<ChunkView>;
+  /** The new visibility of the session. */
   visibility?: "private" | "shared";
+  /** The background work that was abandoned. */
   work?: "embedding" | "extraction" | "summary";
+  /** Why the work was abandoned. */
   error?: string;
+  /** How often the work was tried. */
   attempts?: number;
+  /** The version of the summarizer's prompt. */
   prompt_version?: string;
   /** Of a record: `knowledge` has what was stated; a document has none. */
   collection?: string;
-  /** Of a document or another record. */
+  /** The key of a document or another record. */
   key?: string;
   /** Hash of collection and key: what the deletion of a record has in their place. */
   record?: string;
-  /** Of a record; an old one can be missing: it is not kept. */
+  /** The value of a record; absent if that version is no longer kept. */
   value?: Record<string, unknown>;
   /** The parts of the value that a search looks at. */
   paths?: Array<string>;
+  /** When the record expires. */
   expires_at?: string;
   /** The required version; 0: it had to be new. */
   expected_index?: number;
   /** The last entry that changed a session which expired. */
   last_index?: number;
-  /** Of a forgotten user: a hash of the id. */
+  /** A hash of the id of a forgotten user. */
   user_digest?: string;
 }
 
 /** The part of a text that a vector stands for: the characters from `start` to before `end`. */
 export interface ChunkView {
+  /** The first character. */
   start: number;
+  /** The character after the last one. */
   end: number;
   /** With include=vectors: float16, little-endian, in Base64. */
   vector?: string;
@@ -844,24 +1121,37 @@ export interface ChunkView {
 export interface NewDocument {
   /** A JSON object of at most 256 KiB. */
   value: Record<string, unknown>;
-  /** The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b`; false: none; else all its texts. */
+  /**
+   * The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b` or `{a,b}`, 64 fields at most; false: none;
+   * default: all texts and numbers, the labels and the key.
+   */
   index?: Array<string> | false | null;
-  /** Seconds after which it is forgotten. */
+  /**
+   * Seconds until it is deleted; each put restarts the time. Shortening the life of an existing document also needs
+   * the right `forget`.
+   */
   expires_in_s?: number | null;
-  /** The owner of the namespace, if this write creates it. */
+  /** The user who owns the namespace, if this write creates it; the namespace is forgotten with that user. */
   user_id?: string | null;
+  /** The agent that owns the namespace, if this write creates it. */
   agent_id?: string | null;
 }
 
 /** A document. */
 export interface DocumentView {
+  /** The labels of the namespace. */
   namespace: Array<string>;
+  /** The document's key. */
   key: string;
+  /** The JSON object. */
   value: Record<string, unknown>;
   /** Its version: the log index of its last change. */
   index: number;
+  /** When it was first written. */
   created_at: string;
+  /** When it last changed. */
   updated_at: string;
+  /** When it will be deleted; absent if it does not expire. */
   expires_at?: string;
   /** `expires_in_s` of the last put or touch. */
   ttl_s?: number;
@@ -871,10 +1161,13 @@ export interface DocumentView {
 export interface DocumentsQuery {
   /** The first labels; none: every namespace. */
   prefix?: Array<string>;
-  /** A question; without one those that changed last. */
+  /** What to search for; without it, the documents that changed last come first. */
   query?: string | null;
+  /** Conditions on the value. */
   filter?: DocumentFilter | null;
+  /** The most results. */
   limit?: number;
+  /** How many results to skip. */
   offset?: number;
   /** Leaves out namespaces that have another owner. */
   user_id?: string | null;
@@ -884,66 +1177,93 @@ export interface DocumentsQuery {
 
 /**
  * What the value of a document must be to be found; everything that is given must hold. A comparison has paths
- * into the value and what to compare them with: any JSON for `eq`, `ne` and `in`.
+ * into the value and what to compare them with: any JSON for `eq`, `ne` and `in`. A filter has at most 64
+ * comparisons, 100 values in one `in`, 512 nested filters, and a depth of 16.
  */
 export interface DocumentFilter {
+  /** All of these filters hold. */
   and?: Array<DocumentFilter> | null;
+  /** At least one of these filters holds. */
   or?: Array<DocumentFilter> | null;
+  /** This filter does not hold. */
   not?: DocumentFilter | null;
+  /** Each path has the given value. */
   eq?: Record<string, unknown> | null;
+  /** No path has the given value. */
   ne?: Record<string, unknown> | null;
+  /** Greater than the given value. */
   gt?: Record<string, string | number> | null;
+  /** Greater than or equal to the given value. */
   gte?: Record<string, string | number> | null;
+  /** Less than the given value. */
   lt?: Record<string, string | number> | null;
+  /** Less than or equal to the given value. */
   lte?: Record<string, string | number> | null;
+  /** Each path has one of the given values. */
   in?: Record<string, Array<unknown>> | null;
-  /** A text with this in it, or a list with this item. */
+  /** A text that contains the given one, or a list with the given item. */
   contains?: Record<string, unknown> | null;
-  /** A text with this in it, ignoring case. */
+  /** A text that contains the given one, ignoring case. */
   icontains?: Record<string, string> | null;
 }
 
 /** Documents, best first, or the last changed first. */
 export interface DocumentResults {
+  /** The documents found. */
   results: Array<DocumentHitView>;
-  /** Not searched, because there are too many documents. */
+  /** Namespaces that were not searched: of more than 200 000 documents, only the namespaces that changed last are. */
   namespaces_left_out?: number;
 }
 
 /** A document that was found. */
 export interface DocumentHitView {
+  /** The labels of the namespace. */
   namespace: Array<string>;
+  /** The document's key. */
   key: string;
+  /** The JSON object. */
   value: Record<string, unknown>;
   /** Its version: the log index of its last change. */
   index: number;
+  /** When it was first written. */
   created_at: string;
+  /** When it last changed. */
   updated_at: string;
+  /** When it will be deleted; absent if it does not expire. */
   expires_at?: string;
   /** `expires_in_s` of the last put or touch. */
   ttl_s?: number;
-  /** How well it fits, between 0 and 1; only with a query. */
+  /** With a query: about 1 for the query's own text, under 0.3 for most unrelated documents. */
   score?: number;
 }
 
 /** A page of namespaces, in order. */
 export interface NamespaceList {
+  /** Each namespace as its labels. */
   namespaces: Array<Array<string>>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** The operations of one request: reads see the state before its writes. */
 export interface DocumentOps {
+  /** The operations. */
   ops: Array<DocumentOp>;
 }
 
 /** One operation of a batch: exactly one field is set. */
 export interface DocumentOp {
+  /** Reads a document; also needs the right `read`. */
   get?: DocumentName | null;
+  /** Creates or replaces a document. */
   put?: PutOp | null;
+  /** Erases a document; also needs the right `forget`. */
   delete?: DeleteOp | null;
+  /** Lets a document that expires last `expires_in_s` from now. */
   touch?: TouchOp | null;
+  /** Searches documents; also needs the right `read`. */
   search?: DocumentsQuery | null;
+  /** Lists namespaces; also needs the right `read`. */
   namespaces?: NamespacesQuery | null;
 }
 
@@ -962,12 +1282,19 @@ export interface DocumentName {
 export interface PutOp {
   /** A JSON object of at most 256 KiB. */
   value: Record<string, unknown>;
-  /** The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b`; false: none; else all its texts. */
+  /**
+   * The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b` or `{a,b}`, 64 fields at most; false: none;
+   * default: all texts and numbers, the labels and the key.
+   */
   index?: Array<string> | false | null;
-  /** Seconds after which it is forgotten. */
+  /**
+   * Seconds until it is deleted; each put restarts the time. Shortening the life of an existing document also needs
+   * the right `forget`.
+   */
   expires_in_s?: number | null;
-  /** The owner of the namespace, if this write creates it. */
+  /** The user who owns the namespace, if this write creates it; the namespace is forgotten with that user. */
   user_id?: string | null;
+  /** The agent that owns the namespace, if this write creates it. */
   agent_id?: string | null;
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
@@ -1004,11 +1331,15 @@ export interface TouchOp {
 
 /** Which namespaces to list; `*` stands for any label. */
 export interface NamespacesQuery {
+  /** The first labels. */
   prefix?: Array<string>;
+  /** The last labels. */
   suffix?: Array<string>;
-  /** Cut to so many labels, each once. */
+  /** Cuts namespaces to this many labels, and lists each result once. */
   max_depth?: number | null;
+  /** The most results. */
   limit?: number;
+  /** How many results to skip. */
   offset?: number;
   /** Leaves out namespaces that have another owner. */
   user_id?: string | null;
@@ -1018,42 +1349,53 @@ export interface NamespacesQuery {
 
 /** The results, in the order of the operations. */
 export interface DocumentsDone {
+  /** One result per operation. */
   results: Array<OpResult>;
 }
 
 /** The result of one operation. */
 export interface OpResult {
-  /** Of put and touch: the version; of delete: the log index. */
+  /** For `put` and `touch`: the version; for `delete`: the log index. */
   index?: number;
-  /** Of get; null: there is none. */
+  /** For `get`: the document; null: there is none. */
   document?: DocumentView | null;
-  /** Of search. */
+  /** For `search`: the documents found. */
   results?: Array<DocumentHitView>;
+  /** For `namespaces`: each namespace as its labels. */
   namespaces?: Array<Array<string>>;
+  /** Why a write was refused; the other writes to its namespace are refused with it. */
   problem?: OpProblem;
 }
 
 /** Why an operation was refused. */
 export interface OpProblem {
+  /** The error code. */
   code: string;
+  /** The reason, for people. */
   detail: string;
 }
 
 /** Facts of many sessions. */
 export interface FoundFacts {
+  /** The facts found. */
   facts: Array<FoundFact>;
 }
 
 /** A pinned fact, and whose it is. */
 export interface FoundFact {
   id: string;
+  /** The text. */
   fact: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
   index: number;
+  /** When it was pinned. */
   pinned_at: string;
-  /** Null: it was kept for the user, not in a conversation. */
+  /** Null: it is a fact of the user, not of a session. */
   session_id: string | null;
+  /** The user it belongs to. */
   user_id: string | null;
+  /** The agent of its session. */
   agent_id: string | null;
 }
 
@@ -1061,28 +1403,38 @@ export interface FoundFact {
 export interface NewFact {
   /** Not blank; at most 256 KiB in UTF-8. */
   fact: string;
+  /** Makes the write idempotent; default: a generated id. */
   id?: string | null;
+  /** The owner and metadata of the session, if this write creates it. */
   session?: Owner | null;
-  /** Id of the fact that is taken out in the same step; may be that of `id`. */
+  /**
+   * Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
+   * id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field.
+   */
   replaces?: string | null;
 }
 
 /** A session's facts in the order of pinning. */
 export interface FactList {
+  /** The facts. */
   facts: Array<FactView>;
 }
 
 /** Statements to record together: all of them or none. */
 export interface NewStatements {
+  /** The statements. */
   statements: Array<NewStatement>;
+  /** The owner and metadata of the session, if this write creates it. */
   session?: Owner | null;
 }
 
 /** Something that is true, or was: `subject` `relation` `object`, as in `user` `lives_in` `Porto`. */
 export interface NewStatement {
-  /** Empty or `user`: the user. */
+  /** Whom or what it is about; empty or `user`: the user. */
   subject?: string | null;
+  /** What is said of the subject, such as `lives_in`. */
   relation: string;
+  /** The value, such as `Porto`. */
   object: string;
   /**
    * There is one object at a time: this one ends what was said before with the same subject and relation. Left out:
@@ -1090,7 +1442,7 @@ export interface NewStatement {
    * `address`.
    */
   replaces?: boolean | null;
-  /** Left out: when its message was said, else now. */
+  /** When it became true; default: the time of its message, else now. */
   valid_from?: string | null;
   /** The first moment at which it is no longer true. */
   valid_to?: string | null;
@@ -1098,12 +1450,13 @@ export interface NewStatement {
   id?: string | null;
   /** Its source message. */
   message_id?: string | null;
-  /** Of a statement about a user: the session of that message. */
+  /** In a statement about a user: the session of `message_id`. */
   session_id?: string | null;
 }
 
 /** The results, in the order of the statements. */
 export interface StatementsDone {
+  /** One result per statement. */
   statements: Array<StatementDone>;
 }
 
@@ -1111,46 +1464,58 @@ export interface StatementsDone {
 export interface StatementDone {
   id: string;
   index: number;
+  /** `changed`: the id belonged to another statement; `duplicate`: nothing was written. */
   status: "changed" | "created" | "duplicate";
-  /** Objects that are no longer current. */
+  /** Objects that were current until now: the latest 20, and none for a key without the right `read`. */
   ended: Array<string>;
-  /** Other objects of the same subject and relation that are current, too. */
+  /** Other objects of the same subject and relation that are still current, limited like `ended`. */
   beside: Array<string>;
-  /** `beside` is not empty, and `replaces` was omitted. */
+  /** Set if `beside` is not empty and `replaces` was omitted. */
   warning?: string | null;
 }
 
 /** The knowledge of a session, as a graph. */
 export interface KnowledgeView {
   session_id: string;
+  /** The entities that the edges mention. */
   entities: Array<EntityView>;
+  /** The statements, as edges between entities. */
   edges: Array<EdgeView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor?: string | null;
 }
 
 /** Statements about a user to record together: all of them or none. */
 export interface NewUserStatements {
+  /** The statements. */
   statements: Array<NewStatement>;
 }
 
-/** What is known of a user, whatever the conversation. */
+/** What is known of a user, in all sessions. */
 export interface UserKnowledgeView {
   user_id: string;
+  /** The entities that the edges mention. */
   entities: Array<EntityView>;
+  /** The statements, as edges between entities. */
   edges: Array<EdgeView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor?: string | null;
 }
 
 /** A page of notes, the last one recorded first. */
 export interface NoteList {
+  /** The notes on this page. */
   notes: Array<NoteView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** A fact about the user that a model has noted from one message. */
 export interface NoteView {
   id: string;
+  /** What the model noted. */
   text: string;
+  /** The category of the note. */
   kind: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
   /** The words of the message that say it. */
   quote: string;
@@ -1165,6 +1530,7 @@ export interface NoteView {
   replaced_by: string | null;
   /** `client`: its text was corrected. */
   by: "client" | "model";
+  /** The chat model that wrote it. */
   model: string;
   /** False: the model failed its check, so the note is in no context. */
   trusted: boolean;
@@ -1173,12 +1539,15 @@ export interface NoteView {
 /** A note that another one has replaced. */
 export interface ReplacedNote {
   id: string;
+  /** What the note said. */
   text: string;
 }
 
 /** What to change in a note; omitted fields stay. */
 export interface NoteCorrection {
+  /** The new text; a corrected note is trusted, and is not an edge of the knowledge graph. */
   text?: string;
+  /** The new category. */
   kind?: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
   /** The earlier note that it replaces; null: none. */
   replaces?: string | null;
@@ -1188,13 +1557,19 @@ export interface NoteCorrection {
 export interface LearningStatus {
   /** Null: the node has no chat model, and learns nothing. */
   model: string | null;
+  /** The result of the model's check. */
   check: ModelCheckView | null;
+  /** Whether the model reads the tenant's messages. */
   enabled: boolean;
+  /** The tenant's extra instructions for the model. */
   instructions: string;
+  /** Notes of these kinds are not recorded. */
   excluded_kinds: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
+  /** The model's tokens that the tenant has used today. */
   tokens_today: number;
+  /** The daily budget; null: there is none. */
   tokens_per_day: number | null;
-  /** New ones that wait; only the leader knows. */
+  /** New messages that wait to be read; only the leader knows. */
   pending_messages: number | null;
   /** Why nothing can be read at the moment; only the leader knows. */
   waiting_for: string | null;
@@ -1204,15 +1579,17 @@ export interface LearningStatus {
 export interface ModelCheckView {
   /** `failed`: its notes are listed, but in no context. */
   status: "failed" | "off" | "passed" | "pending";
-  /** For missed and wrong notes. */
+  /** Penalty points for missed and wrong notes. */
   points: number | null;
+  /** The most points with which a model passes. */
   points_max: number;
 }
 
 /** What a tenant wants learned; omitted fields stay. */
 export interface LearningSettingsChange {
+  /** Whether the model reads the tenant's messages. */
   enabled?: boolean;
-  /** For the model, after its rules. */
+  /** Extra instructions for the model, added after its rules. */
   instructions?: string;
   /** Notes of these kinds are not recorded. */
   excluded_kinds?: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
@@ -1220,12 +1597,13 @@ export interface LearningSettingsChange {
 
 /** What a request to learn has achieved, and what is left. */
 export interface LearningProgress {
-  /** Those recorded meanwhile, oldest first; 1 000 at most. */
+  /** The notes recorded since the request began, or since `after`, oldest first; 1 000 at most. */
   notes: Array<NoteView>;
-  /** User messages that are still unread: repeat to go on. */
+  /** User messages that are still unread; repeat the request until this is 0. */
   pending_messages: number;
-  /** To read those. */
+  /** Model calls needed for the pending messages. */
   estimated_calls: number;
+  /** Tokens needed for the pending messages. */
   estimated_tokens: number;
   /** Why nothing can be read at the moment. */
   waiting_for: string | null;
@@ -1233,8 +1611,9 @@ export interface LearningProgress {
 
 /** A question about a user's memory. */
 export interface Question {
+  /** What to answer. */
   question: string;
-  /** Of the context that the model reads. */
+  /** The budget of the context that the model reads. */
   max_tokens?: number;
   /** What `last week` is relative to; else the clock. */
   now?: string | null;
@@ -1242,11 +1621,13 @@ export interface Question {
 
 /** A model's answer from memory. */
 export interface AnswerView {
-  /** Empty if memory had nothing to read. */
+  /** The model's answer; empty if memory had nothing to read. */
   answer: string;
   /** Whether it has a valid citation; else do not rely on it. */
   supported: boolean;
+  /** What the answer rests on. */
   citations: Array<CitationView>;
+  /** What the answer cost. */
   usage: TokenUsageView;
 }
 
@@ -1254,27 +1635,31 @@ export interface AnswerView {
 export interface CitationView {
   /** Checked to be in the cited item. */
   quote: string;
-  /** Of the context. */
+  /** The section of the context that has the item. */
   section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
-  /** Of the message, note, fact, statement or summary. */
+  /** The id of the message, note, fact, statement or summary. */
   id: string;
-  /** Null: of all conversations of the user. */
+  /** Null: the item belongs to the user, not to a session. */
   session_id: string | null;
   /** The message, or the one that a note comes from. */
   message_id: string | null;
+  /** The time of the cited item. */
   timestamp: string;
 }
 
 /** The tokens of a call of the model. */
 export interface TokenUsageView {
+  /** Tokens that the model read. */
   input_tokens: number;
+  /** Tokens that the model wrote. */
   output_tokens: number;
 }
 
 /** A question about a session's memory. */
 export interface SessionQuestion {
+  /** What to answer. */
   question: string;
-  /** Of the context that the model reads. */
+  /** The budget of the context that the model reads. */
   max_tokens?: number;
   /** What `last week` is relative to; else the clock. */
   now?: string | null;
@@ -1284,24 +1669,33 @@ export interface SessionQuestion {
 
 /** A page of summaries. */
 export interface SummaryList {
+  /** The summaries on this page. */
   summaries: Array<SummaryView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** A summary. Its messages can still be listed and found; only the conversation of a context shows it instead. */
 export interface SummaryView {
   id: string;
+  /** The summary. */
   text: string;
+  /** The length of its text in cl100k_base tokens. */
   tokens: number;
+  /** When it was written. */
   created_at: string;
   created_at_index: number;
-  /** The messages it stands for, which follow one another. */
+  /** The consecutive messages that it covers. */
   consumed_message_ids: Array<string>;
+  /** The number of those messages. */
   consumed_count: number;
   /** `timestamp` of the first of them. */
   first_timestamp: string;
+  /** `timestamp` of the last of them. */
   last_timestamp: string;
+  /** The summarizer that wrote it. */
   model: string;
+  /** The version of the summarizer's prompt. */
   prompt_version: string;
 }
 
@@ -1313,6 +1707,7 @@ export interface Consolidate {
 
 /** A session is being summarized. */
 export interface Consolidation {
+  /** The work continues in the background. */
   status: "consolidation enqueued";
   /** How many messages are to be summarized, as of now. */
   messages: number;
@@ -1320,15 +1715,19 @@ export interface Consolidation {
 
 /** The job that runs on this node, or the last one of this kind. */
 export interface JobView {
-  /** What is done. */
+  /** The kind of job. */
   what: "verify" | "all" | "lancedb" | "projections" | "redis" | null;
-  /** None: there was none yet. */
+  /** `none`: no such job has run yet. */
   state: "done" | "failed" | "none" | "running";
+  /** The current step. */
   step: string;
+  /** How much of `total` is done. */
   done: number;
-  /** Of the step: entries, rows or sessions. */
+  /** The size of the step, in entries, rows or sessions. */
   total: number;
+  /** When the job started. */
   started_at: string | null;
+  /** Null until the job has ended. */
   ended_at: string | null;
   /** The log entry that the comparison reached. */
   index: number;
@@ -1342,31 +1741,38 @@ export interface JobView {
 
 /** The first key that differs in a read model. */
 export interface FindingView {
+  /** The store that differs. */
   projection: "lancedb" | "primary" | "redis";
   /** The read model. */
   model: string;
+  /** Null: the key belongs to no session. */
   session_id: string | null;
   /** The key within the session; empty: the session itself. */
   key: string;
   /** The log entry that set the expected value; 0: no single one. */
   index: number;
+  /** How it differs. */
   what: string;
 }
 
 /** Which projection to drop and rebuild. */
 export interface RebuildWanted {
-  /** `all`: one after the other, redis only where there is one. */
+  /** `projections`: the read models; `all`: one store after the other, Redis only if there is one. */
   what: "all" | "lancedb" | "projections" | "redis";
 }
 
 /** The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here. */
 export interface ReembedWanted {
+  /** The kind of embedder. */
   embedder: "builtin" | "minilm" | "multilingual" | "openai";
   /** For `openai`: a model of the server. */
   model?: string | null;
-  /** Length of a vector; optional for OpenAI's own models. */
+  /** Length of a vector; needed for models whose vector size engram does not know. */
   dimension?: number | null;
-  /** For `openai`: another server than OPENAI_BASE_URL, of ENGRAM_EMBEDDER_HOSTS; it is sent no key. */
+  /**
+   * For `openai`: another server than `OPENAI_BASE_URL`, on the node's machine or in `ENGRAM_EMBEDDER_HOSTS`; it is
+   * sent no key.
+   */
   base_url?: string | null;
 }
 
@@ -1376,6 +1782,7 @@ export interface MoveView {
   state: "done" | "none" | "running";
   /** The model for new and re-embedded messages. */
   model: string;
+  /** Length of the model's vectors. */
   dimension: number;
   /** Models whose vectors are still stored and searched. */
   others: Array<string>;
@@ -1415,14 +1822,18 @@ export interface Imported {
 
 /** A line that was left out. */
 export interface ImportRefusal {
+  /** Its line number. */
   line: number;
   session_id: string;
+  /** The error code. */
   code: "fact_conflict" | "message_conflict" | "message_deleted" | "session_conflict";
+  /** The reason, for people. */
   detail: string;
 }
 
 /** Recalls, newest first. */
 export interface RecallList {
+  /** The contexts and searches. */
   recalls: Array<RecallView>;
 }
 
@@ -1433,69 +1844,93 @@ export interface RecallList {
 export interface RecallView {
   /** `X-Request-ID` of the response. */
   request_id: string;
+  /** When the request was served. */
   at: string;
+  /** The kind of request. */
   kind: "context" | "search";
   /** Null: it was asked of a user or an agent. */
   session_id: string | null;
-  /** Its first 8 000 characters; null: the user's last message. */
+  /** The first 8 000 characters of the query; null: none was sent. */
   query: string | null;
-  /** The query, or the user's last message if none was sent. */
+  /** What was searched for: the query, or else the user's last message. */
   meant: string | null;
-  /** The other parameters of the request. */
+  /**
+   * The other parameters of the request; `without` and `turns` are JSON text, cut at 8 000 characters, and the
+   * console repeats a request without them.
+   */
   parameters: Record<string, string | number | boolean | null>;
   /** The log index that it read at: a value for `as_of`. */
   index: number;
+  /** The time that the query was relative to: a value for `now`. */
   now: string;
-  /** Of a context. */
+  /** The length of the context; null for a search. */
   tokens: number | null;
-  /** Pieces of the context, or messages found. */
+  /** The number of items in the context, or of messages found. */
   results: number;
+  /** The duration in milliseconds. */
   took_ms: number;
-  /** Null: the node makes no traces. */
+  /** The id of its trace; null: tracing is off. */
   trace_id: string | null;
 }
 
 /** A page of the log as it was at `index`. Where `next_cursor` is null, the next events are after `index`. */
 export interface EventPage {
+  /** The events on this page. */
   events: Array<EventView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
+  /** Once `next_cursor` is null, pass this as `after` to get later events. */
   index: number;
 }
 
 /** The cluster, as one node knows it. */
 export interface ClusterView {
+  /** The id of the node that responds. */
   node_id: number;
-  /** Null until the node belongs to one. */
+  /** Null until the node belongs to a cluster. */
   cluster_id: string | null;
+  /** The node's role; a node without a cluster is a learner. */
   role: "Candidate" | "Follower" | "Leader" | "Learner";
-  /** Null while none is known. */
+  /** Null while no leader is known. */
   leader_id: number | null;
+  /** The current Raft term. */
   term: number;
+  /** The last entry that this node knows to be committed. */
   commit_index: number;
+  /** The last entry of this node's log. */
   last_log_index: number;
-  /** What reads here see. */
+  /** The log index that reads on this node see. */
   last_applied_index: number;
-  /** A follower that lacks entries up to this one gets a snapshot. */
+  /** The log index of the newest snapshot; a follower that is too far behind gets a snapshot up to here. */
   base_index: number;
   /** A change of the membership is under way. */
   is_joint: boolean;
+  /** Voters and learners; empty until the node belongs to a cluster. */
   members: Array<ClusterMember>;
+  /** Nodes that this one cannot talk to. */
   refusals: Array<Refused>;
+  /** Checksums of its read models; null until they were taken. */
   digests: DigestsView | null;
-  /** Why this node cannot take part, and what to do; null: it can. */
+  /**
+   * Why this node cannot take part, and what to do: it was removed, has another disk than the cluster knows, or
+   * reaches no majority; null: it can.
+   */
   trouble?: string | null;
-  /** The last 20 that this node has seen since it started, the latest first. */
+  /** The last 20 elections that this node has seen since it started, the latest first. */
   elections?: Array<ElectionView>;
 }
 
 /** A member of the cluster; what only the leader knows is null elsewhere. */
 export interface ClusterMember {
+  /** Its node id. */
   id: number;
+  /** Its Raft address. */
   addr: string;
+  /** Its address for clients; null: not known. */
   http_addr: string | null;
-  /** Else a learner. */
+  /** False: it is a learner. */
   voter: boolean;
-  /** Up to here its log is the leader's, on its disk. */
+  /** The last entry of the leader's log that it has on disk. */
   last_log_index: number | null;
   /** The leader heard from it recently. */
   active: boolean | null;
@@ -1503,15 +1938,17 @@ export interface ClusterMember {
   state: string | null;
   /** Why this node has no connection to it; null: it has one. */
   away?: string | null;
-  /** Where it last took digests of its read models; null: not known here. */
+  /** The log index of the last digests of its read models; null: not known here. */
   digest_index?: number | null;
-  /** Its read models are this node's; null: not known, or the digests are of different indexes. */
+  /** Whether its read models equal this node's; null: not known, or the digests are of different indexes. */
   agrees?: boolean | null;
 }
 
 /** A node that this one cannot connect to, because one of the two rejects the other. */
 export interface Refused {
+  /** The other node. */
   node_id: number;
+  /** Why, such as another cluster or another disk. */
   reason: string;
 }
 
@@ -1524,14 +1961,17 @@ export interface DigestsView {
 
 /** An election whose outcome a node has seen. */
 export interface ElectionView {
+  /** The Raft term. */
   term: number;
+  /** The node that won. */
   leader_id: number;
-  /** When it saw that. */
+  /** When this node learned the outcome. */
   at: string;
 }
 
 /** A node to add, at any address; the other nodes need no configuration for it. */
 export interface NewLearner {
+  /** The id of the new node. */
   node_id: number;
   /** Its Raft address for the other nodes: host:port. */
   addr: string;
@@ -1541,11 +1981,11 @@ export interface NewLearner {
 
 /** The new set of voters. */
 export interface Membership {
-  /** Members already, as voters or learners. */
+  /** The new voters; each must be a voter or a learner already. */
   members: Array<number>;
-  /** Voters left out stay as learners. */
+  /** Voters that are left out stay as learners. */
   retain?: boolean;
-  /** Learners to remove besides. */
+  /** Learners to remove; the others stay. */
   remove?: Array<number>;
 }
 
@@ -1557,6 +1997,7 @@ export interface Transfer {
 
 /** The new leader. */
 export interface Transferred {
+  /** The node that leads now. */
   leader_id: number;
 }
 
@@ -1569,30 +2010,40 @@ export interface SnapshotTaken {
 export interface NewKey {
   /** A human-readable label: who uses it. */
   name: string;
+  /** What the key may do. */
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
-  /** It sees and creates sessions of this user only. */
+  /** Restricts the key to the sessions of this user. */
   user_id?: string | null;
-  /** It sees and creates sessions of this agent only. */
+  /** Restricts the key to the sessions of this agent. */
   agent_id?: string | null;
-  /** It sees and creates only sessions whose ids begin like this. */
+  /** Restricts the key to sessions whose ids have this prefix. */
   session_prefix?: string | null;
-  /** RFC 3339, with an offset. */
+  /** When the key expires; default: never. */
   expires_at?: string | null;
 }
 
 /** A new key. */
 export interface KeyMadeView {
   id: string;
+  /** A human-readable label. */
   name: string;
+  /** The tenant that the key belongs to. */
   tenant: string;
+  /** What the key may do. */
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
+  /** The user that the key is restricted to. */
   user_id: string | null;
+  /** The agent that the key is restricted to. */
   agent_id: string | null;
+  /** The prefix of session ids that the key is restricted to. */
   session_prefix: string | null;
+  /** When it was created. */
   made_at: string;
+  /** Null: it does not expire. */
   expires_at: string | null;
+  /** Whether it was revoked. */
   revoked: boolean;
-  /** The day, UTC; null: never. */
+  /** The day of its last use, in UTC; null: never. */
   last_used: string | null;
   /** The key itself: it is not shown again. */
   key: string;
@@ -1600,62 +2051,87 @@ export interface KeyMadeView {
 
 /** The keys of a tenant, in order of creation. */
 export interface KeyList {
+  /** The keys, including revoked and expired ones. */
   keys: Array<KeyView>;
 }
 
 /** A key, without its secret. */
 export interface KeyView {
   id: string;
+  /** A human-readable label. */
   name: string;
+  /** The tenant that the key belongs to. */
   tenant: string;
+  /** What the key may do. */
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
+  /** The user that the key is restricted to. */
   user_id: string | null;
+  /** The agent that the key is restricted to. */
   agent_id: string | null;
+  /** The prefix of session ids that the key is restricted to. */
   session_prefix: string | null;
+  /** When it was created. */
   made_at: string;
+  /** Null: it does not expire. */
   expires_at: string | null;
+  /** Whether it was revoked. */
   revoked: boolean;
-  /** The day, UTC; null: never. */
+  /** The day of its last use, in UTC; null: never. */
   last_used: string | null;
 }
 
 /** How to rotate a key. */
 export interface Rotation {
-  /** How long both keys are valid. */
+  /** Seconds for which the old key stays valid. */
   overlap_s?: number;
 }
 
 /** The caller, and what the request's key may do. */
 export interface Me {
-  /** Open: the node requires no keys. */
+  /**
+   * `open`: the node has no keys and requires none; `keyed`: it requires one; `optional` and `off`: as set by
+   * `ENGRAM_AUTH`.
+   */
   mode: "keyed" | "off" | "open" | "optional";
+  /** The caller's tenant. */
   tenant: string;
+  /** What the caller may do. */
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
+  /** The caller's key; null: none was needed, or it is the operator key of the settings. */
   key: KeyView | null;
-  /** The user that the key or token is limited to. */
+  /** The user that the key or token is restricted to. */
   user_id: string | null;
+  /** The agent that the key or token is restricted to. */
   agent_id: string | null;
+  /** The prefix of session ids that the key or token is restricted to. */
   session_prefix: string | null;
+  /** When the key or token expires; null: never. */
   expires_at: string | null;
 }
 
 /** A page of tenants, in order of creation. */
 export interface TenantList {
+  /** The tenants on this page. */
   tenants: Array<TenantView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
 /** A tenant, with its usage and its quotas. */
 export interface TenantView {
+  /** The tenant's name. */
   name: string;
-  /** Null for the default tenant. */
+  /** When it was created; null for the default tenant. */
   made_at: string | null;
+  /** The number of its sessions. */
   sessions: number;
+  /** The number of its messages. */
   messages: number;
-  /** Of the text of its messages, in UTF-8. */
+  /** The size of its messages' text, in UTF-8. */
   bytes: number;
-  /** Valid keys. */
+  /** The number of its valid keys. */
   keys: number;
+  /** Its quotas. */
   limits: Quotas;
   /** It is closed, and its remaining data is being deleted. */
   deleted: boolean;
@@ -1663,19 +2139,23 @@ export interface TenantView {
 
 /** The quotas of a tenant; null: no limit. */
 export interface Quotas {
-  /** Of each node. */
+  /** Requests per second, counted by each node. */
   requests_per_s?: number | null;
+  /** The most messages. */
   messages?: number | null;
-  /** Of the text of its messages, in UTF-8. */
+  /** The most bytes of message text, in UTF-8. */
   bytes?: number | null;
+  /** The most sessions. */
   sessions?: number | null;
-  /** Valid keys. */
+  /** The most valid keys. */
   keys?: number | null;
 }
 
 /** A page of users, in no particular order. */
 export interface UserList {
+  /** The users on this page. */
   users: Array<ListedUser>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   next_cursor: string | null;
 }
 
@@ -1687,28 +2167,31 @@ export interface ListedUser {
 /** A user. */
 export interface UserView {
   user_id: string;
-  /** When the first of what is kept was written. */
+  /** When the oldest stored data was written. */
   created_at: string;
+  /** When the user's data last changed. */
   updated_at: string;
+  /** How much is stored. */
   counts: UserCounts;
 }
 
 /** How much is kept of a user. */
 export interface UserCounts {
-  /** Conversations. */
+  /** The number of sessions. */
   sessions: number;
+  /** The messages in all sessions. */
   messages: number;
-  /** Those of the user, and those of the sessions. */
+  /** The facts of the user and of the user's sessions. */
   facts: number;
-  /** In namespaces that belong to the user. */
+  /** The documents in the user's namespaces. */
   documents: number;
 }
 
 /** What was forgotten with a user. */
 export interface UserGone {
-  /** Ids of the sessions that were ended; 10 000 at most. */
+  /** Ids of the deleted sessions; 10 000 at most. */
   sessions: Array<string>;
-  /** How many sessions were ended. */
+  /** How many sessions were deleted. */
   session_count: number;
   /** Namespaces of documents that were deleted, each by its labels; 10 000 at most. */
   namespaces: Array<Array<string>>;
@@ -1720,21 +2203,29 @@ export interface UserGone {
 export interface UserFact {
   /** Not blank; at most 256 KiB in UTF-8. */
   fact: string;
+  /** Makes the write idempotent; default: a generated id. */
   id?: string | null;
-  /** Id of the fact that is taken out in the same step; may be that of `id`. */
+  /**
+   * Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
+   * id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field.
+   */
   replaces?: string | null;
 }
 
 /** What went wrong: RFC 9457 problem details. */
 export interface Problem {
+  /** `urn:engram:problem:` and the code. */
   type: string;
+  /** What the code means. */
   title: string;
+  /** The HTTP status. */
   status: number;
   /** Names the field, its value and the limit. */
   detail: string;
-  /** Stable: made for programs. */
+  /** The stable error code, for programs. */
   code: string;
+  /** Finds the request in the node's log. */
   request_id: string;
-  /** With `not_ready` of GET /ready. */
+  /** With `not_ready` of `GET /ready`: all dependencies. */
   dependencies?: Array<DependencyView>;
 }

@@ -30,85 +30,110 @@ class Login(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The credentials for a console login."""
 
     key: str
-    """A key, or a token."""
+    """An API key or a token; after ten wrong ones in a minute the address gets 429 `too_many_tries`."""
 
 
 class Health(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The process is alive."""
 
     status: str = "ok"
+    """Always `ok`."""
 
 
 class Ready(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The node can serve requests. `waiting`, returned only with `waiting=true`: it can once other nodes are up."""
 
     status: str
+    """`waiting`, only with `waiting=true`: the node lacks nothing but a leader."""
     dependencies: "list[DependencyView]" = []
+    """One entry per dependency; a 503 has the same list."""
     members: int | None = None
-    """Of a cluster: its nodes."""
+    """In a cluster: the number of its nodes."""
 
 
 class DependencyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The state of one dependency of the node."""
 
     name: str
+    """The name of the dependency."""
     ready: bool
+    """Whether it works."""
     required: bool
-    """Without it the node is not ready; else it works with less."""
+    """Whether the node needs it to be ready."""
     detail: str
+    """Its state, for people."""
 
 
 class EntityPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The relations of one entity."""
 
     entity_name: str
+    """The name of the entity."""
     related: "list[RelatedView]" = []
+    """Outgoing relations first, then incoming ones."""
 
 
 class RelatedView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An entity that another one is related to."""
 
     name: str
+    """The name of the other entity."""
     entity_type: str
+    """What kind of thing it is."""
     relationship_type: str
+    """The relation, such as `lives_in`."""
     direction: str
+    """`Outgoing`: the other entity is the object; `Incoming`: it is the subject."""
     valid_from: str
+    """When it became true."""
     valid_to: str | None = None
+    """When it stopped being true; null: no end is known."""
     current: bool
+    """Whether it is true at `valid_at`."""
 
 
 class PathView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The path from one entity to another: empty if they are the same, null if there is none."""
 
     from_: str = field(name="from")
+    """The first entity."""
     to: str
+    """The last entity."""
     path: "list[EdgeView] | None" = None
+    """The fewest edges that connect them, at most 6."""
 
 
 class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A relation between two entities that is or was valid."""
 
     from_: str = field(name="from")
+    """The subject."""
     relationship_type: str
+    """The relation, such as `lives_in`."""
     to: str
+    """The object."""
     id: str | None = None
-    """Of its first source."""
+    """The statement id of its first source; null if it was found in a message."""
     valid_from: str
+    """When it became true."""
     valid_to: str | None = None
+    """When it stopped being true; null: no end is known."""
     current: bool
-    """Whether it holds at `valid_at`."""
+    """Whether it is true at `valid_at`."""
     by: str
-    """`client`: it was stated; `rules`, `model`: found in a message."""
+    """`client`: it was stated; `rules`: found in a message; `model`: from a note. The last two are forgotten with their
+    message."""
     sources: "list[Source]" = []
+    """The statements and messages that say it."""
 
 
 class Source(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The source of an edge: a client's statement, or a message."""
 
     statement_id: str | None = None
-    """Forgets it in `DELETE .../knowledge/statements/{statement_id}`."""
+    """The id to delete the statement by; null: the source is a message."""
     session_id: str | None = None
-    """Null: of all conversations of the user."""
+    """Null: it belongs to the user, not to a session."""
     message_id: str | None = None
     index: int
     timestamp: str
@@ -121,32 +146,40 @@ class KnowledgeExport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A whole knowledge graph, without pages."""
 
     session_id: str
-    """`global`: of all shared sessions."""
+    """The session, or `global` for all shared sessions."""
     entities: "list[EntityView]" = []
+    """The entities that the edges mention."""
     edges: "list[EdgeView]" = []
+    """The statements, as edges between entities."""
 
 
 class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An entity that statements mention."""
 
     name: str
+    """The name of the entity."""
     entity_type: str
+    """What kind of thing it is."""
     attributes: dict[str, str] = {}
+    """Always empty."""
 
 
 class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The combined knowledge of all `SharedKnowledge` sessions."""
+    """The combined knowledge of all `Shared` sessions."""
 
     entities: "list[EntityView]" = []
+    """The entities that the edges mention."""
     edges: "list[EdgeView]" = []
+    """The statements, as edges between entities."""
     sessions_left_out: int = 0
-    """Sessions not read, as there are too many messages."""
+    """Sessions that were not read, because only 200 000 messages are."""
 
 
 class EntitySources(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The sessions that mention an entity."""
 
     entity_name: str
+    """The name of the entity."""
     sources: list[str] = []
     """Ids of sessions, sorted."""
 
@@ -155,25 +188,33 @@ class ConflictList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Where shared sessions disagree."""
 
     conflicts: "list[ConflictView]" = []
+    """One per subject and relation."""
 
 
 class ConflictView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Different objects for a subject and a relation that can have only one at a time."""
 
     from_: str = field(name="from")
+    """The subject."""
     relationship_type: str
+    """The relation, such as `lives_in`."""
     targets: list[str] = []
+    """The different objects."""
     statements: "list[EdgeView]" = []
+    """The statements that disagree."""
 
 
 class NewSession(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A session to create."""
 
     session_id: str | None = None
+    """Default: a generated id."""
     agent_id: str | None = None
+    """The agent that owns the session."""
     user_id: str | None = None
+    """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
-    """Your own labels, lists among them; at most 64 keys and 16 KiB."""
+    """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
 
 
 class SessionMade(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -181,16 +222,26 @@ class SessionMade(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     session_id: str
     agent_id: str | None = None
+    """The agent that owns the session."""
     user_id: str | None = None
+    """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
+    """The client's labels."""
     visibility: Visibility | None = None
+    """Whether the shared knowledge may use the session."""
     created_at: str | None = None
+    """When it was created."""
     updated_at: str | None = None
+    """The latest time of any change; an import keeps original times, so it may not advance this, and never sets it
+    back."""
     index: int | None = None
-    """Log index of its last change."""
+    """Log index of its last change; it always grows."""
     counts: "Counts | None" = None
+    """How much it holds."""
     pending: "Work | None" = None
+    """Background work that is still to do."""
     abandoned: "GivenUp | None" = None
+    """Background work that failed for good."""
     title: str | None = None
     """With `preview`: `title` of the metadata, else the user's first sentence."""
     last: "LastSaid | None" = None
@@ -202,16 +253,26 @@ class SessionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     session_id: str
     agent_id: str | None = None
+    """The agent that owns the session."""
     user_id: str | None = None
+    """The user who owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] = {}
+    """The client's labels."""
     visibility: Visibility
+    """Whether the shared knowledge may use the session."""
     created_at: str
+    """When it was created."""
     updated_at: str
+    """The latest time of any change; an import keeps original times, so it may not advance this, and never sets it
+    back."""
     index: int
-    """Log index of its last change."""
+    """Log index of its last change; it always grows."""
     counts: "Counts"
+    """How much it holds."""
     pending: "Work"
+    """Background work that is still to do."""
     abandoned: "GivenUp"
+    """Background work that failed for good."""
     title: str | None = None
     """With `preview`: `title` of the metadata, else the user's first sentence."""
     last: "LastSaid | None" = None
@@ -222,18 +283,22 @@ class Counts(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How much a session holds."""
 
     messages: int
+    """The number of messages."""
     facts: int
+    """The number of pinned facts."""
     tokens: int
-    """Of all its messages."""
+    """The tokens of all messages."""
     summaries: int
+    """The number of summaries."""
     summarized_messages: int
-    """Messages that a summary stands for."""
+    """The messages that summaries cover."""
 
 
 class Work(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Messages that wait for background work."""
 
     embedding: int
+    """Messages that wait for their vectors."""
 
 
 class GivenUp(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -249,45 +314,57 @@ class LastSaid(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The latest message of a session, as a preview."""
 
     role: Role
+    """Who wrote the message."""
     name: str | None = None
+    """The speaker."""
     text: str
     """Its first 200 characters, in one line."""
     timestamp: str
+    """When the message was said: the client's time, else when it was stored."""
 
 
 class SessionList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of sessions."""
 
     sessions: "list[SessionView]" = []
+    """The sessions on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class Outline(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An overview of a session: sampled messages, and marks for other events."""
 
     messages: int
+    """The number of messages in the session."""
     points: "list[OutlinePoint]" = []
+    """At most `parts` messages, evenly spaced."""
     marks: "list[OutlineMark]" = []
-    """Facts that are pinned, summaries, deletions: of each kind one at most in each part."""
+    """Pinned facts, summaries and deletions: at most one of each kind per part."""
 
 
 class OutlinePoint(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message of a session, and its position."""
 
     id: str
+    """The message's id."""
     role: Role
+    """Who wrote the message."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     position: int
     """How many messages were said before it, deleted ones included."""
     index: int
     """Log index at which it was added: a value for `as_of`."""
     timestamp: str
+    """When the message was said: the client's time, else when it was stored."""
 
 
 class OutlineMark(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Something besides messages that happened to a session."""
 
     kind: str
+    """What happened."""
     position: int
     """How many messages were said before it, deleted ones included."""
     index: int
@@ -298,37 +375,44 @@ class VisibilityWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Who may see what a session contributes to shared knowledge."""
 
     visibility: str
-    """`SharedKnowledge` or `Private`, in any case."""
+    """`Shared` or `Private`, in upper or lower case."""
 
 
 class NewMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message to append. Without `id` it gets one, which comes back in `Engram-Message-Id`."""
 
     role: Role
+    """Who wrote the message."""
     content: str
     """Not blank; at most 1 MiB in UTF-8."""
     id: str | None = None
+    """Makes the write idempotent; default: a generated id."""
     name: str | None = None
-    """Who speaks, where the role does not say it."""
+    """The speaker, if the role is not enough."""
     timestamp: str | None = None
-    """RFC 3339, with an offset."""
+    """When it was said, with the user's UTC offset; default: now."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
-    """Your own labels, lists among them; at most 64 keys and 16 KiB."""
+    """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
     data: Any = None
-    """Any JSON up to 256 KiB: given back, neither searched nor counted."""
+    """Any JSON up to 256 KiB, which is returned but neither searched nor counted as tokens; with it, `content` may be
+    omitted."""
     session: "SessionIfNew | None" = None
+    """The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`."""
 
 
 class SessionIfNew(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The attributes of the session, if this write creates it.
 
-    An existing session keeps its attributes; another `user_id` or `agent_id` than its own is a conflict.
+    An existing session keeps its attributes; another `user_id` or `agent_id` than its own is 409 `session_conflict`,
+    and nothing is written. An omitted one is not compared. During an upgrade, a leader of version 0.1.0 ignores this.
     """
 
     user_id: str | None = None
+    """The user who owns the session."""
     agent_id: str | None = None
+    """The agent that owns the session."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
-    """Your own labels, lists among them; at most 64 keys and 16 KiB."""
+    """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
 
 
 class ChatMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -338,32 +422,42 @@ class ChatMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     role: str
+    """`developer` is stored as `system`, and `function` as `tool`."""
     content: str | list[dict[str, Any]] | None = None
+    """A text, or the API's list of parts; null: the message only calls tools."""
     id: str | None = None
+    """Makes the write idempotent; default: a generated id."""
     name: str | None = None
-    """Who speaks, where the role does not say it."""
+    """The speaker, if the role is not enough."""
     timestamp: str | None = None
-    """RFC 3339, with an offset."""
+    """When it was said, with the user's UTC offset; default: now."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
-    """Your own labels, lists among them; at most 64 keys and 16 KiB."""
+    """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
     data: Any = None
-    """Any JSON up to 256 KiB: given back, neither searched nor counted."""
+    """Any JSON up to 256 KiB, which is returned but neither searched nor counted as tokens; with it, `content` may be
+    omitted."""
     session: "SessionIfNew | None" = None
+    """The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`."""
     tool_calls: list[dict[str, Any]] | None = None
+    """The tools that the assistant calls."""
     tool_call_id: str | None = None
+    """The call that this message is the result of."""
 
 
 class NewMessages(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Messages to append together: all of them or none."""
 
     messages: "list[NewMessage | ChatMessage]" = []
+    """The messages, 3.5 MiB in all at most."""
     session: "SessionIfNew | None" = None
+    """The owner and metadata of the session, if this write creates it."""
 
 
 class MessagesDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The results of a batch, in its order."""
 
     messages: "list[Written]" = []
+    """One result per message."""
 
 
 class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -372,6 +466,7 @@ class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     index: int
     status: str
+    """`duplicate`: the message was stored before, at `index`."""
 
 
 class MessageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -379,27 +474,36 @@ class MessageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     role: Role
+    """Who wrote the message."""
     content: str
+    """The text that searches look at."""
     name: str | None = None
+    """The speaker."""
     timestamp: str
     """The client's time, else `created_at`."""
     created_at: str
+    """When it was stored."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     index: int
     embedding: str
+    """Whether it has its vectors."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] = {}
+    """The client's labels."""
     data: Any = None
     """JSON that the client attached."""
     original: Any = None
-    """The message as it was sent, where it said more than `role` and `content`: without `id`, `name`, `timestamp`,
-    `metadata` and `data`, which stand beside."""
+    """The message as it was sent, if it had more than `role` and `content`; without null fields, `id`, `name`,
+    `timestamp`, `metadata` and `data`."""
 
 
 class MessageList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of messages."""
 
     messages: "list[MessageView]" = []
+    """The messages on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -407,23 +511,35 @@ class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     session_id: str
     from_index: int
+    """The log index after which changes are listed."""
     to_index: int
+    """The last log index that is included."""
     from_at: str | None = None
-    """When it was; null: before the first entry."""
+    """The time of `from_index`; null: before the first entry."""
     to_at: str | None = None
+    """The time of `to_index`."""
     added: "list[MessageView]" = []
-    """Messages that are not forgotten since."""
+    """New messages, except those deleted since."""
     deleted: "list[Gone]" = []
+    """Deleted messages."""
     embedded: "list[GotVectors]" = []
+    """Messages that got vectors."""
     pinned: "list[FactView]" = []
+    """New facts."""
     unpinned: "list[Gone]" = []
+    """Deleted facts."""
     summarized: "list[GotSummary]" = []
+    """New summaries."""
     visibility_before: Visibility | None = None
-    """Null: the session did not exist."""
+    """The visibility at `from_index`; null: the session did not exist."""
     visibility_after: Visibility
+    """The visibility at `to_index`."""
     counts_before: "Counts | None" = None
+    """The counts at `from_index`; null: the session did not exist."""
     counts_after: "Counts"
+    """The counts at `to_index`."""
     context: "ContextChange | None" = None
+    """With `query`: how its context changed."""
 
 
 class Gone(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -440,6 +556,7 @@ class GotVectors(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     index: int
     model: str
+    """The embedding model."""
 
 
 class FactView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -447,9 +564,12 @@ class FactView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     fact: str
+    """The text."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     index: int
     pinned_at: str
+    """When it was pinned."""
 
 
 class GotSummary(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -458,43 +578,72 @@ class GotSummary(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     index: int
     text: str
+    """The summary."""
     consumed_message_ids: list[str] = []
+    """The consecutive messages that it covers."""
 
 
 class ContextChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How the context for a query changed."""
 
     query: str
+    """The query of the request."""
     before: str | None = None
-    """The context's text; null: the session did not exist."""
+    """The context's text at `from_index`; null: the session did not exist."""
     after: str
+    """The context's text at `to_index`."""
     added: "list[Shown]" = []
+    """Items that only the later context has."""
     removed: "list[Shown]" = []
+    """Items that only the earlier context has."""
 
 
 class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An item of a context, and where it comes from."""
 
     section: str
+    """The section of the context."""
     id: str
     session_id: str
-    """Empty: it is the user's, whatever the session."""
+    """Empty: the item belongs to the user, not to a session."""
     index: int
 
 
 class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
+    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
+
+    The last user message and the newest message are always included. If one of them does not fit, its beginning and end are
+    shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]` for the rest. A long memory is cut
+    to the passage that matches, with `[…]`. Everything else is included whole, or listed in `omitted`.
+    `[… messages left out …]` marks a gap in the conversation, and `[called book_table({"seats":4})]` a tool call, with the
+    first 200 characters of its arguments.
+
+    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
+    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If a memory is newer than the start of the conversation,
+    the first message of each day in the conversation has a date, too. Further lines of a stored text are indented by four
+    spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message.
+    """
 
     context: str
+    """The text for the prompt."""
     tokens: int
+    """Its length in cl100k_base tokens; never more than `max_tokens`."""
     max_tokens: int
+    """The budget of the request."""
     sections: "list[Part]" = []
+    """The sections of the text, with the source of each item."""
     omitted: "list[LeftOut]" = []
+    """What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`."""
     index: int
+    """The log index that the context was read at."""
     system: str | None = None
+    """With `format=anthropic`: the system prompt."""
     messages: Turns = None
+    """With `format=openai` or `anthropic`: the messages, ready to send."""
     degraded: bool = False
+    """True: the embedder was unavailable, so only words and times were compared."""
     explain: "ContextExplained | None" = None
+    """With `explain`: how the memories were chosen."""
 
     def __post_init__(self) -> None:
         if self.messages:
@@ -519,24 +668,38 @@ class Part(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A section of the text. `tokens` counts it within the text; all of them add up to the context's."""
 
     name: str
+    """Which section it is."""
     tokens: int
+    """Its share of the context's tokens."""
     items: "list[Item]" = []
+    """What it shows."""
 
 
 class Item(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is shown, and where it comes from. `tokens` counts its text alone."""
 
     id: str
+    """The id of the message, fact, statement, note or summary."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     session_id: str
+    """Empty: the item belongs to the user, not to a session."""
     index: int
+    """The log index at which it was written; 0 for today's date."""
     timestamp: str
+    """Its time; for a summary, that of the last message that it covers."""
     since: str | None = None
+    """For a summary: the time of the first message that it covers."""
     role: Role | None = None
+    """For a message: who wrote it."""
     name: str | None = None
+    """For a message: the speaker."""
     score: float | None = None
+    """For a memory, with `explain`: its score in the search."""
     similarity: float | None = None
+    """For a memory, with `explain`: its cosine similarity to the query."""
     left_out_tokens: int | None = None
+    """For a shortened message: the tokens that are not shown."""
     message_id: str | None = None
     """Of a note: the message that it comes from."""
     excerpt: str | None = None
@@ -547,9 +710,14 @@ class LeftOut(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is not shown."""
 
     id: str
+    """The id of the message, fact, statement, note or summary."""
     section: str
+    """The section that it would be in."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     reason: str
+    """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
+    `unpaired`: a tool call without its results, or the reverse."""
     index: int | None = None
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
@@ -564,18 +732,24 @@ class ContextExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     candidates: "list[CandidateExplained]" = []
     """Best first."""
     search: "ScopeExplained | None" = None
+    """What was searched; null if there was no query, or no room for memories."""
     took_ms: dict[str, float] = {}
-    """`read` of the session, `search`, `pack`."""
+    """Milliseconds to `read` the session, to `search` and to `pack`."""
 
 
 class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message that the search offered as a memory."""
 
     id: str
+    """The message's id."""
     session_id: str
+    """Its session."""
     role: Role | None = None
+    """Who wrote it."""
     timestamp: str | None = None
+    """When it was said."""
     index: int | None = None
+    """The log index at which it was written."""
     excerpt: str = ""
     """Its first 300 characters."""
     outcome: str
@@ -588,22 +762,27 @@ class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
     `previous_conversation`: it is the end of the user's previous one."""
     anchor: "MessageReference | None" = None
+    """The message that brings it along."""
     tokens: int
     """What it costs as a memory, its line included."""
     tokens_left: int
     """Of the budget, when all was packed."""
     score: float
+    """Its score in the search."""
     fit: float | None = None
     """How much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly
     anything, above 3 surely something; null if it was not among the best hits."""
     search: "HitExplained | None" = None
+    """The reasons for its rank in the search."""
 
 
 class MessageReference(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message of some session."""
 
     id: str
+    """The message's id."""
     session_id: str
+    """Its session."""
 
 
 class HitExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -614,37 +793,37 @@ class HitExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     similarity: float | None = None
     """Cosine of query and text; null without vectors."""
     evidence: dict[str, float] = {}
-    """BM25 of the message (`row`), what its reply lends it (`reply`), what it gains or loses by the turns of `talk`
-    around it, BM25 of its `episode`."""
+    """`row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
+    `episode`: BM25 of its episode."""
     lifts: dict[str, float] = {}
-    """What each stage adds to `total`, in deviations: the fused `lexical` and `dense` scores, then the cues, 0 where
-    the query or the message gives none; of the first ten also what the `reranker` adds, if there is one."""
+    """What each stage adds to `total`: the `lexical` and `dense` scores; cues such as `speaker`, `when`, `near` and
+    `identifier`, 0 if the query has none; and for the first ten hits the `reranker`, if there is one."""
     total: float
-    """Their sum; `score` is its logistic."""
+    """The sum of `lifts`; `score` is its logistic function."""
 
 
 class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What was searched, and what became of it."""
 
     sessions: int
-    """Searched together; all statistics are of them."""
+    """The number of sessions searched."""
     messages: int
-    """That they hold."""
+    """The number of messages in them."""
     filtered_out: int
     """Messages that do not fit the filter."""
     beyond_top_k: int
-    """Messages that fit it, but are not among the best."""
+    """Messages that match the filter, but are not among the best."""
     below_min_score: int
-    """Of the best, those left out for their score."""
+    """The best hits that `min_score` left out."""
     took_ms: dict[str, float] = {}
-    """`embed` by a remote embedder, `choose` of sessions, `load` of indexes, `filter`, `rank`, `fetch` of texts,
-    `rerank`."""
+    """Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `filter`, `rank`,
+    `fetch` (texts) and `rerank`."""
     not_relevant: int = 0
-    """Of the best, those that `relevant_only` left out."""
+    """The best hits that `relevant_only` left out."""
     sessions_left_out: int = 0
-    """Not searched, as the scope is too wide."""
+    """Sessions that were not searched, because the scope is too wide."""
     messages_left_out: int = 0
-    """That these hold."""
+    """The number of messages in those sessions."""
     chosen_by: str | None = None
     """What the others were chosen by: `nearest` messages, then `latest`; or `latest` alone."""
 
@@ -653,33 +832,46 @@ class ContextBody(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
 
     user_id: str | None = None
+    """Only sessions of this user."""
     agent_id: str | None = None
+    """Only sessions of this agent."""
     query: str | None = None
-    """What to recall."""
+    """What memories are searched for."""
     max_tokens: int | None = None
-    """The budget; default 8000."""
+    """The budget in cl100k_base tokens; default 8000."""
     similarity_threshold: float | None = None
+    """Omits memories with a lower cosine similarity."""
     long_term_top_k: int | None = None
-    """Most memories to include."""
+    """The most memories to include; default: as many as are relevant and fit."""
     now: str | None = None
-    """RFC 3339, with an offset."""
+    """What `last week` in the query is relative to; default: the node's clock."""
     today: bool | None = None
+    """Adds the weekday and date; default: true if `now` is given without `as_of`."""
     explain: bool | None = None
+    """True: explains how the memories were chosen."""
     format: Format | None = None
+    """`openai` and `anthropic` add `messages` for that API; default `text`."""
     rerank: bool | None = None
+    """False: skips the node's reranker."""
     profile: bool | None = None
+    """False: omits a model's notes about the user."""
     without: "ContextWithout | None" = None
+    """What the caller has already."""
     turns: "ContextTurns | None" = None
+    """Memories are whole turns; cannot be combined with `long_term_top_k`."""
 
 
 class ContextWithout(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the caller has already. It is left out before the budget is spent; unknown ids are ignored."""
 
     sessions: list[str] | None = None
-    """All messages of these sessions."""
+    """The messages of these sessions, but not their facts."""
     messages: "list[ExcludedMessage] | None" = None
+    """These messages, also as standing instructions."""
     facts: list[str] | None = None
+    """The facts with these ids."""
     statements: list[str] | None = None
+    """The statements with these ids."""
 
 
 class ExcludedMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -702,21 +894,28 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed."""
 
     query: str
-    """Not blank; at most 256 KiB in UTF-8."""
+    """What to search for; not blank, at most 256 KiB in UTF-8."""
     top_k: int | None = 10
+    """The most results."""
     now: str | None = None
-    """What `last week` in the query is relative to; else the clock."""
+    """What `last week` in the query is relative to; default: the node's clock."""
     filter: "Filter | None" = None
+    """Which messages may be found."""
     min_score: float | None = None
+    """Omits hits with a lower score."""
     explain: bool | None = False
+    """True: explains the rank of each hit, and what was searched."""
     repeats: bool | None = False
-    """True: also what says the same as a later message, maybe with other numbers."""
+    """True: returns every occurrence of a repeated message."""
     relevant_only: bool | None = False
-    """True: without hits that have nothing to do with the query, so there may be none."""
+    """True: omits hits that are unrelated to the query, so there may be none; else the nearest messages are returned,
+    however far they are."""
     rerank: bool | None = True
-    """False: without the node's reranker, which takes time."""
+    """False: skips the node's reranker."""
     user_id: str | None = None
+    """Only sessions of this user."""
     agent_id: str | None = None
+    """Only sessions of this agent."""
     everybody: bool | None = None
     """All sessions that the key may read."""
 
@@ -729,42 +928,52 @@ class Filter(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     and_: "list[Filter] | None" = field(name="and", default=None)
+    """All of these filters hold."""
     or_: "list[Filter] | None" = field(name="or", default=None)
+    """At least one of these filters holds."""
     not_: "Filter | None" = field(name="not", default=None)
+    """This filter does not hold."""
     eq: dict[str, str | int | float | bool | None] | None = None
-    """Equal, and of the same type."""
+    """Each field equals the given value, and has its type."""
     ne: dict[str, str | int | float | bool | None] | None = None
-    """Not equal; holds also where there is no such key."""
+    """No field equals the given value; also holds for a missing key."""
     gt: dict[str, str | int | float] | None = None
-    """Greater: numbers among numbers, texts among texts."""
+    """Greater than the given value: numbers among numbers, texts among texts by code points."""
     gte: dict[str, str | int | float] | None = None
+    """Greater than or equal to the given value."""
     lt: dict[str, str | int | float] | None = None
+    """Less than the given value."""
     lte: dict[str, str | int | float] | None = None
+    """Less than or equal to the given value."""
     in_: dict[str, list[str | int | float | bool | None]] | None = field(name="in", default=None)
+    """Each field equals one of its 1 to 100 values."""
     contains: dict[str, str | int | float | bool] | None = None
-    """A text that has this one in it, case included, or a list that has this item."""
+    """A text that contains the given one, with the same case, or a list with the given item."""
     after: str | None = None
     """Later than this."""
     before: str | None = None
     """Earlier than this."""
     roles: list[Role] | None = None
+    """The message has one of these roles."""
     since: str | None = None
     """At this time or later."""
     until: str | None = None
     """The same as `before`."""
     metadata: dict[str, str | int | float | bool | None] | None = None
-    """Labels that must have these values."""
+    """Each key exists and has the given value."""
 
 
 class SearchResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Hits, best first."""
 
     results: "list[HitView]" = []
+    """The messages found."""
     degraded: bool = False
-    """No vectors could be used: words and time alone decided."""
+    """True: the embedder was unavailable, so only words and times were compared."""
     sessions_left_out: int = 0
     """Sessions not searched, as the scope is too wide."""
     explain: "ScopeExplained | None" = None
+    """With `explain`: what was searched."""
 
     def __iter__(self) -> Iterator["HitView"]:
         return iter(self.results)
@@ -793,15 +1002,20 @@ class HitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A message that was found."""
 
     text: str
+    """The text of the message."""
     score: float
+    """How well it matches the query."""
     id: str
     session_id: str
     role: Role
+    """Who wrote the message."""
     timestamp: str
+    """When the message was said: the client's time, else when it was stored."""
     index: int
     times: int = 1
     """How often this was said, maybe with other numbers; the latest is shown."""
     explain: "HitExplained | None" = None
+    """With `explain`: the reasons for its rank."""
 
     def __str__(self) -> str:
         return display.message_as_text(self)
@@ -814,40 +1028,54 @@ class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What to look for."""
 
     query: str
-    """Not blank; at most 256 KiB in UTF-8."""
+    """What to search for; not blank, at most 256 KiB in UTF-8."""
     top_k: int | None = 10
+    """The most results."""
     now: str | None = None
-    """What `last week` in the query is relative to; else the clock."""
+    """What `last week` in the query is relative to; default: the node's clock."""
     filter: "Filter | None" = None
+    """Which messages may be found."""
     min_score: float | None = None
+    """Omits hits with a lower score."""
     explain: bool | None = False
+    """True: explains the rank of each hit, and what was searched."""
     repeats: bool | None = False
-    """True: also what says the same as a later message, maybe with other numbers."""
+    """True: returns every occurrence of a repeated message."""
     relevant_only: bool | None = False
-    """True: without hits that have nothing to do with the query, so there may be none."""
+    """True: omits hits that are unrelated to the query, so there may be none; else the nearest messages are returned,
+    however far they are."""
     rerank: bool | None = True
-    """False: without the node's reranker, which takes time."""
+    """False: skips the node's reranker."""
     scope: Scope | None = "session"
+    """`agent` and `user` search all sessions of the session's agent or user."""
 
 
 class DocumentsDifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What changed in a namespace after one log index, up to another."""
 
     namespace: list[str] = []
+    """The labels of the namespace."""
     from_index: int
+    """The log index after which changes are listed."""
     to_index: int
+    """The last log index that is included."""
     from_at: str | None = None
-    """When it was; null: before the first entry."""
+    """The time of `from_index`; null: before the first entry."""
     to_at: str | None = None
+    """The time of `to_index`."""
     changed: "list[ChangedDocument]" = []
+    """Documents that were added or changed."""
     deleted: "list[DeletedDocument]" = []
+    """Documents that were deleted."""
 
 
 class ChangedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was added, or has another value."""
 
     key: str
+    """The document's key."""
     index: int
+    """The new version."""
     value: dict[str, Any] | None = None
     """Null: that version is not kept any more."""
     index_before: int | None = None
@@ -869,7 +1097,9 @@ class EventHistory(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of a session's events, in log order or the latest first."""
 
     events: "list[EventView]" = []
+    """The events on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
     previous_cursor: str | None = None
     """The page before this one, in the same order; null: it is the first."""
 
@@ -882,27 +1112,39 @@ class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     position: int
     """Its index among the events of the entry."""
     type: str
+    """What happened."""
     at: str
+    """When it happened, by the leader's clock."""
     session_id: str
-    """Empty: it is about a `namespace` of documents, or about what is kept of a user beside the sessions."""
+    """Empty: the event is about a `namespace` of documents, or about a user's own data."""
     namespace: list[str] | None = None
     """The labels of a namespace of documents."""
     refused: bool = False
     """With include=refused: it changed nothing."""
     agent_id: str | None = None
+    """The agent that owns the session."""
     user_id: str | None = None
+    """The user who owns the session or the data."""
     message_id: str | None = None
+    """The message that it is about."""
     fact_id: str | None = None
+    """The fact that it is about."""
     summary_id: str | None = None
+    """The summary that it is about."""
     message_ids: list[str] | None = None
     """What was summarized."""
     role: Role | None = None
+    """Who wrote the message."""
     name: str | None = None
+    """The speaker of the message."""
     text: str | None = None
+    """The text of the message, fact or summary."""
     tokens: int | None = None
+    """The length of its text in cl100k_base tokens."""
     occurred_at: str | None = None
     """The client's own time for a message."""
     metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] | None = None
+    """The metadata of the session or message."""
     data: Any = None
     """What the client attached to a message."""
     original: Any = None
@@ -912,37 +1154,48 @@ class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     source_index: int | None = None
     """Entry of the message, or of the last one that was summarized; 0: this one."""
     model: str | None = None
+    """The model that made the vectors or the summary."""
     dimension: int | None = None
+    """The length of the vectors."""
     chunks: "list[ChunkView] | None" = None
+    """The parts of the message that have vectors."""
     visibility: str | None = None
+    """The new visibility of the session."""
     work: str | None = None
+    """The background work that was abandoned."""
     error: str | None = None
+    """Why the work was abandoned."""
     attempts: int | None = None
+    """How often the work was tried."""
     prompt_version: str | None = None
+    """The version of the summarizer's prompt."""
     collection: str | None = None
     """Of a record: `knowledge` has what was stated; a document has none."""
     key: str | None = None
-    """Of a document or another record."""
+    """The key of a document or another record."""
     record: str | None = None
     """Hash of collection and key: what the deletion of a record has in their place."""
     value: dict[str, Any] | None = None
-    """Of a record; an old one can be missing: it is not kept."""
+    """The value of a record; absent if that version is no longer kept."""
     paths: list[str] | None = None
     """The parts of the value that a search looks at."""
     expires_at: str | None = None
+    """When the record expires."""
     expected_index: int | None = None
     """The required version; 0: it had to be new."""
     last_index: int | None = None
     """The last entry that changed a session which expired."""
     user_digest: str | None = None
-    """Of a forgotten user: a hash of the id."""
+    """A hash of the id of a forgotten user."""
 
 
 class ChunkView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The part of a text that a vector stands for: the characters from `start` to before `end`."""
 
     start: int
+    """The first character."""
     end: int
+    """The character after the last one."""
     vector: bytes | None = None
     """With include=vectors: float16, little-endian, in Base64."""
 
@@ -953,25 +1206,34 @@ class NewDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     value: dict[str, Any] = {}
     """A JSON object of at most 256 KiB."""
     index: list[str] | bool | None = None
-    """The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b`; false: none; else all its texts."""
+    """The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b` or `{a,b}`, 64 fields at most; false: none;
+    default: all texts and numbers, the labels and the key."""
     expires_in_s: float | None = None
-    """Seconds after which it is forgotten."""
+    """Seconds until it is deleted; each put restarts the time. Shortening the life of an existing document also needs
+    the right `forget`."""
     user_id: str | None = None
-    """The owner of the namespace, if this write creates it."""
+    """The user who owns the namespace, if this write creates it; the namespace is forgotten with that user."""
     agent_id: str | None = None
+    """The agent that owns the namespace, if this write creates it."""
 
 
 class DocumentView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A document."""
 
     namespace: list[str] = []
+    """The labels of the namespace."""
     key: str
+    """The document's key."""
     value: dict[str, Any] = {}
+    """The JSON object."""
     index: int
     """Its version: the log index of its last change."""
     created_at: str
+    """When it was first written."""
     updated_at: str
+    """When it last changed."""
     expires_at: str | None = None
+    """When it will be deleted; absent if it does not expire."""
     ttl_s: float | None = None
     """`expires_in_s` of the last put or touch."""
 
@@ -982,10 +1244,13 @@ class DocumentsQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     prefix: list[str] = []
     """The first labels; none: every namespace."""
     query: str | None = None
-    """A question; without one those that changed last."""
+    """What to search for; without it, the documents that changed last come first."""
     filter: "DocumentFilter | None" = None
+    """Conditions on the value."""
     limit: int = 10
+    """The most results."""
     offset: int = 0
+    """How many results to skip."""
     user_id: str | None = None
     """Leaves out namespaces that have another owner."""
     agent_id: str | None = None
@@ -996,30 +1261,42 @@ class DocumentFilter(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the value of a document must be to be found; everything that is given must hold.
 
     A comparison has paths into the value and what to compare them with: any JSON for `eq`, `ne` and `in`.
+    A filter has at most 64 comparisons, 100 values in one `in`, 512 nested filters, and a depth of 16.
     """
 
     and_: "list[DocumentFilter] | None" = field(name="and", default=None)
+    """All of these filters hold."""
     or_: "list[DocumentFilter] | None" = field(name="or", default=None)
+    """At least one of these filters holds."""
     not_: "DocumentFilter | None" = field(name="not", default=None)
+    """This filter does not hold."""
     eq: dict[str, Any] | None = None
+    """Each path has the given value."""
     ne: dict[str, Any] | None = None
+    """No path has the given value."""
     gt: dict[str, str | int | float] | None = None
+    """Greater than the given value."""
     gte: dict[str, str | int | float] | None = None
+    """Greater than or equal to the given value."""
     lt: dict[str, str | int | float] | None = None
+    """Less than the given value."""
     lte: dict[str, str | int | float] | None = None
+    """Less than or equal to the given value."""
     in_: dict[str, list[Any]] | None = field(name="in", default=None)
+    """Each path has one of the given values."""
     contains: dict[str, Any] | None = None
-    """A text with this in it, or a list with this item."""
+    """A text that contains the given one, or a list with the given item."""
     icontains: dict[str, str] | None = None
-    """A text with this in it, ignoring case."""
+    """A text that contains the given one, ignoring case."""
 
 
 class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Documents, best first, or the last changed first."""
 
     results: "list[DocumentHitView]" = []
+    """The documents found."""
     namespaces_left_out: int = 0
-    """Not searched, because there are too many documents."""
+    """Namespaces that were not searched: of more than 200 000 documents, only the namespaces that changed last are."""
 
     def __iter__(self) -> Iterator["DocumentHitView"]:
         return iter(self.results)
@@ -1048,17 +1325,23 @@ class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was found."""
 
     namespace: list[str] = []
+    """The labels of the namespace."""
     key: str
+    """The document's key."""
     value: dict[str, Any] = {}
+    """The JSON object."""
     index: int
     """Its version: the log index of its last change."""
     created_at: str
+    """When it was first written."""
     updated_at: str
+    """When it last changed."""
     expires_at: str | None = None
+    """When it will be deleted; absent if it does not expire."""
     ttl_s: float | None = None
     """`expires_in_s` of the last put or touch."""
     score: float | None = None
-    """How well it fits, between 0 and 1; only with a query."""
+    """With a query: about 1 for the query's own text, under 0.3 for most unrelated documents."""
 
     def __str__(self) -> str:
         return display.document_as_text(self)
@@ -1071,24 +1354,33 @@ class NamespaceList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of namespaces, in order."""
 
     namespaces: list[list[str]] = []
+    """Each namespace as its labels."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class DocumentOps(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The operations of one request: reads see the state before its writes."""
 
     ops: "list[DocumentOp]" = []
+    """The operations."""
 
 
 class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One operation of a batch: exactly one field is set."""
 
     get: "DocumentName | None" = None
+    """Reads a document; also needs the right `read`."""
     put: "PutOp | None" = None
+    """Creates or replaces a document."""
     delete: "DeleteOp | None" = None
+    """Erases a document; also needs the right `forget`."""
     touch: "TouchOp | None" = None
+    """Lets a document that expires last `expires_in_s` from now."""
     search: "DocumentsQuery | None" = None
+    """Searches documents; also needs the right `read`."""
     namespaces: "NamespacesQuery | None" = None
+    """Lists namespaces; also needs the right `read`."""
 
 
 class DocumentName(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1109,12 +1401,15 @@ class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     value: dict[str, Any] = {}
     """A JSON object of at most 256 KiB."""
     index: list[str] | bool | None = None
-    """The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b`; false: none; else all its texts."""
+    """The parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b` or `{a,b}`, 64 fields at most; false: none;
+    default: all texts and numbers, the labels and the key."""
     expires_in_s: float | None = None
-    """Seconds after which it is forgotten."""
+    """Seconds until it is deleted; each put restarts the time. Shortening the life of an existing document also needs
+    the right `forget`."""
     user_id: str | None = None
-    """The owner of the namespace, if this write creates it."""
+    """The user who owns the namespace, if this write creates it; the namespace is forgotten with that user."""
     agent_id: str | None = None
+    """The agent that owns the namespace, if this write creates it."""
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str
@@ -1154,11 +1449,15 @@ class NamespacesQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which namespaces to list; `*` stands for any label."""
 
     prefix: list[str] = []
+    """The first labels."""
     suffix: list[str] = []
+    """The last labels."""
     max_depth: int | None = None
-    """Cut to so many labels, each once."""
+    """Cuts namespaces to this many labels, and lists each result once."""
     limit: int = 100
+    """The most results."""
     offset: int = 0
+    """How many results to skip."""
     user_id: str | None = None
     """Leaves out namespaces that have another owner."""
     agent_id: str | None = None
@@ -1169,32 +1468,38 @@ class DocumentsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The results, in the order of the operations."""
 
     results: "list[OpResult]" = []
+    """One result per operation."""
 
 
 class OpResult(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The result of one operation."""
 
     index: int | None = None
-    """Of put and touch: the version; of delete: the log index."""
+    """For `put` and `touch`: the version; for `delete`: the log index."""
     document: "DocumentView | None" = None
-    """Of get; null: there is none."""
+    """For `get`: the document; null: there is none."""
     results: "list[DocumentHitView] | None" = None
-    """Of search."""
+    """For `search`: the documents found."""
     namespaces: list[list[str]] | None = None
+    """For `namespaces`: each namespace as its labels."""
     problem: "OpProblem | None" = None
+    """Why a write was refused; the other writes to its namespace are refused with it."""
 
 
 class OpProblem(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why an operation was refused."""
 
     code: str
+    """The error code."""
     detail: str
+    """The reason, for people."""
 
 
 class FoundFacts(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Facts of many sessions."""
 
     facts: "list[FoundFact]" = []
+    """The facts found."""
 
 
 class FoundFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1202,13 +1507,18 @@ class FoundFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     fact: str
+    """The text."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     index: int
     pinned_at: str
+    """When it was pinned."""
     session_id: str | None = None
-    """Null: it was kept for the user, not in a conversation."""
+    """Null: it is a fact of the user, not of a session."""
     user_id: str | None = None
+    """The user it belongs to."""
     agent_id: str | None = None
+    """The agent of its session."""
 
 
 class NewFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1217,37 +1527,45 @@ class NewFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
     fact: str
     """Not blank; at most 256 KiB in UTF-8."""
     id: str | None = None
+    """Makes the write idempotent; default: a generated id."""
     session: "SessionIfNew | None" = None
+    """The owner and metadata of the session, if this write creates it."""
     replaces: str | None = None
-    """Id of the fact that is taken out in the same step; may be that of `id`."""
+    """Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
+    id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
 
 
 class FactList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A session's facts in the order of pinning."""
 
     facts: "list[FactView]" = []
+    """The facts."""
 
 
 class NewStatements(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Statements to record together: all of them or none."""
 
     statements: "list[NewStatement]" = []
+    """The statements."""
     session: "SessionIfNew | None" = None
+    """The owner and metadata of the session, if this write creates it."""
 
 
 class NewStatement(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Something that is true, or was: `subject` `relation` `object`, as in `user` `lives_in` `Porto`."""
 
     subject: str | None = ""
-    """Empty or `user`: the user."""
+    """Whom or what it is about; empty or `user`: the user."""
     relation: str
+    """What is said of the subject, such as `lives_in`."""
     object: str
+    """The value, such as `Porto`."""
     replaces: bool | None = None
     """There is one object at a time: this one ends what was said before with the same subject and relation. Left out:
     true for `lives_in`, `works_at`, `works_as`, `named`, `age`, `birthday`, `married_to`, `email`, `phone` and
     `address`."""
     valid_from: str | None = None
-    """Left out: when its message was said, else now."""
+    """When it became true; default: the time of its message, else now."""
     valid_to: str | None = None
     """The first moment at which it is no longer true."""
     id: str | None = None
@@ -1255,13 +1573,14 @@ class NewStatement(Struct, frozen=True, kw_only=True, omit_defaults=True):
     message_id: str | None = None
     """Its source message."""
     session_id: str | None = None
-    """Of a statement about a user: the session of that message."""
+    """In a statement about a user: the session of `message_id`."""
 
 
 class StatementsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The results, in the order of the statements."""
 
     statements: "list[StatementDone]" = []
+    """One result per statement."""
 
 
 class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1270,12 +1589,13 @@ class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     index: int
     status: str
+    """`changed`: the id belonged to another statement; `duplicate`: nothing was written."""
     ended: list[str] = []
-    """Objects that are no longer current."""
+    """Objects that were current until now: the latest 20, and none for a key without the right `read`."""
     beside: list[str] = []
-    """Other objects of the same subject and relation that are current, too."""
+    """Other objects of the same subject and relation that are still current, limited like `ended`."""
     warning: str | None = None
-    """`beside` is not empty, and `replaces` was omitted."""
+    """Set if `beside` is not empty and `replaces` was omitted."""
 
 
 class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1283,30 +1603,39 @@ class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     session_id: str
     entities: "list[EntityView]" = []
+    """The entities that the edges mention."""
     edges: "list[EdgeView]" = []
+    """The statements, as edges between entities."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class NewUserStatements(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Statements about a user to record together: all of them or none."""
 
     statements: "list[NewStatement]" = []
+    """The statements."""
 
 
 class UserKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What is known of a user, whatever the conversation."""
+    """What is known of a user, in all sessions."""
 
     user_id: str
     entities: "list[EntityView]" = []
+    """The entities that the edges mention."""
     edges: "list[EdgeView]" = []
+    """The statements, as edges between entities."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class NoteList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of notes, the last one recorded first."""
 
     notes: "list[NoteView]" = []
+    """The notes on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1314,7 +1643,9 @@ class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     text: str
+    """What the model noted."""
     kind: str
+    """The category of the note."""
     quote: str
     """The words of the message that say it."""
     session_id: str
@@ -1329,6 +1660,7 @@ class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     by: str
     """`client`: its text was corrected."""
     model: str
+    """The chat model that wrote it."""
     trusted: bool
     """False: the model failed its check, so the note is in no context."""
 
@@ -1338,13 +1670,16 @@ class ReplacedNote(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     text: str
+    """What the note said."""
 
 
 class NoteCorrection(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What to change in a note; omitted fields stay."""
 
     text: str | None = None
+    """The new text; a corrected note is trusted, and is not an edge of the knowledge graph."""
     kind: str | None = None
+    """The new category."""
     replaces: str | None = None
     """The earlier note that it replaces; null: none."""
 
@@ -1355,13 +1690,19 @@ class LearningStatus(Struct, frozen=True, kw_only=True, omit_defaults=True):
     model: str | None = None
     """Null: the node has no chat model, and learns nothing."""
     check: "ModelCheckView | None" = None
+    """The result of the model's check."""
     enabled: bool
+    """Whether the model reads the tenant's messages."""
     instructions: str
+    """The tenant's extra instructions for the model."""
     excluded_kinds: list[str] = []
+    """Notes of these kinds are not recorded."""
     tokens_today: int
+    """The model's tokens that the tenant has used today."""
     tokens_per_day: int | None = None
+    """The daily budget; null: there is none."""
     pending_messages: int | None = None
-    """New ones that wait; only the leader knows."""
+    """New messages that wait to be read; only the leader knows."""
     waiting_for: str | None = None
     """Why nothing can be read at the moment; only the leader knows."""
 
@@ -1372,16 +1713,18 @@ class ModelCheckView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     status: str
     """`failed`: its notes are listed, but in no context."""
     points: int | None = None
-    """For missed and wrong notes."""
+    """Penalty points for missed and wrong notes."""
     points_max: int
+    """The most points with which a model passes."""
 
 
 class LearningSettingsChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What a tenant wants learned; omitted fields stay."""
 
     enabled: bool | None = None
+    """Whether the model reads the tenant's messages."""
     instructions: str | None = None
-    """For the model, after its rules."""
+    """Extra instructions for the model, added after its rules."""
     excluded_kinds: list[str] | None = None
     """Notes of these kinds are not recorded."""
 
@@ -1390,12 +1733,13 @@ class LearningProgress(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What a request to learn has achieved, and what is left."""
 
     notes: "list[NoteView]" = []
-    """Those recorded meanwhile, oldest first; 1 000 at most."""
+    """The notes recorded since the request began, or since `after`, oldest first; 1 000 at most."""
     pending_messages: int
-    """User messages that are still unread: repeat to go on."""
+    """User messages that are still unread; repeat the request until this is 0."""
     estimated_calls: int
-    """To read those."""
+    """Model calls needed for the pending messages."""
     estimated_tokens: int
+    """Tokens needed for the pending messages."""
     waiting_for: str | None = None
     """Why nothing can be read at the moment."""
 
@@ -1404,8 +1748,9 @@ class Question(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A question about a user's memory."""
 
     question: str
+    """What to answer."""
     max_tokens: int = 4000
-    """Of the context that the model reads."""
+    """The budget of the context that the model reads."""
     now: str | None = None
     """What `last week` is relative to; else the clock."""
 
@@ -1414,11 +1759,13 @@ class AnswerView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A model's answer from memory."""
 
     answer: str
-    """Empty if memory had nothing to read."""
+    """The model's answer; empty if memory had nothing to read."""
     supported: bool
     """Whether it has a valid citation; else do not rely on it."""
     citations: "list[CitationView]" = []
+    """What the answer rests on."""
     usage: "TokenUsageView"
+    """What the answer cost."""
 
 
 class CitationView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1427,29 +1774,33 @@ class CitationView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     quote: str
     """Checked to be in the cited item."""
     section: str
-    """Of the context."""
+    """The section of the context that has the item."""
     id: str
-    """Of the message, note, fact, statement or summary."""
+    """The id of the message, note, fact, statement or summary."""
     session_id: str | None = None
-    """Null: of all conversations of the user."""
+    """Null: the item belongs to the user, not to a session."""
     message_id: str | None = None
     """The message, or the one that a note comes from."""
     timestamp: str
+    """The time of the cited item."""
 
 
 class TokenUsageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The tokens of a call of the model."""
 
     input_tokens: int
+    """Tokens that the model read."""
     output_tokens: int
+    """Tokens that the model wrote."""
 
 
 class SessionQuestion(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A question about a session's memory."""
 
     question: str
+    """What to answer."""
     max_tokens: int = 4000
-    """Of the context that the model reads."""
+    """The budget of the context that the model reads."""
     now: str | None = None
     """What `last week` is relative to; else the clock."""
     scope: Scope = "session"
@@ -1460,7 +1811,9 @@ class SummaryList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of summaries."""
 
     summaries: "list[SummaryView]" = []
+    """The summaries on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class SummaryView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1468,17 +1821,24 @@ class SummaryView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     text: str
+    """The summary."""
     tokens: int
+    """The length of its text in cl100k_base tokens."""
     created_at: str
+    """When it was written."""
     created_at_index: int
     consumed_message_ids: list[str] = []
-    """The messages it stands for, which follow one another."""
+    """The consecutive messages that it covers."""
     consumed_count: int
+    """The number of those messages."""
     first_timestamp: str
     """`timestamp` of the first of them."""
     last_timestamp: str
+    """`timestamp` of the last of them."""
     model: str
+    """The summarizer that wrote it."""
     prompt_version: str
+    """The version of the summarizer's prompt."""
 
 
 class Consolidate(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1492,6 +1852,7 @@ class Consolidation(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A session is being summarized."""
 
     status: str
+    """The work continues in the background."""
     messages: int
     """How many messages are to be summarized, as of now."""
 
@@ -1500,15 +1861,19 @@ class JobView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The job that runs on this node, or the last one of this kind."""
 
     what: str | None = None
-    """What is done."""
+    """The kind of job."""
     state: str
-    """None: there was none yet."""
+    """`none`: no such job has run yet."""
     step: str
+    """The current step."""
     done: int
+    """How much of `total` is done."""
     total: int
-    """Of the step: entries, rows or sessions."""
+    """The size of the step, in entries, rows or sessions."""
     started_at: str | None = None
+    """When the job started."""
     ended_at: str | None = None
+    """Null until the job has ended."""
     index: int
     """The log entry that the comparison reached."""
     findings: "list[FindingView]" = []
@@ -1523,33 +1888,38 @@ class FindingView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The first key that differs in a read model."""
 
     projection: str
+    """The store that differs."""
     model: str
     """The read model."""
     session_id: str | None = None
+    """Null: the key belongs to no session."""
     key: str
     """The key within the session; empty: the session itself."""
     index: int
     """The log entry that set the expected value; 0: no single one."""
     what: str
+    """How it differs."""
 
 
 class RebuildWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which projection to drop and rebuild."""
 
     what: str
-    """`all`: one after the other, redis only where there is one."""
+    """`projections`: the read models; `all`: one store after the other, Redis only if there is one."""
 
 
 class ReembedWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
     embedder: str
+    """The kind of embedder."""
     model: str | None = None
     """For `openai`: a model of the server."""
     dimension: int | None = None
-    """Length of a vector; optional for OpenAI's own models."""
+    """Length of a vector; needed for models whose vector size engram does not know."""
     base_url: str | None = None
-    """For `openai`: another server than OPENAI_BASE_URL, of ENGRAM_EMBEDDER_HOSTS; it is sent no key."""
+    """For `openai`: another server than `OPENAI_BASE_URL`, on the node's machine or in `ENGRAM_EMBEDDER_HOSTS`; it is
+    sent no key."""
 
 
 class MoveView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1560,6 +1930,7 @@ class MoveView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     model: str
     """The model for new and re-embedded messages."""
     dimension: int
+    """Length of the model's vectors."""
     others: list[str] = []
     """Models whose vectors are still stored and searched."""
     done: int
@@ -1601,15 +1972,19 @@ class ImportRefusal(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A line that was left out."""
 
     line: int
+    """Its line number."""
     session_id: str
     code: str
+    """The error code."""
     detail: str
+    """The reason, for people."""
 
 
 class RecallList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Recalls, newest first."""
 
     recalls: "list[RecallView]" = []
+    """The contexts and searches."""
 
 
 class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1618,72 +1993,92 @@ class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     request_id: str
     """`X-Request-ID` of the response."""
     at: str
+    """When the request was served."""
     kind: str
+    """The kind of request."""
     session_id: str | None = None
     """Null: it was asked of a user or an agent."""
     query: str | None = None
-    """Its first 8 000 characters; null: the user's last message."""
+    """The first 8 000 characters of the query; null: none was sent."""
     meant: str | None = None
-    """The query, or the user's last message if none was sent."""
+    """What was searched for: the query, or else the user's last message."""
     parameters: dict[str, str | int | float | bool | None] = {}
-    """The other parameters of the request."""
+    """The other parameters of the request; `without` and `turns` are JSON text, cut at 8 000 characters, and the
+    console repeats a request without them."""
     index: int
     """The log index that it read at: a value for `as_of`."""
     now: str
+    """The time that the query was relative to: a value for `now`."""
     tokens: int | None = None
-    """Of a context."""
+    """The length of the context; null for a search."""
     results: int
-    """Pieces of the context, or messages found."""
+    """The number of items in the context, or of messages found."""
     took_ms: float
+    """The duration in milliseconds."""
     trace_id: str | None = None
-    """Null: the node makes no traces."""
+    """The id of its trace; null: tracing is off."""
 
 
 class EventPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of the log as it was at `index`. Where `next_cursor` is null, the next events are after `index`."""
 
     events: "list[EventView]" = []
+    """The events on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
     index: int
+    """Once `next_cursor` is null, pass this as `after` to get later events."""
 
 
 class ClusterView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The cluster, as one node knows it."""
 
     node_id: int
+    """The id of the node that responds."""
     cluster_id: str | None = None
-    """Null until the node belongs to one."""
+    """Null until the node belongs to a cluster."""
     role: str
+    """The node's role; a node without a cluster is a learner."""
     leader_id: int | None = None
-    """Null while none is known."""
+    """Null while no leader is known."""
     term: int
+    """The current Raft term."""
     commit_index: int
+    """The last entry that this node knows to be committed."""
     last_log_index: int
+    """The last entry of this node's log."""
     last_applied_index: int
-    """What reads here see."""
+    """The log index that reads on this node see."""
     base_index: int
-    """A follower that lacks entries up to this one gets a snapshot."""
+    """The log index of the newest snapshot; a follower that is too far behind gets a snapshot up to here."""
     is_joint: bool
     """A change of the membership is under way."""
     members: "list[ClusterMember]" = []
+    """Voters and learners; empty until the node belongs to a cluster."""
     refusals: "list[Refused]" = []
+    """Nodes that this one cannot talk to."""
     digests: "DigestsView | None" = None
+    """Checksums of its read models; null until they were taken."""
     trouble: str | None = None
-    """Why this node cannot take part, and what to do; null: it can."""
+    """Why this node cannot take part, and what to do: it was removed, has another disk than the cluster knows, or
+    reaches no majority; null: it can."""
     elections: "list[ElectionView]" = []
-    """The last 20 that this node has seen since it started, the latest first."""
+    """The last 20 elections that this node has seen since it started, the latest first."""
 
 
 class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A member of the cluster; what only the leader knows is null elsewhere."""
 
     id: int
+    """Its node id."""
     addr: str
+    """Its Raft address."""
     http_addr: str | None = None
+    """Its address for clients; null: not known."""
     voter: bool
-    """Else a learner."""
+    """False: it is a learner."""
     last_log_index: int | None = None
-    """Up to here its log is the leader's, on its disk."""
+    """The last entry of the leader's log that it has on disk."""
     active: bool | None = None
     """The leader heard from it recently."""
     state: str | None = None
@@ -1691,16 +2086,18 @@ class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
     away: str | None = None
     """Why this node has no connection to it; null: it has one."""
     digest_index: int | None = None
-    """Where it last took digests of its read models; null: not known here."""
+    """The log index of the last digests of its read models; null: not known here."""
     agrees: bool | None = None
-    """Its read models are this node's; null: not known, or the digests are of different indexes."""
+    """Whether its read models equal this node's; null: not known, or the digests are of different indexes."""
 
 
 class Refused(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A node that this one cannot connect to, because one of the two rejects the other."""
 
     node_id: int
+    """The other node."""
     reason: str
+    """Why, such as another cluster or another disk."""
 
 
 class DigestsView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1715,15 +2112,18 @@ class ElectionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An election whose outcome a node has seen."""
 
     term: int
+    """The Raft term."""
     leader_id: int
+    """The node that won."""
     at: str
-    """When it saw that."""
+    """When this node learned the outcome."""
 
 
 class NewLearner(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A node to add, at any address; the other nodes need no configuration for it."""
 
     node_id: int
+    """The id of the new node."""
     addr: str
     """Its Raft address for the other nodes: host:port."""
     http_addr: str | None = None
@@ -1734,11 +2134,11 @@ class Membership(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The new set of voters."""
 
     members: list[int] = []
-    """Members already, as voters or learners."""
+    """The new voters; each must be a voter or a learner already."""
     retain: bool = False
-    """Voters left out stay as learners."""
+    """Voters that are left out stay as learners."""
     remove: list[int] = []
-    """Learners to remove besides."""
+    """Learners to remove; the others stay."""
 
 
 class Transfer(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1752,6 +2152,7 @@ class Transferred(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The new leader."""
 
     leader_id: int
+    """The node that leads now."""
 
 
 class SnapshotTaken(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1766,14 +2167,15 @@ class NewKey(Struct, frozen=True, kw_only=True, omit_defaults=True):
     name: str
     """A human-readable label: who uses it."""
     rights: list[str] = []
+    """What the key may do."""
     user_id: str | None = None
-    """It sees and creates sessions of this user only."""
+    """Restricts the key to the sessions of this user."""
     agent_id: str | None = None
-    """It sees and creates sessions of this agent only."""
+    """Restricts the key to the sessions of this agent."""
     session_prefix: str | None = None
-    """It sees and creates only sessions whose ids begin like this."""
+    """Restricts the key to sessions whose ids have this prefix."""
     expires_at: str | None = None
-    """RFC 3339, with an offset."""
+    """When the key expires; default: never."""
 
 
 class KeyMadeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1781,16 +2183,25 @@ class KeyMadeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     name: str
+    """A human-readable label."""
     tenant: str
+    """The tenant that the key belongs to."""
     rights: list[str] = []
+    """What the key may do."""
     user_id: str | None = None
+    """The user that the key is restricted to."""
     agent_id: str | None = None
+    """The agent that the key is restricted to."""
     session_prefix: str | None = None
+    """The prefix of session ids that the key is restricted to."""
     made_at: str
+    """When it was created."""
     expires_at: str | None = None
+    """Null: it does not expire."""
     revoked: bool
+    """Whether it was revoked."""
     last_used: str | None = None
-    """The day, UTC; null: never."""
+    """The day of its last use, in UTC; null: never."""
     key: str
     """The key itself: it is not shown again."""
 
@@ -1799,6 +2210,7 @@ class KeyList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The keys of a tenant, in order of creation."""
 
     keys: "list[KeyView]" = []
+    """The keys, including revoked and expired ones."""
 
 
 class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1806,60 +2218,82 @@ class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     id: str
     name: str
+    """A human-readable label."""
     tenant: str
+    """The tenant that the key belongs to."""
     rights: list[str] = []
+    """What the key may do."""
     user_id: str | None = None
+    """The user that the key is restricted to."""
     agent_id: str | None = None
+    """The agent that the key is restricted to."""
     session_prefix: str | None = None
+    """The prefix of session ids that the key is restricted to."""
     made_at: str
+    """When it was created."""
     expires_at: str | None = None
+    """Null: it does not expire."""
     revoked: bool
+    """Whether it was revoked."""
     last_used: str | None = None
-    """The day, UTC; null: never."""
+    """The day of its last use, in UTC; null: never."""
 
 
 class Rotation(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How to rotate a key."""
 
     overlap_s: int = 86400
-    """How long both keys are valid."""
+    """Seconds for which the old key stays valid."""
 
 
 class Me(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The caller, and what the request's key may do."""
 
     mode: str
-    """Open: the node requires no keys."""
+    """`open`: the node has no keys and requires none; `keyed`: it requires one; `optional` and `off`: as set by
+    `ENGRAM_AUTH`."""
     tenant: str
+    """The caller's tenant."""
     rights: list[str] = []
+    """What the caller may do."""
     key: "KeyView | None" = None
+    """The caller's key; null: none was needed, or it is the operator key of the settings."""
     user_id: str | None = None
-    """The user that the key or token is limited to."""
+    """The user that the key or token is restricted to."""
     agent_id: str | None = None
+    """The agent that the key or token is restricted to."""
     session_prefix: str | None = None
+    """The prefix of session ids that the key or token is restricted to."""
     expires_at: str | None = None
+    """When the key or token expires; null: never."""
 
 
 class TenantList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of tenants, in order of creation."""
 
     tenants: "list[TenantView]" = []
+    """The tenants on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class TenantView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A tenant, with its usage and its quotas."""
 
     name: str
+    """The tenant's name."""
     made_at: str | None = None
-    """Null for the default tenant."""
+    """When it was created; null for the default tenant."""
     sessions: int
+    """The number of its sessions."""
     messages: int
+    """The number of its messages."""
     bytes: int
-    """Of the text of its messages, in UTF-8."""
+    """The size of its messages' text, in UTF-8."""
     keys: int
-    """Valid keys."""
+    """The number of its valid keys."""
     limits: "Quotas"
+    """Its quotas."""
     deleted: bool
     """It is closed, and its remaining data is being deleted."""
 
@@ -1868,20 +2302,24 @@ class Quotas(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The quotas of a tenant; null: no limit."""
 
     requests_per_s: int | None = None
-    """Of each node."""
+    """Requests per second, counted by each node."""
     messages: int | None = None
+    """The most messages."""
     bytes: int | None = None
-    """Of the text of its messages, in UTF-8."""
+    """The most bytes of message text, in UTF-8."""
     sessions: int | None = None
+    """The most sessions."""
     keys: int | None = 1000
-    """Valid keys."""
+    """The most valid keys."""
 
 
 class UserList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A page of users, in no particular order."""
 
     users: "list[ListedUser]" = []
+    """The users on this page."""
     next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
 
 
 class ListedUser(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1895,30 +2333,33 @@ class UserView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     user_id: str
     created_at: str
-    """When the first of what is kept was written."""
+    """When the oldest stored data was written."""
     updated_at: str
+    """When the user's data last changed."""
     counts: "UserCounts"
+    """How much is stored."""
 
 
 class UserCounts(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How much is kept of a user."""
 
     sessions: int
-    """Conversations."""
+    """The number of sessions."""
     messages: int
+    """The messages in all sessions."""
     facts: int
-    """Those of the user, and those of the sessions."""
+    """The facts of the user and of the user's sessions."""
     documents: int
-    """In namespaces that belong to the user."""
+    """The documents in the user's namespaces."""
 
 
 class UserGone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What was forgotten with a user."""
 
     sessions: list[str] = []
-    """Ids of the sessions that were ended; 10 000 at most."""
+    """Ids of the deleted sessions; 10 000 at most."""
     session_count: int
-    """How many sessions were ended."""
+    """How many sessions were deleted."""
     namespaces: list[list[str]] = []
     """Namespaces of documents that were deleted, each by its labels; 10 000 at most."""
     keys: list[str] = []
@@ -1931,20 +2372,26 @@ class UserFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
     fact: str
     """Not blank; at most 256 KiB in UTF-8."""
     id: str | None = None
+    """Makes the write idempotent; default: a generated id."""
     replaces: str | None = None
-    """Id of the fact that is taken out in the same step; may be that of `id`."""
+    """Id of a fact to erase in the same step, which the new fact may reuse; also needs the right `forget`. An unknown
+    id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
 
 
 class Problem(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What went wrong: RFC 9457 problem details."""
 
     type: str
+    """`urn:engram:problem:` and the code."""
     title: str
+    """What the code means."""
     status: int
+    """The HTTP status."""
     detail: str
     """Names the field, its value and the limit."""
     code: str
-    """Stable: made for programs."""
+    """The stable error code, for programs."""
     request_id: str
+    """Finds the request in the node's log."""
     dependencies: "list[DependencyView]" = []
-    """With `not_ready` of GET /ready."""
+    """With `not_ready` of `GET /ready`: all dependencies."""

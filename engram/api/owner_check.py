@@ -18,8 +18,13 @@ from engram.session_ids import describe_session, is_client_session
 class OwnerQuery(Struct, frozen=True, kw_only=True):
     """The owner that the request expects. Omitted fields are not compared."""
 
-    user_id: Annotated[IdParam, Meta(description="Refuse with 409 if it does not belong to this user.")] | None = None
-    agent_id: Annotated[IdParam, Meta(description="Refuse with 409 if it does not belong to this agent.")] | None = None
+    user_id: (
+        Annotated[IdParam, Meta(description="The expected owner: 409 `session_conflict` if it is another user.")] | None
+    ) = None
+    agent_id: (
+        Annotated[IdParam, Meta(description="The expected owner: 409 `session_conflict` if it is another agent.")]
+        | None
+    ) = None
 
 
 ANY_OWNER: Final = OwnerQuery()

@@ -52,12 +52,12 @@ AgentIdParam = Annotated[IdParam, Meta(description="Only sessions of this agent.
 UserIdParam = Annotated[IdParam, Meta(description="Only sessions of this user.")]
 SessionIdParam = Annotated[IdParam, Meta(description="Only events of this session.")]
 AfterIndexParam = Annotated[int, Meta(ge=0, le=INDEX_MAX - 1, description="Events after this log index.")]
-LimitParam = Annotated[int, Meta(ge=1, le=200, description="Items on a page.")]
+LimitParam = Annotated[int, Meta(ge=1, le=200, description="The most items on a page.")]
 CursorParam = Annotated[
     str,
     Meta(
         extra_json_schema={"pattern": "^[A-Za-z0-9_-]+$"},
-        description="`next_cursor` of the page before, or a `previous_cursor`.",
+        description="The `next_cursor` or `previous_cursor` of another page.",
     ),
 ]
 
@@ -97,7 +97,7 @@ class AsOfQuery(ReadQuery, frozen=True, kw_only=True):
         Annotated[
             MomentParam,
             Meta(
-                description="Answer as of this log index, or of this time: what was known then, and is not forgotten since.",
+                description="Reads the state at this log index or time, without what was deleted since.",
                 extra={"header": "Engram-As-Of"},
             ),
         ]
@@ -110,4 +110,4 @@ class AsOfPageQuery(AsOfQuery, frozen=True, kw_only=True):
 
     limit: LimitParam = 50
     cursor: CursorParam | None = None
-    order: Annotated[Literal["asc", "desc"], Meta(description="Log order.")] = "asc"
+    order: Annotated[Literal["asc", "desc"], Meta(description="Oldest first or newest first.")] = "asc"

@@ -23,30 +23,35 @@ from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 class RebuildWanted(Struct, kw_only=True):
     """Which projection to drop and rebuild."""
 
-    what: Annotated[RebuildTarget, Meta(description="`all`: one after the other, redis only where there is one")]
+    what: Annotated[
+        RebuildTarget,
+        Meta(
+            description="`projections`: the read models; `all`: one store after the other, Redis only if there is one"
+        ),
+    ]
 
 
 class FindingView(Struct, kw_only=True):
     """The first key that differs in a read model."""
 
-    projection: Literal["primary", "lancedb", "redis"]
+    projection: Annotated[Literal["primary", "lancedb", "redis"], Meta(description="the store that differs")]
     model: Annotated[str, Meta(description="the read model")]
-    session_id: str | None
+    session_id: Annotated[str, Meta(description="null: the key belongs to no session")] | None
     key: Annotated[str, Meta(description="the key within the session; empty: the session itself")]
     index: Annotated[int, Meta(ge=0, description="the log entry that set the expected value; 0: no single one")]
-    what: str
+    what: Annotated[str, Meta(description="how it differs")]
 
 
 class JobView(Struct, kw_only=True):
     """The job that runs on this node, or the last one of this kind."""
 
-    what: Annotated[JobKind, Meta(description="what is done")] | None
-    state: Annotated[Literal["none", "running", "done", "failed"], Meta(description="none: there was none yet")]
-    step: str
-    done: Count
-    total: Annotated[int, Meta(ge=0, description="of the step: entries, rows or sessions")]
-    started_at: str | None
-    ended_at: str | None
+    what: Annotated[JobKind, Meta(description="the kind of job")] | None
+    state: Annotated[Literal["none", "running", "done", "failed"], Meta(description="`none`: no such job has run yet")]
+    step: Annotated[str, Meta(description="the current step")]
+    done: Annotated[Count, Meta(description="how much of `total` is done")]
+    total: Annotated[int, Meta(ge=0, description="the size of the step, in entries, rows or sessions")]
+    started_at: Annotated[str, Meta(description="when the job started")] | None
+    ended_at: Annotated[str, Meta(description="null until the job has ended")] | None
     index: Annotated[int, Meta(ge=0, description="the log entry that the comparison reached")]
     findings: Annotated[list[FindingView], Meta(description="the differences; empty with `done`: everything matches")]
     notes: Annotated[list[str], Meta(description="what was not compared, and why; errors of unavailable stores")]
@@ -57,7 +62,10 @@ _rebuild_decoder = msgspec.json.Decoder(RebuildWanted)
 
 
 async def start_verify(context: RequestContext) -> Reply:
-    """Start a verification: replay the log, and compare this node's read models with the result. It changes nothing."""
+    """Start a verification: replay the log, and compare this node's read models with the result. It changes nothing.
+
+    LanceDB and Redis are compared, too. A node runs one verification or rebuild at a time.
+    """
     return json_reply(_view_job(_require_maintenance(context).start_job("verify")), is_accepted=True)
 
 
@@ -67,7 +75,11 @@ async def get_verify(context: RequestContext) -> Reply:
 
 
 async def start_rebuild(context: RequestContext) -> Reply:
-    """Start to rebuild a projection of this node: the read models from the log, or another store from the read models."""
+    """Start to rebuild a projection of this node: the read models from the log, or another store from the read models.
+
+    The store is dropped and built again while the node keeps serving. A node runs one verification or rebuild at a
+    time.
+    """
     maintenance = _require_maintenance(context)
     body = await context.read_body(_rebuild_decoder)
     return json_reply(_view_job(maintenance.start_job(body.what)), is_accepted=True)
@@ -129,17 +141,26 @@ ModelName = Annotated[str, Meta(min_length=1, max_length=200)]
 class ReembedWanted(Struct, kw_only=True, forbid_unknown_fields=True):
     """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
-    embedder: EmbedderKind
+    embedder: Annotated[EmbedderKind, Meta(description="the kind of embedder")]
     model: Annotated[ModelName, Meta(description="for `openai`: a model of the server")] | None = None
     dimension: (
-        Annotated[int, Meta(ge=1, le=65_536, description="length of a vector; optional for OpenAI's own models")] | None
+        Annotated[
+            int,
+            Meta(
+                ge=1,
+                le=65_536,
+                description="length of a vector; needed for models whose vector size engram does not know",
+            ),
+        ]
+        | None
     ) = None
     base_url: (
         Annotated[
             str,
             Meta(
                 max_length=2000,
-                description="for `openai`: another server than OPENAI_BASE_URL, of ENGRAM_EMBEDDER_HOSTS; it is sent no key",
+                description="for `openai`: another server than `OPENAI_BASE_URL`, on the node's machine or in "
+                "`ENGRAM_EMBEDDER_HOSTS`; it is sent no key",
             ),
         ]
         | None
@@ -153,7 +174,7 @@ class MoveView(Struct, kw_only=True):
         Literal["none", "running", "done"], Meta(description="none: no re-embedding since the node started")
     ]
     model: Annotated[str, Meta(description="the model for new and re-embedded messages")]
-    dimension: Annotated[int, Meta(ge=1)]
+    dimension: Annotated[int, Meta(ge=1, description="length of the model's vectors")]
     others: Annotated[list[str], Meta(description="models whose vectors are still stored and searched")]
     done: Annotated[int, Meta(ge=0, description="messages with vectors of the model")]
     total: Annotated[int, Meta(ge=0, description="messages with vectors")]
@@ -165,7 +186,11 @@ _reembed_decoder = msgspec.json.Decoder(ReembedWanted)
 
 
 async def start_reembed(context: RequestContext) -> Reply:
-    """Start to re-embed all messages with another embedder. Searches use both embedders until it is done."""
+    """Start to re-embed all messages with another embedder. Searches use both embedders until it is done.
+
+    The leader tests the embedder and records the first vectors before it responds; the rest follows in the background.
+    An embedder that refuses, or sends vectors of another size, is 400. No error changes anything.
+    """
     reembed_requests = _require_reembed_requests(context)
     body = await context.read_body(_reembed_decoder)
     if body.base_url is not None:

@@ -36,13 +36,19 @@ _session_question_decoder = msgspec.json.Decoder(SessionQuestion)
 
 
 async def answer_for_user(context: RequestContext) -> Reply:
-    """Answer a question from the memory of a user, with checked citations."""
+    """Answer a question from the memory of a user, with checked citations.
+
+    It calls the chat model and spends tokens. Through a follower it can take a minute at most.
+    """
     question = await context.read_body(_question_decoder)
     return await _answer(context, question, ContextOwner(context.path_params[0]), "user")
 
 
 async def answer_for_session(context: RequestContext) -> Reply:
-    """Answer a question from the memory of a session, with checked citations."""
+    """Answer a question from the memory of a session, with checked citations.
+
+    It calls the chat model and spends tokens. Through a follower it can take a minute at most.
+    """
     question = await context.read_body(_session_question_decoder)
     return await _answer(context, question, context.path_params[0], question.scope)
 

@@ -44,7 +44,14 @@ class ExportQuery(DumpQuery, frozen=True, kw_only=True):
 
 
 async def get_backup(context: QueryContext[DumpQuery]) -> StreamReply:
-    """Return an online backup of the log, consistent as of one log index."""
+    """Return an online backup of the log, consistent as of one log index.
+
+    The stream has checksums, and writes go on meanwhile. `engram restore` refuses a truncated file.
+
+    It has every write that was acknowledged before. While no leader is known the node cannot tell which write that was,
+    and responds with 503 `no_leader` unless `stale` is set. At most two backups and exports run at a time; a third gets
+    503 `overloaded`.
+    """
     parts = context.stream_backup()
     await _wait_unless_stale(context)
     return StreamReply(_record_backup_time(_stream_while_authorized(context, parts), context), BACKUP_TYPE)
@@ -59,7 +66,10 @@ async def _record_backup_time(parts: AsyncGenerator[bytes], context: RequestCont
 
 
 async def get_export(context: QueryContext[ExportQuery]) -> StreamReply:
-    """Export the events of the caller's tenant, of a user, or of one session, as JSON lines."""
+    """Export the events of the caller's tenant, of a user, or of one session, as JSON lines.
+
+    `engram import` refuses a truncated file. Consistency and the limit of two at a time are as for `GET /backup`.
+    """
     query = context.query
     if query.user_id is not None and (query.session_id is not None or query.only is not None):
         raise InvalidError(

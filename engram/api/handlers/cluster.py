@@ -44,14 +44,24 @@ async def get_cluster(context: RequestContext) -> Reply:
 
 
 async def init_cluster(context: RequestContext) -> Reply:
-    """Form a cluster of this node and its configured peers. This is idempotent."""
+    """Form a cluster of this node and its configured peers. This is idempotent.
+
+    The peers are those of `CLUSTER_PEERS`. Repeating the request completes an interrupted attempt. These errors name
+    the node and change nothing: `already_clustered` if a peer belongs to a cluster, `has_memories` if a peer has a log,
+    and `not_ready` if a peer cannot be reached.
+    """
     cluster = _require_cluster(context)
     await cluster.initialize()
     return _cluster_status_reply(context, cluster)
 
 
 async def add_learner(context: RequestContext) -> Reply:
-    """Add a node as a learner. The response is sent when it has caught up."""
+    """Add a node as a learner. The response is sent when it has caught up.
+
+    If that takes too long, 504 `catch_up_pending` reports the progress: the node is a learner, and repeating the
+    request continues to wait. `member_conflict`: a member with another disk has this id; remove it first.
+    `has_memories`: the node has a log of its own; empty its data folder first.
+    """
     cluster = _require_cluster(context)
     body = await context.read_body(_learner_decoder)
     address = check_address("addr", body.addr)
@@ -69,7 +79,11 @@ async def add_learner(context: RequestContext) -> Reply:
 
 
 async def change_membership(context: RequestContext) -> Reply:
-    """Set the voters. A voter that is left out is removed or, with `retain`, becomes a learner."""
+    """Set the voters. A voter that is left out is removed or, with `retain`, becomes a learner.
+
+    The response is sent when a majority of the new voters has stored the change; removed nodes may be stopped then. It
+    is 503 `not_ready` if too few of `members` respond to form a majority.
+    """
     cluster = _require_cluster(context)
     body = await context.read_body(_membership_decoder)
     _check_no_duplicates("members", body.members)

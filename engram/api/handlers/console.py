@@ -37,7 +37,7 @@ ASSETS: Final = {
 
 
 async def console(context: RequestContext) -> Reply:
-    """Return the console: a web page to browse memory."""
+    """Return the console: a web page to browse memory, which loads nothing from other hosts."""
     if "Accept" not in context.request.headers:  # no browser, and no tool that shows pages
         raise UnknownPathError("no route has this path")
     return _PAGE
@@ -54,7 +54,13 @@ async def console_asset(context: RequestContext) -> Reply:
 class Login(Struct, kw_only=True):
     """The credentials for a console login."""
 
-    key: Annotated[str, Meta(min_length=1, description="a key, or a token")]
+    key: Annotated[
+        str,
+        Meta(
+            min_length=1,
+            description="an API key or a token; after ten wrong ones in a minute the address gets 429 `too_many_tries`",
+        ),
+    ]
 
 
 _login_decoder = msgspec.json.Decoder(Login)

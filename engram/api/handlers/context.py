@@ -27,16 +27,35 @@ class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
 
     max_tokens: Annotated[int, Meta(ge=0, le=1_000_000, description="The budget, in cl100k_base tokens.")] = 8000
     similarity_threshold: (
-        Annotated[float, Meta(ge=-1, le=1, description="Omit memories with a lower cosine similarity.")] | None
+        Annotated[
+            float,
+            Meta(
+                ge=-1,
+                le=1,
+                description="Omits memories with a lower cosine similarity; what a memory brings along, such as its correction, stays with it.",
+            ),
+        ]
+        | None
     ) = None
     long_term_top_k: Annotated[
         int, Meta(ge=0, le=200, description="Most memories to include. If omitted: as many as are relevant and fit.")
     ] = 10
-    query: Annotated[TextParam, Meta(description="What to recall; by default the last user message.")] | None = None
+    query: (
+        Annotated[
+            TextParam,
+            Meta(
+                description="What memories are searched for. A session's default is its last user message; if that is a short answer, "
+                "with the messages that it answers."
+            ),
+        ]
+        | None
+    ) = None
     now: (
         Annotated[
             TimeParam,
-            Meta(description="What `last week` in the query is relative to; else the clock."),
+            Meta(
+                description="What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."
+            ),
         ]
         | None
     ) = None
@@ -45,17 +64,21 @@ class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
         | None
     ) = None
     explain: Annotated[
-        bool, Meta(description="Explains why each memory is included, with its score and similarity.")
+        bool, Meta(description="Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`.")
     ] = False
     format: Annotated[ContextFormat, Meta(description="Adds `messages` for a model's API.")] = "text"
-    rerank: Annotated[bool, Meta(description="False: without the node's reranker, which takes time.")] = True
-    profile: Annotated[bool, Meta(description="False: without what a model has noted about the user.")] = True
+    rerank: Annotated[bool, Meta(description="False: skips the node's reranker, if it has one.")] = True
+    profile: Annotated[
+        bool, Meta(description="False: omits the section `profile`, a model's notes about the user.")
+    ] = True
 
 
 class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
     """The parameters of a session's context."""
 
-    scope: Annotated[Scope, Meta(description="Whose sessions memories come from.")] = "session"
+    scope: Annotated[
+        Scope, Meta(description="Whose sessions memories come from; with `user` also facts and standing instructions.")
+    ] = "session"
 
 
 class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
@@ -76,18 +99,45 @@ _body_decoder = msgspec.json.Decoder(ContextBody)
 
 
 async def get_context(ctx: QueryContext[SessionContextQuery]) -> Reply:
-    """Return the context for a session: its most relevant memories, within an exact token budget."""
+    """Return the context for a session: its most relevant memories, within an exact token budget.
+
+    Reading a context changes nothing. Its text has these sections, where they have content:
+
+    - `today` (`Today:`): the weekday and date, as in `- Friday, 2026-03-20`.
+    - `core` (`Core memories:`): the facts of the session and of its user, and with `scope=user` those of the user's
+      other sessions, in order of pinning and each text once. If not all fit, the session's own come first.
+    - `knowledge` (`True now:`): the statements that clients made about the session or its user and that are true at
+      `now`, as in `- lives in: Oslo (since 2026-08-01)`. `omitted` names five of those that did not fit.
+    - `profile` (`About the user:`): a model's notes about the user.
+    - `wishes` (`Standing wishes:`): standing instructions such as "call me Sam", until the user takes them back. They
+      come from the session, or with `scope=user` from all of the user's sessions. Only explicit wording is recognized,
+      in English, German, French, Spanish, Portuguese, Italian, Dutch and Swedish. A chat model finds any wording, and
+      what it finds holds in every scope.
+    - `summaries` (`Summary:`): each with its days, as in `- [2026-05-01 to 2026-05-03] ...`.
+    - `memories` (`Memories:`): earlier messages that are related to the query, each with its answer, its correction and
+      later changes. A greeting or a question of general knowledge brings none, unless one fits clearly. "What did we
+      talk about yesterday?" brings what the user said then, and "ok lets carry on" the end of the previous session.
+    - `conversation` (`Conversation:`): the latest messages, always with the last user message and the newest message.
+    """
     return await _build_context_reply(ctx, ctx.query, ctx.path_params[0], ctx.query.scope, _get_top_k(ctx))
 
 
 async def get_context_of_owner(ctx: QueryContext[OwnerContextQuery]) -> Reply:
-    """Return a context from all sessions of a user or an agent, for a conversation that has not begun."""
+    """Return a context from all sessions of a user or an agent, for a conversation that has not begun.
+
+    It needs `user_id`, `agent_id` or both, and has the sections of a session's context except for the conversation. For
+    an unknown user it is empty, but for the date. With `agent_id` alone it has no facts, since they would be those of
+    many users.
+    """
     owner = parse_owner(ctx.query.user_id, ctx.query.agent_id)
     return await _build_context_reply(ctx, ctx.query, owner, _get_scope(owner), _get_top_k(ctx))
 
 
 async def build_context_of_owner(ctx: QueryContext[AsOfQuery]) -> Reply:
-    """Return a context like `GET /context`, without what the caller has already, and on request in whole turns."""
+    """Return a context like `GET /context`, without what the caller has already, and on request in whole turns.
+
+    It only reads, so any node serves it. Unknown fields in the body are refused.
+    """
     body = await ctx.read_body(_body_decoder)
     owner = parse_owner(body.user_id, body.agent_id)
     if body.query is not None:

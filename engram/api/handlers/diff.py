@@ -41,7 +41,7 @@ class GotVectors(Struct, kw_only=True):
 
     id: Id
     index: LogIndex
-    model: str
+    model: Annotated[str, Meta(description="the embedding model")]
 
 
 class GotSummary(Struct, kw_only=True):
@@ -49,48 +49,55 @@ class GotSummary(Struct, kw_only=True):
 
     id: Id
     index: LogIndex
-    text: str
-    consumed_message_ids: Sequence[str]
+    text: Annotated[str, Meta(description="the summary")]
+    consumed_message_ids: Annotated[Sequence[str], Meta(description="the consecutive messages that it covers")]
 
 
 class Shown(Struct, kw_only=True):
     """An item of a context, and where it comes from."""
 
-    section: SectionName
+    section: Annotated[SectionName, Meta(description="the section of the context")]
     id: Id
-    session_id: Annotated[str, Meta(description="empty: it is the user's, whatever the session")]
+    session_id: Annotated[str, Meta(description="empty: the item belongs to the user, not to a session")]
     index: LogIndex
 
 
 class ContextChange(Struct, kw_only=True):
     """How the context for a query changed."""
 
-    query: str
-    before: Annotated[str, Meta(description="the context's text; null: the session did not exist")] | None
-    after: str
-    added: list[Shown]
-    removed: list[Shown]
+    query: Annotated[str, Meta(description="the query of the request")]
+    before: (
+        Annotated[str, Meta(description="the context's text at `from_index`; null: the session did not exist")] | None
+    )
+    after: Annotated[str, Meta(description="the context's text at `to_index`")]
+    added: Annotated[list[Shown], Meta(description="items that only the later context has")]
+    removed: Annotated[list[Shown], Meta(description="items that only the earlier context has")]
 
 
 class DifferenceView(Struct, kw_only=True):
     """What changed after one log index, up to another."""
 
     session_id: Id
-    from_index: LogIndex
-    to_index: LogIndex
-    from_at: Annotated[str, Meta(description="when it was; null: before the first entry")] | None
-    to_at: str | None
-    added: Annotated[list[MessageView], Meta(description="messages that are not forgotten since")]
-    deleted: list[Gone]
-    embedded: list[GotVectors]
-    pinned: list[FactView]
-    unpinned: list[Gone]
-    summarized: list[GotSummary]
-    visibility_before: Annotated[VisibilityName, Meta(description="null: the session did not exist")] | None
-    visibility_after: VisibilityName
-    counts_before: Annotated[Counts, Meta(description="null: the session did not exist")] | None
-    counts_after: Counts
-    context: Annotated[ContextChange, Meta(description="with `query`")] | None = None
+    from_index: Annotated[LogIndex, Meta(description="the log index after which changes are listed")]
+    to_index: Annotated[LogIndex, Meta(description="the last log index that is included")]
+    from_at: Annotated[str, Meta(description="the time of `from_index`; null: before the first entry")] | None
+    to_at: Annotated[str, Meta(description="the time of `to_index`")] | None
+    added: Annotated[list[MessageView], Meta(description="new messages, except those deleted since")]
+    deleted: Annotated[list[Gone], Meta(description="deleted messages")]
+    embedded: Annotated[list[GotVectors], Meta(description="messages that got vectors")]
+    pinned: Annotated[list[FactView], Meta(description="new facts")]
+    unpinned: Annotated[list[Gone], Meta(description="deleted facts")]
+    summarized: Annotated[list[GotSummary], Meta(description="new summaries")]
+    visibility_before: (
+        Annotated[VisibilityName, Meta(description="the visibility at `from_index`; null: the session did not exist")]
+        | None
+    )
+    visibility_after: Annotated[VisibilityName, Meta(description="the visibility at `to_index`")]
+    counts_before: Annotated[
+        Counts | None, Meta(description="the counts at `from_index`; null: the session did not exist")
+    ]
+    counts_after: Annotated[Counts, Meta(description="the counts at `to_index`")]
+    context: Annotated[ContextChange | None, Meta(description="with `query`: how its context changed")] = None
 
 
 class MomentRangeQuery(ReadQuery, frozen=True, kw_only=True):

@@ -29,8 +29,8 @@ _value_decoder = msgspec.json.Decoder(DocumentValue)
 class ChangedDocument(Struct, kw_only=True):
     """A document that was added, or has another value."""
 
-    key: str
-    index: LogIndex
+    key: Annotated[str, Meta(description="the document's key")]
+    index: Annotated[LogIndex, Meta(description="the new version")]
     value: Annotated[DocumentValue, Meta(description="null: that version is not kept any more")] | None
     index_before: Annotated[LogIndex, Meta(description="the version before; null: it did not exist")] | None
     value_before: Annotated[DocumentValue, Meta(description="null: it did not exist, or is not kept any more")] | None
@@ -46,13 +46,13 @@ class DeletedDocument(Struct, kw_only=True):
 class DocumentsDifferenceView(Struct, kw_only=True):
     """What changed in a namespace after one log index, up to another."""
 
-    namespace: Sequence[str]
-    from_index: LogIndex
-    to_index: LogIndex
-    from_at: Annotated[str, Meta(description="when it was; null: before the first entry")] | None
-    to_at: str | None
-    changed: list[ChangedDocument]
-    deleted: list[DeletedDocument]
+    namespace: Annotated[Sequence[str], Meta(description="the labels of the namespace")]
+    from_index: Annotated[LogIndex, Meta(description="the log index after which changes are listed")]
+    to_index: Annotated[LogIndex, Meta(description="the last log index that is included")]
+    from_at: Annotated[str, Meta(description="the time of `from_index`; null: before the first entry")] | None
+    to_at: Annotated[str, Meta(description="the time of `to_index`")] | None
+    changed: Annotated[list[ChangedDocument], Meta(description="documents that were added or changed")]
+    deleted: Annotated[list[DeletedDocument], Meta(description="documents that were deleted")]
 
 
 async def get_documents_difference(context: QueryContext[MomentRangeQuery]) -> Reply:
@@ -71,7 +71,10 @@ async def get_documents_difference(context: QueryContext[MomentRangeQuery]) -> R
 
 
 async def get_documents_history(context: QueryContext[SessionHistoryQuery]) -> Reply:
-    """List the events of a namespace that took effect, oldest first or newest first: each version of its documents is one."""
+    """List the events of a namespace that took effect, oldest first or newest first: each version of its documents is one.
+
+    Each version is a `RecordPut`.
+    """
     await wait_for_erasures(context)
     session = await context.memory.session(_namespace_session_id(context))
     if session is not None:

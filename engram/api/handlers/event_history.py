@@ -61,7 +61,7 @@ class HistoryQuery(PageQuery, frozen=True, kw_only=True):
         Annotated[
             str,
             Meta(
-                description="`vectors`: the vectors themselves. `refused`: also what changed nothing, so marked.",
+                description="`vectors` adds the vectors in Base64; `refused` adds events that changed nothing. Separate both by a comma.",
                 extra_json_schema={"pattern": "^({0})(,({0}))*$".format("|".join(INCLUDE_OPTIONS))},
                 extra={"read": check_include},
             ),
@@ -72,7 +72,7 @@ class HistoryQuery(PageQuery, frozen=True, kw_only=True):
         Annotated[
             str,
             Meta(
-                description="Only events of these types: `FactPinned,FactUnpinned`, say. A page can be empty and not the last.",
+                description="Only events of these types, as in `FactPinned,FactUnpinned`. A page can then be empty without being the last.",
                 extra_json_schema={"pattern": "^({0})(,({0}))*$".format("|".join(get_args(EventType)))},
                 extra={"read": check_event_types},
             ),
@@ -98,7 +98,10 @@ class EventsQuery(HistoryQuery, frozen=True, kw_only=True):
 
 
 async def get_history(context: QueryContext[SessionHistoryQuery]) -> Reply:
-    """List the events of a session that took effect, oldest first or newest first."""
+    """List the events of a session that took effect, oldest first or newest first.
+
+    It begins with the creation of the session.
+    """
     await wait_for_erasures(context)
     return await history_page_reply(context, await require_session(context, context.path_params[0]))
 

@@ -49,7 +49,13 @@ class StreamPosition(NamedTuple):
 
 
 async def list_events(context: QueryContext[EventsQuery]) -> HandlerResult:
-    """List the events of the log, a page at a time; with `Accept: text/event-stream`, stream them and all new ones."""
+    """List the events of the log, a page at a time; with `Accept: text/event-stream`, stream them and all new ones.
+
+    A page covers about 8 000 log entries at most, so it may be short or empty while `next_cursor` is not null.
+
+    The stream consists of server-sent events, and continues after `Last-Event-ID`, or else after `after`. With 64
+    streams open, another gets 503 `overloaded`.
+    """
     event_filter = build_event_filter(context, context.query.session_id)
     if MEDIA_TYPE in context.request.headers.get("Accept", ""):
         return stream_events(context, event_filter)

@@ -48,15 +48,22 @@ async def health(_context: RequestContext) -> Reply:
 class ReadyQuery(Struct, frozen=True, kw_only=True):
     """What counts as ready."""
 
-    role: Annotated[Literal["leader"], Meta(description="Only the leader is ready.")] | None = None
-    waiting: Annotated[bool, Meta(description="A node that only waits for others is ready: `waiting`.")] = False
+    role: (
+        Annotated[
+            Literal["leader"], Meta(description="Only the leader is ready: for a load balancer that sends writes.")
+        ]
+        | None
+    ) = None
+    waiting: Annotated[
+        bool,
+        Meta(
+            description="A node that lacks only a leader is ready, too: for an orchestrator that starts nodes one by one."
+        ),
+    ] = False
 
 
 async def ready(context: QueryContext[ReadyQuery]) -> Reply:
-    """Readiness probe: list the node's dependencies; 503 if a required one is unavailable.
-
-    With `role=leader` only the leader is ready; with `waiting=true` a node that lacks only a leader is ready, too.
-    """
+    """Readiness probe: list the node's dependencies; 503 if a required one is unavailable."""
     authenticator = context.node.authenticator
     principal = await authenticator.authenticate(context.request.headers, context.request.method)
     is_trusted = principal.is_authenticated or (

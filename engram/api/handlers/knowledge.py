@@ -45,10 +45,12 @@ _user_statements_decoder = msgspec.json.Decoder(NewUserStatements)
 class KnowledgeQuery(AsOfQuery, frozen=True, kw_only=True):
     """Which statements to list."""
 
-    valid_at: Annotated[TimeParam, Meta(description="What was true then; else what is true now.")] | None = None
+    valid_at: Annotated[TimeParam, Meta(description="Returns what was true at this time; default: now.")] | None = None
     history: Annotated[bool, Meta(description="Also statements that are no longer or not yet valid.")] = False
-    subject: Annotated[TextParam, Meta(description="Only of this name; `user` is the user.")] | None = None
-    relation: Annotated[TextParam, Meta(description="Only with this relation.")] | None = None
+    subject: Annotated[TextParam, Meta(description="Only statements with this subject; `user` is the user.")] | None = (
+        None
+    )
+    relation: Annotated[TextParam, Meta(description="Only statements with this relation.")] | None = None
     limit: Annotated[int, Meta(ge=1, le=EDGES_MAX, description="Edges on a page.")] = EDGES_MAX
     cursor: CursorParam | None = None
 
@@ -69,7 +71,11 @@ async def state_user_knowledge(context: RequestContext) -> Reply:
 
 
 async def get_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
-    """Return the knowledge of a session: the statements that are valid now, or all that ever were."""
+    """Return the knowledge of a session: the statements that are valid now, or all that ever were.
+
+    Edges are in log order. With both `as_of` and `valid_at`, it returns what was known at one time to be true at the
+    other.
+    """
     session_id = context.path_params[0]
     page = await _load_page(context, session_id)
     return json_reply(
@@ -78,7 +84,10 @@ async def get_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
 
 
 async def get_user_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
-    """Return the knowledge about a user that applies in all sessions."""
+    """Return the knowledge about a user that applies in all sessions.
+
+    It includes the edges that a model noted in any of the user's sessions.
+    """
     user_id = context.path_params[0]
     home = context.memory.users.home_session_id(user_id)
     page = await _load_page(context, home, (await context.memory.notes.of_user(user_id)).statements())
@@ -88,7 +97,10 @@ async def get_user_knowledge(context: QueryContext[KnowledgeQuery]) -> Reply:
 
 
 async def forget_statement(context: RequestContext) -> Reply:
-    """Forget a statement that was never true; the one before it holds again."""
+    """Forget a statement that was never true; the one before it holds again.
+
+    The response is sent when it is erased from disk.
+    """
     session_id, statement_id = context.path_params
     return await _forget_and_reply(context, session_id, statement_id)
 

@@ -32,12 +32,12 @@ from engram.knowledge.statements import SourcedStatement, ValidityPeriod, comput
 
 DOT_MEDIA_TYPE: Final = "text/vnd.graphviz"
 
-ValidAtParam = Annotated[TimeParam, Meta(description="What was true then; else what is true now.")]
+ValidAtParam = Annotated[TimeParam, Meta(description="Returns what was true at this time; default: now.")]
 GraphFormat = Literal["json", "dot"]
 PathDirection = Literal["out", "any"]
 FromParam = Annotated[TextParam, Meta(description="The entity at which the path begins.", extra={"required": True})]
 ToParam = Annotated[TextParam, Meta(description="The entity at which the path ends.", extra={"required": True})]
-DirectionParam = Annotated[PathDirection, Meta(description="`out`: only from subjects to objects.")]
+DirectionParam = Annotated[PathDirection, Meta(description="`out`: only from subjects to objects; `any`: both ways.")]
 FormatParam = Annotated[GraphFormat, Meta(description="`dot`: for Graphviz.")]
 
 
@@ -105,7 +105,10 @@ async def export_knowledge(context: QueryContext[GraphExportQuery]) -> Reply:
 
 
 async def get_shared_knowledge(context: QueryContext[SharedGraphQuery]) -> Reply:
-    """Return the combined knowledge of all `SharedKnowledge` sessions."""
+    """Return the combined knowledge of all `Shared` sessions.
+
+    In the shared knowledge a user's name is the `user_id`.
+    """
     shared = await context.memory.knowledge.load_shared()
     at_ms = await _valid_at_ms(context)
     periods = _periods_valid_at(shared.statements, at_ms)
@@ -116,7 +119,10 @@ async def get_shared_knowledge(context: QueryContext[SharedGraphQuery]) -> Reply
 
 
 async def get_shared_entity(context: QueryContext[SharedGraphQuery]) -> Reply:
-    """Return the relations of an entity in the shared sessions."""
+    """Return the relations of an entity in the shared sessions.
+
+    An unknown name has an empty list.
+    """
     at_ms = await _valid_at_ms(context)
     periods = _periods_valid_at((await context.memory.knowledge.load_shared()).statements, at_ms)
     return json_reply(_build_entity_page(periods, context.path_params[0], at_ms))

@@ -32,7 +32,14 @@ _owner_query_decoder = msgspec.json.Decoder(OwnersQuery)
 
 
 async def search(context: QueryContext[AsOfQuery]) -> Reply:
-    """Search a session for the messages that match a query best; an unknown session has none."""
+    """Search a session for the messages that match a query best; an unknown session has none.
+
+    No language has to be set, and times in the query ("3 days ago", "im Mai") are understood. The assistant's messages
+    rank lower than the user's, unless the query asks what the assistant said.
+
+    A message that was repeated four times or more, possibly with other numbers in it, is found once: the latest one,
+    with its count in `times`. A query that names a number finds the message with that number.
+    """
     body = await context.read_body(_session_query_decoder)
     parsed = await _parse_search(context, body)
     scope = await _sessions_in_scope(context, context.path_params[0], body.scope or "session")
@@ -40,7 +47,25 @@ async def search(context: QueryContext[AsOfQuery]) -> Reply:
 
 
 async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
-    """Search all sessions of a user or an agent, or of everybody, for the messages that match a query best."""
+    """Search all sessions of a user or an agent, or of everybody, for the messages that match a query best.
+
+    Ranking is that of a session's search. A single session is always searched whole, but a wider scope ranks at most
+    200 000 messages in 2 000 sessions, and counts the rest in `sessions_left_out`. Sessions are then chosen in this
+    order:
+
+    1. For a context with `scope=agent` over more than 2 000 sessions: up to 192 of its own user.
+    2. Those in which LanceDB's indexes find the query's words or vector: up to half of the messages, and 96 sessions if
+       the scope has more than 2 000.
+    3. Those with messages that LanceDB does not hold yet.
+    4. Those that changed last; in a scope of more than 2 000 sessions, until 192 are chosen.
+
+    Only the latest sessions are chosen with `as_of`, and while LanceDB is unavailable, is busy for two seconds, has no
+    vectors of this model, or has over 250 000 rows and no index yet. Word statistics are those of the chosen sessions.
+
+    Sessions that a filter allows by `session_id`, `agent_id` and `user_id` are chosen first. LanceDB applies the
+    conditions that must all hold and that are bounds on the time, or `eq` or `in` on those three fields, `role` or
+    `name`. It has no metadata: such a filter finds only messages in sessions that were chosen for another reason.
+    """
     body = await context.read_body(_owner_query_decoder)
     owner = _parse_search_owner(body)
     parsed = await _parse_search(context, body)

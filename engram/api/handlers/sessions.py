@@ -36,7 +36,11 @@ _visibility_decoder = msgspec.json.Decoder(VisibilityWanted)
 
 
 async def create_session(context: RequestContext) -> Reply:
-    """Create a session; without an id it gets a generated one."""
+    """Create a session; without an id it gets a generated one.
+
+    This call is optional: the first message or fact written to an unknown id creates the session, and `session` in the
+    body of that write names its owner.
+    """
     body = await context.read_optional_body(_session_decoder) or NewSession()
     idempotent_id = context.idempotent_id()
     session_id = body.session_id
@@ -60,10 +64,10 @@ class SessionsQuery(PageQuery, frozen=True, kw_only=True):
 
     agent_id: AgentIdParam | None = None
     user_id: UserIdParam | None = None
-    prefix: Annotated[IdParam, Meta(description="Only sessions whose id begins like this.")] | None = None
+    prefix: Annotated[IdParam, Meta(description="Only sessions whose id has this prefix.")] | None = None
     order: Annotated[
         Literal["asc", "desc", "active"],
-        Meta(description="Oldest or newest first; `active`: by the latest message."),
+        Meta(description="Oldest or newest first; `active`: the one with the latest message first."),
     ] = "asc"
     preview: PreviewParam = False
 
@@ -134,18 +138,18 @@ async def get_session(context: QueryContext[SessionQuery]) -> Reply:
 class OutlinePoint(Struct, kw_only=True):
     """A message of a session, and its position."""
 
-    id: str
-    role: Role
-    tokens: Annotated[int, Meta(ge=0)]
+    id: Annotated[str, Meta(description="the message's id")]
+    role: Annotated[Role, Meta(description="who wrote the message")]
+    tokens: Annotated[int, Meta(ge=0, description="the length of its text in cl100k_base tokens")]
     position: Annotated[int, Meta(ge=0, description="how many messages were said before it, deleted ones included")]
     index: Annotated[int, Meta(ge=1, description="log index at which it was added: a value for `as_of`")]
-    timestamp: str
+    timestamp: Annotated[str, Meta(description="when the message was said: the client's time, else when it was stored")]
 
 
 class OutlineMark(Struct, kw_only=True):
     """Something besides messages that happened to a session."""
 
-    kind: Literal["fact", "summary", "deletion"]
+    kind: Annotated[Literal["fact", "summary", "deletion"], Meta(description="what happened")]
     position: Annotated[int, Meta(ge=0, description="how many messages were said before it, deleted ones included")]
     index: Annotated[int, Meta(ge=1, description="log index of its event")]
 
@@ -153,22 +157,25 @@ class OutlineMark(Struct, kw_only=True):
 class Outline(Struct, kw_only=True):
     """An overview of a session: sampled messages, and marks for other events."""
 
-    messages: Annotated[int, Meta(ge=0)]
-    points: list[OutlinePoint]
+    messages: Annotated[int, Meta(ge=0, description="the number of messages in the session")]
+    points: Annotated[list[OutlinePoint], Meta(description="at most `parts` messages, evenly spaced")]
     marks: Annotated[
         list[OutlineMark],
-        Meta(description="facts that are pinned, summaries, deletions: of each kind one at most in each part"),
+        Meta(description="pinned facts, summaries and deletions: at most one of each kind per part"),
     ]
 
 
 class OutlineQuery(ReadQuery, frozen=True, kw_only=True):
     """The resolution of an outline."""
 
-    parts: Annotated[int, Meta(ge=2, le=1000, description="Messages at most.")] = 240
+    parts: Annotated[int, Meta(ge=2, le=1000, description="The most messages to return.")] = 240
 
 
 async def get_outline(context: QueryContext[OutlineQuery]) -> Reply:
-    """Return an outline of a session: evenly spaced messages, including the first and the last."""
+    """Return an outline of a session: evenly spaced messages, including the first and the last.
+
+    Use it as a timeline: each `index` is a value for `as_of`.
+    """
     session = await require_session(context, context.path_params[0])
     points = await context.memory.outline(session, context.query.parts)
     point_views = [_view_outline_point(point) for point in points]
@@ -187,7 +194,11 @@ def _view_outline_point(point: OutlinePointRow) -> OutlinePoint:
 
 
 async def delete_session(context: RequestContext) -> Reply:
-    """Delete a session. The response is sent when its text is erased from the log and the projections."""
+    """Delete a session. The response is sent when its text is erased from the log and the projections.
+
+    If the erasure takes longer than 5 seconds the response is 504, and the erasure goes on. Afterwards the id can be
+    used for a new session.
+    """
     await context.wait_for_acknowledged_writes()  # the event says whose session it was
     return await reply_when_erased(
         context, await context.memory.delete_session(context.path_params[0], context.expected_owner.user_id)
@@ -195,7 +206,10 @@ async def delete_session(context: RequestContext) -> Reply:
 
 
 async def put_visibility(context: RequestContext) -> Reply:
-    """Set whether the shared knowledge may use a session."""
+    """Set whether the shared knowledge may use a session.
+
+    An unknown session is created, for the owner that the query names.
+    """
     body = await context.read_body(_visibility_decoder)
     session_id = context.path_params[0]
     owner = (

@@ -32,7 +32,7 @@ _consolidate_decoder = msgspec.json.Decoder(Consolidate)
 class Consolidation(Struct, kw_only=True):
     """A session is being summarized."""
 
-    status: Literal["consolidation enqueued"]
+    status: Annotated[Literal["consolidation enqueued"], Meta(description="the work continues in the background")]
     messages: Annotated[int, Meta(ge=1, description="how many messages are to be summarized, as of now")]
 
 
@@ -61,7 +61,13 @@ async def list_summaries(context: QueryContext[AsOfPageQuery]) -> Reply:
 
 
 async def consolidate(context: RequestContext) -> Reply:
-    """Summarize the older part of a conversation now, without waiting until it is long enough."""
+    """Summarize the older part of a conversation now, without waiting until it is long enough.
+
+    The newest messages are never summarized; a session that has no others is 409 `nothing_to_summarize`. The new
+    summary's `created_at_index` is above the response's `Engram-Index`. If summarizing fails for good, the session's
+    `abandoned` says so, and its history says why. If the leader is replaced or restarted meanwhile, send the request
+    again.
+    """
     worker = context.node.consolidation_worker
     if worker is None:
         raise ConflictError("this node does not summarize: SUMMARIZER is off", code="summarizer_off")

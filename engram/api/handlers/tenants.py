@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import asdict
 
+from engram.api.http.common_schemas import NextCursor
 from engram.api.http.cursors import decode_cursor, encode_cursor
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
@@ -21,7 +22,9 @@ from engram.errors import InvalidError
 from engram.events import TENANT_DEFAULT, TenantLimits
 
 _TENANT_NAME_PATTERN: Final = re.compile("^[a-z0-9][a-z0-9-]{0,62}$")
-_NAME_PATH_SCHEMA: Final = {"name": {"pattern": _TENANT_NAME_PATTERN.pattern}}
+_NAME_PATH_SCHEMA: Final = {
+    "name": {"pattern": _TENANT_NAME_PATTERN.pattern, "description": "The tenant's name: 1 to 63 of a-z, 0-9 and `-`."}
+}
 
 QuotaLimit = Annotated[int, Meta(ge=0, le=INDEX_MAX)]
 
@@ -29,38 +32,44 @@ QuotaLimit = Annotated[int, Meta(ge=0, le=INDEX_MAX)]
 class Quotas(Struct, kw_only=True):
     """The quotas of a tenant; null: no limit."""
 
-    requests_per_s: Annotated[int, Meta(ge=1, le=INDEX_MAX, description="of each node")] | None = None
-    messages: QuotaLimit | None = None
-    bytes: Annotated[QuotaLimit, Meta(description="of the text of its messages, in UTF-8")] | None = None
-    sessions: QuotaLimit | None = None
-    keys: Annotated[QuotaLimit, Meta(description="valid keys")] | None = 1_000
+    requests_per_s: (
+        Annotated[int, Meta(ge=1, le=INDEX_MAX, description="requests per second, counted by each node")] | None
+    ) = None
+    messages: Annotated[QuotaLimit, Meta(description="the most messages")] | None = None
+    bytes: Annotated[QuotaLimit, Meta(description="the most bytes of message text, in UTF-8")] | None = None
+    sessions: Annotated[QuotaLimit, Meta(description="the most sessions")] | None = None
+    keys: Annotated[QuotaLimit, Meta(description="the most valid keys")] | None = 1_000
 
 
 class TenantView(Struct, kw_only=True):
     """A tenant, with its usage and its quotas."""
 
-    name: str
-    made_at: Annotated[str, Meta(description="null for the default tenant")] | None
-    sessions: Count
-    messages: Count
-    bytes: Annotated[Count, Meta(description="of the text of its messages, in UTF-8")]
-    keys: Annotated[Count, Meta(description="valid keys")]
-    limits: Quotas
+    name: Annotated[str, Meta(description="the tenant's name")]
+    made_at: Annotated[str, Meta(description="when it was created; null for the default tenant")] | None
+    sessions: Annotated[Count, Meta(description="the number of its sessions")]
+    messages: Annotated[Count, Meta(description="the number of its messages")]
+    bytes: Annotated[Count, Meta(description="the size of its messages' text, in UTF-8")]
+    keys: Annotated[Count, Meta(description="the number of its valid keys")]
+    limits: Annotated[Quotas, Meta(description="its quotas")]
     deleted: Annotated[bool, Meta(description="it is closed, and its remaining data is being deleted")]
 
 
 class TenantList(Struct, kw_only=True):
     """A page of tenants, in order of creation."""
 
-    tenants: list[TenantView]
-    next_cursor: str | None
+    tenants: Annotated[list[TenantView], Meta(description="the tenants on this page")]
+    next_cursor: NextCursor
 
 
 _quotas_decoder = msgspec.json.Decoder(Quotas)
 
 
 async def put_tenant(context: RequestContext) -> Reply:
-    """Create a tenant, or change its limits. Without a body, an existing tenant keeps its limits."""
+    """Create a tenant, or change its limits. Without a body, an existing tenant keeps its limits.
+
+    While a tenant is being deleted this is 409 `tenant_deleted`; it can be created again once `GET /tenants/{name}` is
+    404.
+    """
     [name] = context.path_params
     if _TENANT_NAME_PATTERN.fullmatch(name) is None:
         raise InvalidError(

@@ -61,7 +61,11 @@ async def get_user(context: QueryContext[ReadQuery]) -> Reply:
 
 
 async def delete_user(context: QueryContext[ForgetUserQuery]) -> Reply:
-    """Forget a user: every session, fact and document, at once. The response is sent when the data is erased from disk."""
+    """Forget a user: every session, fact and document, at once. The response is sent when the data is erased from disk.
+
+    An unknown user gets empty lists. With `if_unchanged_since`, a user who has changed since is 412 `user_changed`.
+    That form deletes session by session, so a write during the request keeps only its own session.
+    """
     [user_id], last_index = context.path_params, context.query.if_unchanged_since
     if last_index is None:
         forgotten = await context.memory.users.forget(user_id)
@@ -96,7 +100,10 @@ async def pin_user_fact(context: RequestContext) -> Reply:
 
 
 async def list_user_facts(context: QueryContext[AsOfQuery]) -> Reply:
-    """List the facts of a user in the order in which they were pinned, without those of single sessions."""
+    """List the facts of a user in the order in which they were pinned, without those of single sessions.
+
+    For an unknown user the list is empty.
+    """
     facts = await context.memory.core_memory(context.memory.users.home_session_id(context.path_params[0]))
     return reply_with_facts(facts or ())
 

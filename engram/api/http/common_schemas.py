@@ -23,23 +23,27 @@ Id = Annotated[
     ),
 ]
 
+NextCursor = Annotated[str, Meta(description="pass it as `cursor` to get the next page; null on the last page")] | None
+
 
 class DependencyView(Struct, kw_only=True):
     """The state of one dependency of the node."""
 
-    name: str
-    ready: bool
-    required: Annotated[bool, Meta(description="without it the node is not ready; else it works with less")]
-    detail: str
+    name: Annotated[str, Meta(description="the name of the dependency")]
+    ready: Annotated[bool, Meta(description="whether it works")]
+    required: Annotated[bool, Meta(description="whether the node needs it to be ready")]
+    detail: Annotated[str, Meta(description="its state, for people")]
 
 
 class Problem(Struct, kw_only=True, omit_defaults=True):
     """What went wrong: RFC 9457 problem details."""
 
-    type: str
-    title: str
-    status: Annotated[int, Meta(ge=300, le=599)]
+    type: Annotated[str, Meta(description="`urn:engram:problem:` and the code")]
+    title: Annotated[str, Meta(description="what the code means")]
+    status: Annotated[int, Meta(ge=300, le=599, description="the HTTP status")]
     detail: Annotated[str, Meta(description="names the field, its value and the limit")]
-    code: Annotated[str, Meta(description="stable: made for programs")]
-    request_id: str
-    dependencies: Annotated[Sequence[DependencyView], Meta(description="with `not_ready` of GET /ready")] = ()
+    code: Annotated[str, Meta(description="the stable error code, for programs")]
+    request_id: Annotated[str, Meta(description="finds the request in the node's log")]
+    dependencies: Annotated[
+        Sequence[DependencyView], Meta(description="with `not_ready` of `GET /ready`: all dependencies")
+    ] = ()

@@ -26,10 +26,18 @@ class ExcludedMessage(Struct, kw_only=True):
 class ContextWithout(Struct, kw_only=True, forbid_unknown_fields=True):
     """What the caller has already. It is left out before the budget is spent; unknown ids are ignored."""
 
-    sessions: Annotated[WithoutIds, Meta(description="all messages of these sessions")] | None = None
-    messages: Annotated[list[ExcludedMessage], Meta(max_length=WITHOUT_IDS_MAX)] | None = None
-    facts: WithoutIds | None = None
-    statements: WithoutIds | None = None
+    sessions: Annotated[WithoutIds, Meta(description="the messages of these sessions, but not their facts")] | None = (
+        None
+    )
+    messages: (
+        Annotated[
+            list[ExcludedMessage],
+            Meta(max_length=WITHOUT_IDS_MAX, description="these messages, also as standing instructions"),
+        ]
+        | None
+    ) = None
+    facts: Annotated[WithoutIds | None, Meta(description="the facts with these ids")] = None
+    statements: Annotated[WithoutIds | None, Meta(description="the statements with these ids")] = None
 
 
 class ContextTurns(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -42,17 +50,42 @@ class ContextTurns(Struct, kw_only=True, forbid_unknown_fields=True):
 class ContextBody(Struct, kw_only=True, forbid_unknown_fields=True):
     """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
 
-    user_id: Id | None = None
-    agent_id: Id | None = None
-    query: Annotated[NonBlankText, Meta(description="what to recall")] | None = None
-    max_tokens: Annotated[int, Meta(ge=0, le=1_000_000, description="the budget; default 8000")] | None = None
-    similarity_threshold: Annotated[float, Meta(ge=-1, le=1)] | None = None
-    long_term_top_k: Annotated[int, Meta(ge=0, le=200, description="most memories to include")] | None = None
-    now: Rfc3339Time | None = None
-    today: bool | None = None
-    explain: bool | None = None
-    format: ContextFormat | None = None
-    rerank: bool | None = None
-    profile: bool | None = None
-    without: ContextWithout | None = None
-    turns: ContextTurns | None = None
+    user_id: Annotated[Id, Meta(description="only sessions of this user")] | None = None
+    agent_id: Annotated[Id, Meta(description="only sessions of this agent")] | None = None
+    query: Annotated[NonBlankText, Meta(description="what memories are searched for")] | None = None
+    max_tokens: (
+        Annotated[int, Meta(ge=0, le=1_000_000, description="the budget in cl100k_base tokens; default 8000")] | None
+    ) = None
+    similarity_threshold: (
+        Annotated[float, Meta(ge=-1, le=1, description="omits memories with a lower cosine similarity")] | None
+    ) = None
+    long_term_top_k: (
+        Annotated[
+            int,
+            Meta(ge=0, le=200, description="the most memories to include; default: as many as are relevant and fit"),
+        ]
+        | None
+    ) = None
+    now: (
+        Annotated[
+            Rfc3339Time, Meta(description="what `last week` in the query is relative to; default: the node's clock")
+        ]
+        | None
+    ) = None
+    today: (
+        Annotated[bool, Meta(description="adds the weekday and date; default: true if `now` is given without `as_of`")]
+        | None
+    ) = None
+    explain: Annotated[bool, Meta(description="true: explains how the memories were chosen")] | None = None
+    format: (
+        Annotated[
+            ContextFormat, Meta(description="`openai` and `anthropic` add `messages` for that API; default `text`")
+        ]
+        | None
+    ) = None
+    rerank: Annotated[bool, Meta(description="false: skips the node's reranker")] | None = None
+    profile: Annotated[bool, Meta(description="false: omits a model's notes about the user")] | None = None
+    without: Annotated[ContextWithout | None, Meta(description="what the caller has already")] = None
+    turns: Annotated[
+        ContextTurns | None, Meta(description="memories are whole turns; cannot be combined with `long_term_top_k`")
+    ] = None

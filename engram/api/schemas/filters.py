@@ -107,26 +107,43 @@ class Filter(Struct, kw_only=True, forbid_unknown_fields=True):
     `session_id`, or `metadata.` and a key.
     """
 
-    all_of: NestedFilters | None = field(name="and", default=None)
-    any_of: NestedFilters | None = field(name="or", default=None)
-    none_of: Annotated["Filter", Meta(description="this must not hold")] | None = field(name="not", default=None)
-    eq: Annotated[EqualityOperands, Meta(description="equal, and of the same type")] | None = None
-    ne: Annotated[EqualityOperands, Meta(description="not equal; holds also where there is no such key")] | None = None
-    gt: Annotated[RangeOperands, Meta(description="greater: numbers among numbers, texts among texts")] | None = None
-    gte: RangeOperands | None = None
-    lt: RangeOperands | None = None
-    lte: RangeOperands | None = None
-    is_in: InOperands | None = field(name="in", default=None)
+    all_of: Annotated[NestedFilters | None, Meta(description="all of these filters hold")] = field(
+        name="and", default=None
+    )
+    any_of: Annotated[NestedFilters | None, Meta(description="at least one of these filters holds")] = field(
+        name="or", default=None
+    )
+    none_of: Annotated["Filter | None", Meta(description="this filter does not hold")] = field(name="not", default=None)
+    eq: Annotated[EqualityOperands, Meta(description="each field equals the given value, and has its type")] | None = (
+        None
+    )
+    ne: (
+        Annotated[EqualityOperands, Meta(description="no field equals the given value; also holds for a missing key")]
+        | None
+    ) = None
+    gt: (
+        Annotated[
+            RangeOperands,
+            Meta(description="greater than the given value: numbers among numbers, texts among texts by code points"),
+        ]
+        | None
+    ) = None
+    gte: Annotated[RangeOperands | None, Meta(description="greater than or equal to the given value")] = None
+    lt: Annotated[RangeOperands | None, Meta(description="less than the given value")] = None
+    lte: Annotated[RangeOperands | None, Meta(description="less than or equal to the given value")] = None
+    is_in: Annotated[InOperands | None, Meta(description="each field equals one of its 1 to 100 values")] = field(
+        name="in", default=None
+    )
     contains: (
         Annotated[
             ContainsOperands,
-            Meta(description="a text that has this one in it, case included, or a list that has this item"),
+            Meta(description="a text that contains the given one, with the same case, or a list with the given item"),
         ]
         | None
     ) = None
     after: Annotated[Rfc3339Time, Meta(description="later than this")] | None = None
     before: Annotated[Rfc3339Time, Meta(description="earlier than this")] | None = None
-    roles: Annotated[list[Role], Meta(min_length=1)] | None = None
+    roles: Annotated[list[Role], Meta(min_length=1, description="the message has one of these roles")] | None = None
     since: Annotated[Rfc3339Time, Meta(description="at this time or later")] | None = None
     until: Annotated[Rfc3339Time, Meta(description="the same as `before`")] | None = None
-    metadata: Annotated[dict[str, Scalar], Meta(description="labels that must have these values")] | None = None
+    metadata: Annotated[dict[str, Scalar], Meta(description="each key exists and has the given value")] | None = None

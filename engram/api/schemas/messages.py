@@ -5,10 +5,13 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
-from engram.api.http.common_schemas import Id
+from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, LogIndex
 from engram.events import MetadataValue, Role
 from engram.projections.primary.rows import EmbeddingStatus
+
+CONTENT_DESCRIPTION = "a text, or the API's list of parts; null: the message only calls tools"
+"""Shared with the messages of a context: for equal schemas, client generators make a single type."""
 
 
 class ChatMessage(Struct, kw_only=True):
@@ -17,10 +20,13 @@ class ChatMessage(Struct, kw_only=True):
     It may have any other field of theirs. A message that is a `NewMessage` is not one of these.
     """
 
-    role: Role | Literal["developer", "function"]
-    content: str | list[dict[str, Any]] | None = None
-    tool_calls: list[dict[str, Any]] | None = None
-    tool_call_id: str | None = None
+    role: Annotated[
+        Role | Literal["developer", "function"],
+        Meta(description="`developer` is stored as `system`, and `function` as `tool`"),
+    ]
+    content: Annotated[str | list[dict[str, Any]] | None, Meta(description=CONTENT_DESCRIPTION)] = None
+    tool_calls: Annotated[list[dict[str, Any]] | None, Meta(description="the tools that the assistant calls")] = None
+    tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
 
 
 class MessageDone(Struct, kw_only=True):
@@ -28,35 +34,37 @@ class MessageDone(Struct, kw_only=True):
 
     id: Id
     index: LogIndex
-    status: Literal["created", "duplicate"]
+    status: Annotated[
+        Literal["created", "duplicate"], Meta(description="`duplicate`: the message was stored before, at `index`")
+    ]
 
 
 class MessagesDone(Struct, kw_only=True):
     """The results of a batch, in its order."""
 
-    messages: list[MessageDone]
+    messages: Annotated[list[MessageDone], Meta(description="one result per message")]
 
 
 class MessageView(Struct, kw_only=True):
     """A message."""
 
     id: Id
-    role: Role
-    content: str
-    name: str | None
+    role: Annotated[Role, Meta(description="who wrote the message")]
+    content: Annotated[str, Meta(description="the text that searches look at")]
+    name: Annotated[str, Meta(description="the speaker")] | None
     timestamp: Annotated[str, Meta(description="the client's time, else `created_at`")]
-    created_at: str
-    tokens: Count
+    created_at: Annotated[str, Meta(description="when it was stored")]
+    tokens: Annotated[Count, Meta(description="the length of its text in cl100k_base tokens")]
     index: LogIndex
-    embedding: EmbeddingStatus
-    metadata: Mapping[str, MetadataValue]
+    embedding: Annotated[EmbeddingStatus, Meta(description="whether it has its vectors")]
+    metadata: Annotated[Mapping[str, MetadataValue], Meta(description="the client's labels")]
     data: Annotated[Raw, Meta(description="JSON that the client attached")] | UnsetType = UNSET
     original: (
         Annotated[
             Raw,
             Meta(
-                description="the message as it was sent, where it said more than `role` and `content`: without `id`,"
-                " `name`, `timestamp`, `metadata` and `data`, which stand beside"
+                description="the message as it was sent, if it had more than `role` and `content`; without null fields, "
+                "`id`, `name`, `timestamp`, `metadata` and `data`"
             ),
         ]
         | UnsetType
@@ -66,5 +74,5 @@ class MessageView(Struct, kw_only=True):
 class MessageList(Struct, kw_only=True):
     """A page of messages."""
 
-    messages: list[MessageView]
-    next_cursor: str | None
+    messages: Annotated[list[MessageView], Meta(description="the messages on this page")]
+    next_cursor: NextCursor

@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from engram.api.http.common_schemas import Id
+from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, NonBlankText
 
 
@@ -12,9 +12,17 @@ class UserFact(Struct, kw_only=True):
     """A fact to keep about a user."""
 
     fact: NonBlankText
-    id: Id | None = None
+    id: Annotated[Id, Meta(description="makes the write idempotent; default: a generated id")] | None = None
     replaces: (
-        Annotated[Id, Meta(description="id of the fact that is taken out in the same step; may be that of `id`")] | None
+        Annotated[
+            Id,
+            Meta(
+                description="id of a fact to erase in the same step, which the new fact may reuse; also needs the right "
+                "`forget`. An unknown id is 404 `fact_not_found`, unless the new fact exists already. A "
+                "leader of version 0.1.0 ignores this field"
+            ),
+        ]
+        | None
     ) = None
 
 
@@ -27,33 +35,33 @@ class ListedUser(Struct, kw_only=True):
 class UserList(Struct, kw_only=True):
     """A page of users, in no particular order."""
 
-    users: list[ListedUser]
-    next_cursor: str | None
+    users: Annotated[list[ListedUser], Meta(description="the users on this page")]
+    next_cursor: NextCursor
 
 
 class UserCounts(Struct, kw_only=True):
     """How much is kept of a user."""
 
-    sessions: Annotated[int, Meta(ge=0, description="conversations")]
-    messages: Count
-    facts: Annotated[int, Meta(ge=0, description="those of the user, and those of the sessions")]
-    documents: Annotated[int, Meta(ge=0, description="in namespaces that belong to the user")]
+    sessions: Annotated[int, Meta(ge=0, description="the number of sessions")]
+    messages: Annotated[Count, Meta(description="the messages in all sessions")]
+    facts: Annotated[int, Meta(ge=0, description="the facts of the user and of the user's sessions")]
+    documents: Annotated[int, Meta(ge=0, description="the documents in the user's namespaces")]
 
 
 class UserView(Struct, kw_only=True):
     """A user."""
 
     user_id: Id
-    created_at: Annotated[str, Meta(description="when the first of what is kept was written")]
-    updated_at: str
-    counts: UserCounts
+    created_at: Annotated[str, Meta(description="when the oldest stored data was written")]
+    updated_at: Annotated[str, Meta(description="when the user's data last changed")]
+    counts: Annotated[UserCounts, Meta(description="how much is stored")]
 
 
 class UserGone(Struct, kw_only=True):
     """What was forgotten with a user."""
 
-    sessions: Annotated[list[str], Meta(description="ids of the sessions that were ended; 10 000 at most")]
-    session_count: Annotated[int, Meta(ge=0, description="how many sessions were ended")]
+    sessions: Annotated[list[str], Meta(description="ids of the deleted sessions; 10 000 at most")]
+    session_count: Annotated[int, Meta(ge=0, description="how many sessions were deleted")]
     namespaces: Annotated[
         list[list[str]],
         Meta(description="namespaces of documents that were deleted, each by its labels; 10 000 at most"),

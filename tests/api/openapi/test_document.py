@@ -225,7 +225,7 @@ async def test_the_document_is_readable_json_of_moderate_size(http: ClientSessio
     body = await response.read()
 
     assert response.headers["Content-Type"] == "application/json"
-    assert len(body) < 7 * 1024 * len(ROUTES)  # generators want each answer in its place, not by reference
+    assert len(body) < 8 * 1024 * len(ROUTES)  # generators want each answer in its place, not by reference
     assert msgspec.json.decode(body)["info"]["title"] == "engram"
 
 
