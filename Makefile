@@ -189,7 +189,7 @@ charts: $(VENV)/charts.stamp
 	$(VENV)/charts/bin/python $(if $(filter --write,$(ARGS)),-m tools.manifests,-m pytest tests/deployment/test_chart.py $(ARGS))
 
 docs: $(VENV)/docs.stamp
-	$(VENV)/docs/bin/python -m mkdocs $(or $(ARGS),build --strict)
+	NO_MKDOCS_2_WARNING=1 $(VENV)/docs/bin/python -m mkdocs $(or $(ARGS),build --strict)
 
 reference: $(VENV)/dev.stamp
 	$(BIN)/python -m tools.reference

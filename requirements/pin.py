@@ -82,7 +82,7 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
     hosts = _resolve_alone(["--no-deps", *groups["hosts"]])
     audit = _resolve_alone(groups["audit"])
     cells = _resolve_alone([*groups["cells"], *runtime])
-    docs = _resolve_alone([*groups["docs"], "pymdown-extensions<13"])  # later ones need Python 3.11.5
+    docs = _resolve_alone(groups["docs"])
     return {
         "runtime": runtime,
         "build": [pin for pin in build if pin not in runtime],
