@@ -220,10 +220,12 @@ def _find_instruction_messages(
     sessions = np.searchsorted(starts, positions, "right") - 1
     own_keys = set(own_sessions)
     own = np.array([key in own_keys for key in session_keys])[sessions]
-    # Where people talk to each other, only what the assistant answers was said to it.
-    own &= is_answered[positions] | ~np.isin(
-        sessions, np.searchsorted(starts, np.flatnonzero(rows.turns.is_reply), "right") - 1
-    )
+    # Where people talk to each other, only what the assistant answers was said to it. These people have names: a label such as
+    # "Note:" also looks like one, and must not turn the unnamed user's messages into talk.
+    is_talk = np.zeros(len(is_answered), np.bool_)
+    for session in np.unique(np.searchsorted(starts, np.flatnonzero(rows.turns.is_reply), "right") - 1).tolist():
+        is_talk[starts[session] : starts[session + 1]] = ~indexes[session].speaker_mask("user")[: rows.sizes[session]]
+    own &= is_answered[positions] | ~is_talk[positions]
     positions, sessions = positions[own], sessions[own]
     latest = np.argsort(-rows.whens_ms[positions], kind="stable")
     has_instruction = (rows.flags[positions[latest]] & HAS_INSTRUCTION) != 0
