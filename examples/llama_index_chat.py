@@ -18,7 +18,7 @@ model = OpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 def answer(memory: Engram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    recalled = memory.context(question, user_id="ann", max_tokens=2000).context
+    recalled = memory.user("ann").context(question, max_tokens=2000).text
     chat = SimpleChatEngine.from_defaults(
         llm=model,
         memory=EngramMemory(session=memory.session(f"ann-{day}", user_id="ann")),

@@ -19,8 +19,8 @@ MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = EngramSession(f"ann-{day}", client, user_id="ann")
-    recalled = await client.context(question, user_id="ann", max_tokens=2000)
-    agent = Agent(name="Friend", model=MODEL, instructions=f"What you know of the user:\n\n{recalled.context}")
+    recalled = await client.user("ann").context(question, max_tokens=2000)
+    agent = Agent(name="Friend", model=MODEL, instructions=f"What you know of the user:\n\n{recalled.text}")
     result = await Runner.run(agent, question, session=session)
     return str(result.final_output)
 

@@ -19,11 +19,11 @@ agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}")
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = client.session(f"ann-{day}", user_id="ann")
-    recalled = await client.context(question, user_id="ann", max_tokens=2000)
+    recalled = await client.user("ann").context(question, max_tokens=2000)
     result = await agent.run(
         question,
         message_history=await load(session),
-        instructions=f"What you know of the user:\n\n{recalled.context}",
+        instructions=f"What you know of the user:\n\n{recalled.text}",
     )
     await save(session, result.new_messages())
     return str(result.output)
