@@ -27,7 +27,7 @@ export class EngramError extends Error {
   override name = "EngramError";
   /** The human-readable description. */
   readonly detail: string;
-  /** The stable, machine-readable code: docs/api.md lists all of them. Empty if no node responded. */
+  /** The stable, machine-readable code: docs/errors.md lists all of them. Empty if no node responded. */
   readonly code: string;
   /** 0 if no node answered. */
   readonly status: number;

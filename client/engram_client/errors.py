@@ -18,7 +18,7 @@ from collections.abc import Sequence
 class EngramError(Exception):
     """Base of all errors of engram.
 
-    `detail` is for people. `code` is for programs, and stable: docs/api.md lists all of them. `request_id` finds the
+    `detail` is for people. `code` is for programs, and stable: docs/errors.md lists all of them. `request_id` finds the
     request in the node's log. `status` is 0, and the texts are empty, where no node answered.
     """
 

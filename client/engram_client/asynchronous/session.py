@@ -280,7 +280,7 @@ class AsyncSession:
 
         `scope` says which sessions are searched: this one, or all of its `agent` or `user`. `now` is what "last week" is
         relative to, in the time zone of its offset. `relevant_only` leaves out hits that have nothing to do with the question,
-        so there may be none. docs/api.md describes `filter` and `explain`.
+        so there may be none. docs/api.md describes `filter`, and docs/routes.md `explain`.
         """
         params = build_search_params(
             query,
