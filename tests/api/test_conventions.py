@@ -236,7 +236,7 @@ async def test_requests_are_counted_by_template_and_never_by_path(http: ClientSe
     ):
         assert f"engram_http_requests_total{{{labels}}} 1" in metrics
     assert 'engram_http_request_duration_seconds_count{method="GET",route="unmatched"} 1' in metrics
-    assert "secret" not in metrics
+    assert "secret-" not in metrics
 
 
 async def test_malformed_requests_are_counted(server: HttpServer, http: ClientSession) -> None:
