@@ -81,6 +81,7 @@ def test_a_context_and_the_details_of_a_message_show_the_plain_text(page: Page) 
     message.get_by_text("Plain text").click()
 
     assert message.locator(".box pre").text_content() == ANSWER
+    check_looks(page, "message-menu")
 
 
 RENDERED = {

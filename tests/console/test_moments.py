@@ -8,7 +8,7 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Page, Route, expect
 
-from tests.console.looking import call_api, open_screen
+from tests.console.looking import call_api, check_looks, open_screen
 from tests.server_process import ServerProcess, find_free_port
 
 BATCH = 64
@@ -201,6 +201,7 @@ def test_a_message_a_conversation_and_a_person_are_forgotten(page: Page, node: S
     page.get_by_role("dialog").get_by_role("button", name="Forget").click()
     expect(page.locator("main .message")).to_have_count(1)
     page.get_by_label("More about this session").click()
+    check_looks(page, "session-menu")
     page.get_by_role("button", name="Forget …").click()
     page.get_by_role("button", name="Forget it").click()
     expect(page.locator("h1")).to_have_text("Sessions")

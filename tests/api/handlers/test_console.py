@@ -8,7 +8,7 @@ from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, render_declarations
 
 SIZE_MAX = 285_000
-"""The total size of all files. The first page load needs about half of it."""
+"""The total size of all files. The first page load needs less than two thirds of it."""
 
 
 async def test_each_file_is_served_with_a_strict_content_security_policy(http: aiohttp.ClientSession) -> None:
