@@ -161,7 +161,7 @@ async def test_a_forgotten_user_starts_anew(node: ServerProcess, session_id: str
 
 
 def test_adding_to_the_client_names_the_right_call(engram: Engram) -> None:
-    with pytest.raises(AttributeError, match=r'call engram\.user\("ann"\)\.add\(text\)'):
+    with pytest.raises(AttributeError, match=r'call engram\.user\("ann"\)\.add\("'):
         engram.add("Hi", user_id="ann")  # type: ignore[attr-defined]
 
 

@@ -60,10 +60,10 @@ from engram_client.wire import (
 DEFAULT_URL: Final = "http://127.0.0.1:3000"
 
 _CALL_HINTS: Final = {
-    **dict.fromkeys(("add", "remember"), 'engram.user("ann").add(text)'),
+    **dict.fromkeys(("add", "remember"), 'engram.user("ann").add("...")'),
     "add_all": 'engram.user("ann").add_all(messages)',
     "pin": 'engram.user("ann").pin(fact)',
-    "recall": 'engram.user("ann").context(question)',
+    "recall": 'engram.user("ann").context(query)',
     **dict.fromkeys(
         ("forget", "delete"),
         'engram.user("ann").session().forget(hit) for one message, or engram.user("ann").forget() for the whole user',

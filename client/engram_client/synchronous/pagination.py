@@ -24,6 +24,9 @@ class Pages(Generic[T]):
         self._call = call
         self._empty_if_no_session = empty_if_no_session
 
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__}: iterate over it, or call all() for a list>"
+
     def page(self, cursor: str | None = None, *, limit: int = 50) -> Page[T]:
         """Return the first page, or the one at `cursor`, which is `next_cursor` of the page before.
 

@@ -46,8 +46,8 @@ class TourStop(NamedTuple):
 
 TOUR: Final = (
     TourStop("A context, and why each line is in it. Ann corrected herself", "What is Leo allergic to?"),
-    TourStop("What is true now: Ann has moved", "Where do I live?"),
-    TourStop("Time travel: the same question 40 days ago", "Where do I live?", days_ago=40),
+    TourStop("What is true now: Ann has moved", "Which city are we living in?"),
+    TourStop("Time travel: the same question 40 days ago", "Which city are we living in?", days_ago=40),
 )
 
 
@@ -57,7 +57,7 @@ async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) 
     Raises:
         FatalError: The node could not start, as when the port is taken.
     """
-    progress.report("starting a node with model-written sample users")
+    progress.report("starting a node with sample users")
     clock = SystemClock()
     now_ms = clock.now_ms()
     preparer = TextPreparer(
