@@ -80,7 +80,7 @@ def test_a_context_and_the_details_of_a_message_show_the_plain_text(page: Page) 
     message.get_by_label("Details of this message").click()
     message.get_by_text("Plain text").click()
 
-    assert message.locator(".box pre").text_content() == ANSWER
+    assert message.locator(".box pre").inner_text() == ANSWER
     check_looks(page, "message-menu")
 
 
