@@ -151,6 +151,7 @@ export function renderTokenBreakdown(context, scale) {
     h(
       "ul",
       {},
+      sections.length ? h("li", {}, "Tokens:") : "",
       ...sections.map((section) =>
         h(
           "li",
