@@ -160,15 +160,14 @@ export class User {
    * Erase all sessions, facts and documents of the user from every file; return what was erased. If an agent keeps writing to a
    * session, it is recreated, and belongs to the user only if the agent names the user.
    */
-  async forget(...args: [] | [options: CallOptions]): Promise<wire.UserGone> {
-    // An explicit `undefined` is refused, too: it is what `forget(hit)` gets after a search without hits.
-    if (!args.every(isCallOptions)) {
+  async forget(options: CallOptions = {}): Promise<wire.UserGone> {
+    if (options !== null && !isCallOptions(options)) {
       throw new InvalidError(
         "user.forget() erases the whole user and takes only an object with signal and timeoutMs; nothing was erased. " +
           "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)",
       );
     }
-    const options = checkOptions("user.forget", args[0]);
+    options = checkOptions("user.forget", options);
     return await this.#transport.request({ ...options, route: routes.DELETE_USER, pathParams: [this.id] });
   }
 }

@@ -40,6 +40,8 @@ test("a hit of any session is forgotten through the default session, and a forgo
   await user.forget({ timeoutMs: 30_000 });
   await user.add("My boat is green.");
   assert.deepEqual(texts(await user.search("boat")), ["My boat is green."]);
+  await user.forget(undefined); // as a wrapper passes on options that it did not get
+  assert.deepEqual(texts(await user.search("boat")), []);
 });
 
 test("results print readably, and still equal their JSON", async () => {

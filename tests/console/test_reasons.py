@@ -74,7 +74,7 @@ def test_a_recall_is_repeated_with_its_date(page: Page, node: ServerProcess) -> 
     expect(today.locator("h3")).to_have_text("Today:")
     expect(today.locator("summary")).to_have_text("- Friday, 2026-03-20today's date")
     expect(today).not_to_contain_text("kept on")
-    expect(page.locator(".composition li").first).to_contain_text("date")
+    expect(page.locator(".composition li").nth(1)).to_contain_text("date")
 
 
 @pytest.mark.parametrize(
