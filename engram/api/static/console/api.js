@@ -73,6 +73,25 @@ export function buildApiUrl(path, parameters = {}) {
 }
 
 /**
+ * Yield all pages of a list.
+ *
+ * @template {{ next_cursor?: string | null }} Page
+ * @param {string[]} path
+ * @param {Parameters} parameters
+ * @param {AbortSignal} [signal]
+ * @returns {AsyncGenerator<Page>}
+ */
+export async function* requestPages(path, parameters, signal) {
+  let cursor;
+  do {
+    /** @type {Page} */
+    const page = await request(path, { parameters: { ...parameters, cursor }, signal });
+    yield page;
+    cursor = page.next_cursor;
+  } while (cursor);
+}
+
+/**
  * Send a request to the node, and return the response body.
  *
  * @template Body

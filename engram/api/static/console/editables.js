@@ -1,7 +1,7 @@
 // How each kind of memory is corrected and forgotten through the API. A correction writes the new text before it deletes
 // the old one, so a failure in between loses nothing.
 
-import { ApiError, request } from "./api.js";
+import { ApiError, request, requestPages } from "./api.js";
 import { formatStatement } from "./format.js";
 
 /** @import { EdgeView, FactList, Item, KnowledgeView, MessageList, MessageView, NoteList } from "./answers.d.ts" */
@@ -123,23 +123,6 @@ export async function loadFact(owner, id) {
 }
 
 /**
- * Yield the pages of a list with everything that it has, also what was replaced.
- *
- * @template {{ next_cursor?: string | null }} Page
- * @param {string[]} path
- * @returns {AsyncGenerator<Page>}
- */
-async function* fetchHistory(path) {
-  let cursor;
-  do {
-    /** @type {Page} */
-    const page = await request(path, { parameters: { history: true, cursor } });
-    yield page;
-    cursor = page.next_cursor;
-  } while (cursor);
-}
-
-/**
  * @param {string[]} owner
  * @param {string} id
  * @returns {Promise<Editable>}
@@ -148,7 +131,8 @@ export async function loadStatement(owner, id) {
   const path = [...owner, "knowledge"];
   /** @type {EdgeView[]} */
   const edges = [];
-  for await (const page of /** @type {AsyncGenerator<KnowledgeView>} */ (fetchHistory(path))) edges.push(...page.edges);
+  const pages = /** @type {AsyncGenerator<KnowledgeView>} */ (requestPages(path, { history: true }));
+  for await (const page of pages) edges.push(...page.edges);
   const edge = edges.find(({ sources }) => sources.some((source) => source.statement_id === id)) ??
     throwGone("statement");
   const { from: subject, relationship_type: relation, valid_from, valid_to } = edge;
@@ -187,7 +171,7 @@ export async function loadStatement(owner, id) {
  */
 async function loadNote(owner, id) {
   const path = [...owner, "notes"];
-  for await (const { notes } of /** @type {AsyncGenerator<NoteList>} */ (fetchHistory(path))) {
+  for await (const { notes } of /** @type {AsyncGenerator<NoteList>} */ (requestPages(path, { history: true }))) {
     const note = notes.find((candidate) => candidate.id === id);
     if (!note) continue;
     return {

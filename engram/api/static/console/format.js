@@ -1,5 +1,7 @@
 // Formatting of numbers, times and API codes for display.
 
+export const DAY_MS = 86_400_000;
+
 /** @type {Record<string, string>} */
 export const SECTION_LABELS = {
   today: "date",
@@ -105,7 +107,7 @@ function startOfDay(date) {
  */
 export function formatDay(time, now = new Date()) {
   const date = new Date(time);
-  const days = Math.round((startOfDay(now) - startOfDay(date)) / 86_400_000);
+  const days = Math.round((startOfDay(now) - startOfDay(date)) / DAY_MS);
   if (days === 0) return "Today";
   if (days === 1) return "Yesterday";
   if (days > 1 && days < 7) return WEEKDAYS[date.getDay()];
@@ -133,7 +135,7 @@ const FULL_MONTHS = "January February March April May June July August September
  */
 export function formatPeriod(time, now = new Date()) {
   const date = new Date(time);
-  const days = Math.round((startOfDay(now) - startOfDay(date)) / 86_400_000);
+  const days = Math.round((startOfDay(now) - startOfDay(date)) / DAY_MS);
   if (days < 2) return formatDay(time, now);
   if (days < 7) return "This week";
   return `${FULL_MONTHS[date.getMonth()]}${date.getFullYear() === now.getFullYear() ? "" : ` ${date.getFullYear()}`}`;

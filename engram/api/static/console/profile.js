@@ -1,7 +1,7 @@
 // The profile of a user: what a chat model has noted, grouped by kind.
 
 import { renderCorrectButton, renderForgetButton } from "./actions.js";
-import { request } from "./api.js";
+import { requestPages } from "./api.js";
 import { h, setChildren, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { renderQuoteLink } from "./statements.js";
@@ -35,14 +35,9 @@ const MORE_ROWS = 50;
 export async function fetchNotes(user, signal) {
   /** @type {NoteView[]} */
   const notes = [];
-  /** @type {string | null} */
-  let cursor = null;
-  do {
-    /** @type {NoteList} */
-    const page = await request(["users", user, "notes"], { parameters: { history: true, limit: 200, cursor }, signal });
-    notes.push(...page.notes);
-    cursor = page.next_cursor;
-  } while (cursor);
+  /** @type {AsyncGenerator<NoteList>} */
+  const pages = requestPages(["users", user, "notes"], { history: true, limit: 200 }, signal);
+  for await (const page of pages) notes.push(...page.notes);
   return notes.sort((a, b) => Date.parse(b.timestamp) - Date.parse(a.timestamp));
 }
 

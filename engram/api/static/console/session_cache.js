@@ -2,6 +2,7 @@
 
 import { request } from "./api.js";
 import { h, userText } from "./dom.js";
+import { DAY_MS } from "./format.js";
 import { icon } from "./icons.js";
 
 /** @import { SessionList, SessionView } from "./answers.d.ts" */
@@ -15,7 +16,6 @@ const listCache = new Map();
 const sessionCache = new Map();
 
 const SORTED_SESSIONS_MAX = 1000;
-const DAY_MS = 86_400_000;
 
 /** @param {SessionView} session */
 export function getLastTime(session) {

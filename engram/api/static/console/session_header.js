@@ -13,6 +13,14 @@ import { formatDate, formatDateTime, formatDay, formatNumber, formatTime } from 
 const TABS = [["", "Messages"], ["context", "What the model gets"], ["changes", "Log"]];
 
 /**
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+export function fetchOutline(id, signal) {
+  return /** @type {Promise<Outline>} */ (request(["sessions", id, "outline"], { signal }));
+}
+
+/**
  * Return what the header needs.
  *
  * @param {string} id
@@ -22,7 +30,7 @@ const TABS = [["", "Messages"], ["context", "What the model gets"], ["changes", 
 export function fetchSessionWithOutline(id, signal) {
   return Promise.all([
     /** @type {Promise<SessionView>} */ (request(["sessions", id], { parameters: { preview: true }, signal })),
-    /** @type {Promise<Outline>} */ (request(["sessions", id, "outline"], { signal })),
+    fetchOutline(id, signal),
   ]);
 }
 
