@@ -11,7 +11,8 @@ from engram import errors
 from engram.api.http.responses import PROBLEMS
 from engram.api.openapi.document import build_openapi_document
 from engram.api.routes import ROUTES
-from tools.reference.api_pages import escape_markdown, find_description, render_pages
+from tools.reference.api_pages import find_description, render_pages
+from tools.reference.markup import escape_markdown
 
 
 @pytest.fixture(scope="module")

@@ -19,7 +19,7 @@ from engram.api.schemas.resources import INDEX_MAX
 from engram.cli.registry import exit_code
 from engram.errors import ConfigError, CorruptionError, StorageError
 from engram.limits import TEXT_BYTES_MAX
-from tools.reference.markup import join_page, render_table
+from tools.reference.markup import escape_markdown, join_page, render_table
 
 Json = Mapping[str, Any]
 
@@ -90,15 +90,6 @@ def render_pages() -> dict[str, str]:
     """Return the text of each page, by its file name in `docs/`."""
     document = json.loads(build_openapi_document(ROUTES, version=__version__))
     return {"routes.md": join_page(_render_routes_page(document)), "errors.md": join_page(_render_errors_page())}
-
-
-def escape_markdown(text: str) -> str:
-    """Return `text` with what Markdown would take for HTML, emphasis, a link or a cell's end escaped, except in code spans."""
-    parts = re.split(r"(`[^`]*`)", text)
-    parts[::2] = [
-        re.sub(r"\*|\](?=\()", r"\\\g<0>", part).replace("<", "&lt;").replace("|", "&#124;") for part in parts[::2]
-    ]
-    return "".join(parts)
 
 
 def _render_routes_page(document: Json) -> Iterator[str]:

@@ -11,8 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from engram.cli.arguments import build_parser
-from tools.reference.api_pages import escape_markdown
-from tools.reference.markup import join_page, render_table
+from tools.reference.markup import escape_markdown, join_page, render_table
 
 _INTRODUCTION = """\
 Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prints what this page says about a command, and

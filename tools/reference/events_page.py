@@ -10,8 +10,7 @@ import msgspec
 from msgspec import inspect as types
 
 from engram.events import Chunk, Event, SessionRestriction, TenantLimits
-from tools.reference.api_pages import escape_markdown
-from tools.reference.markup import join_page, render_table
+from tools.reference.markup import escape_markdown, join_page, render_table
 
 _INTRODUCTION = """\
 Every change is recorded as an event in the node's log, and everything else is computed from these events. A log entry holds one or

@@ -1,5 +1,6 @@
 """Markdown that the generated pages share."""
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -18,3 +19,12 @@ def render_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     if not lines:
         return ""
     return "\n".join(f"| {' | '.join(line)} |" for line in (header, ["---"] * len(header), *lines))
+
+
+def escape_markdown(text: str) -> str:
+    """Return `text` with what Markdown would take for HTML, emphasis, a link or a cell's end escaped, except in code spans."""
+    parts = re.split(r"(`[^`]*`)", text)
+    parts[::2] = [
+        re.sub(r"\*|\](?=\()", r"\\\g<0>", part).replace("<", "&lt;").replace("|", "&#124;") for part in parts[::2]
+    ]
+    return "".join(parts)
