@@ -80,7 +80,8 @@ def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -
     config = _read_config(arguments)
     level = config.log_level if arguments.command == "serve" else "warning"
     logs.configure(level=level, form=config.log_format, stream=sys.stderr)
-    _configure_credentials(arguments, config)
+    if arguments.command != "demo":  # it sends no request, and must start whatever ENGRAM_KEY is
+        _configure_credentials(arguments, config)
     previous_umask = os.umask(config.umask)  # for all files, those of libraries too; restored for the caller
     try:
         with asyncio.Runner(loop_factory=new_event_loop) as runner:

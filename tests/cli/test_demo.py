@@ -82,7 +82,7 @@ def test_time_travel_link_shows_the_earlier_home(demo: Demo) -> None:
 @pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGTERM])
 def test_demo_ignores_settings_and_deletes_its_data(tmp_path: Path, signal_number: int) -> None:
     (tmp_path / ".env").write_text("EMBEDDER=no such embedder\n")
-    with start_demo(tmp_path, ENGRAM_DATA_DIR="data", ENGRAM_OPERATOR_KEY="x" * 40) as demo:
+    with start_demo(tmp_path, ENGRAM_DATA_DIR="data", ENGRAM_OPERATOR_KEY="x" * 40, ENGRAM_KEY="not a key é") as demo:
         assert get_json(f"{demo.url}/users")["users"]
 
         demo.process.send_signal(signal_number)
