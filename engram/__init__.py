@@ -1,6 +1,7 @@
 """engram: a memory service for LLM agents, event-sourced on a replicated log."""
 
 import os
+from typing import TYPE_CHECKING, Never
 
 __version__ = "0.2.0"
 
@@ -18,3 +19,15 @@ os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_client,-event_engine_li
 # The client of the model hub would send telemetry once a day, even for a stored model, and write progress bars into the log.
 os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")
 os.environ.setdefault("HF_HUB_DISABLE_PROGRESS_BARS", "1")
+
+if not TYPE_CHECKING:  # type checkers would accept any attribute
+
+    def __getattr__(name: str) -> Never:
+        """Name the right module to those who look for the client here: `from` hides the text of an AttributeError."""
+        if name in {"Engram", "AsyncEngram"}:
+            raise ImportError(f"`engram` is the server; for the client write: from engram_client import {name}")
+        if name in {"Memory", "AsyncMemory", "MemoryClient", "AsyncMemoryClient"}:
+            raise ImportError(
+                f"`engram` is the server; for mem0's interface write: from engram_client.mem0 import {name}"
+            )
+        raise AttributeError(f"module 'engram' has no attribute {name!r}")

@@ -80,6 +80,7 @@ class RecordDraft(NamedTuple):
     """Log index of the version that it replaces; 0: there must be none; None: any."""
     changed_at_ms: int | None = None
     """Set if it only moves the expiry: when the value was last changed."""
+    other_message_ids: tuple[str, ...] = ()
 
 
 def create_session(
@@ -245,6 +246,7 @@ def put_records(*, tenant: str, session_id: str, drafts: Sequence[RecordDraft], 
             expires_at_ms=None if draft.expires_in_ms is None else at_ms + draft.expires_in_ms,
             expected_index=draft.expected_index,
             changed_at_ms=draft.changed_at_ms,
+            other_message_ids=draft.other_message_ids,
         )
         check_record(event)
         events.append(event)

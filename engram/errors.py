@@ -7,6 +7,8 @@ EngramError
         ConflictError             the id is taken, or something is in progress or in use already
         ForeignIndexError         a read waits for a log index of another cluster
         TooLargeError             over a limit
+        UnreadableFileError       a file is damaged, has a password or no text, or exceeds the parser's limits
+        UnsupportedFormatError    a file is in a format that the node does not read
         UnauthenticatedError      the request has no valid key
         ForbiddenError            the key does not permit this
         RateLimitedError          the tenant sends too many requests; retry
@@ -56,6 +58,16 @@ class InvalidError(RequestError):
         self.code = code
 
 
+class ScopeTooWideError(InvalidError):
+    """A search for facts, statements or notes covers more than can be read for one request."""
+
+    def __init__(self, excess: str) -> None:
+        super().__init__(
+            f"{excess}, which is the limit for kinds other than messages: name a user_id, or search only messages",
+            code="scope_too_wide",
+        )
+
+
 class NotFoundError(RequestError):
     """The session, message or fact is unknown: code `session_not_found` and so on."""
 
@@ -96,6 +108,18 @@ class AnswerTooLargeError(RequestError):
     """The response would exceed its size limit: request less at a time."""
 
     code = "answer_too_large"
+
+
+class UnreadableFileError(RequestError):
+    """A file is damaged, has a password, has no text, or exceeds the parser's limits. The message gives the cause."""
+
+    code = "unreadable_file"
+
+
+class UnsupportedFormatError(RequestError):
+    """A file is in a format that the node does not read. The message names it, and the formats that are read."""
+
+    code = "unsupported_format"
 
 
 class UnauthenticatedError(RequestError):

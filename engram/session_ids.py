@@ -1,4 +1,4 @@
-"""Ids of sessions that engram creates itself: one for each namespace of documents, each user's home, and each tenant's learning.
+"""Ids of sessions that engram creates itself: for namespaces of documents, homes of users, files, and a tenant's learning.
 
 They begin with a control character, which no client's id or key prefix can contain. So a namespace or a home is never mistaken for a
 session of a client, and everything that works for sessions (erasure, history, export, quotas) works for them.
@@ -6,11 +6,12 @@ session of a client, and everything that works for sessions (erasure, history, e
 
 from collections.abc import Sequence
 from hashlib import blake2b
-from typing import Final
+from typing import Final, Literal
 
 INTERNAL_ID_MARK: Final = "\x1f"
 _NAMESPACE_PREFIX: Final = f"{INTERNAL_ID_MARK}d"
-_HOME_PREFIX: Final = f"{INTERNAL_ID_MARK}u"
+HOME_PREFIX: Final = f"{INTERNAL_ID_MARK}u"
+_FILES_PREFIX: Final = f"{INTERNAL_ID_MARK}f"
 
 LEARNING_SESSION_ID: Final = f"{INTERNAL_ID_MARK}l"
 """Has a tenant's settings for learning, and its spending."""
@@ -30,18 +31,30 @@ def parse_namespace_labels(session_id: str) -> tuple[str, ...] | None:
 
 def home_session_id(user_id: str) -> str:
     """Return the session id of a user's home. It is hashed, because the id of a session stays in the log after its deletion."""
-    return _HOME_PREFIX + blake2b(user_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+    return HOME_PREFIX + _hash_owner_id(user_id)
+
+
+def files_session_id(kind: Literal["user", "agent"], owner_id: str) -> str:
+    """Return the id of the session with the files of a user or an agent. It is hashed like that of a home."""
+    return _FILES_PREFIX + kind[0] + _hash_owner_id(owner_id)
+
+
+def is_files_session(session_id: str) -> bool:
+    """Return whether a session has the files of a user or an agent."""
+    return session_id.startswith(_FILES_PREFIX)
 
 
 def is_home_session(session_id: str) -> bool:
     """Return whether a session is the home of a user."""
-    return session_id.startswith(_HOME_PREFIX)
+    return session_id.startswith(HOME_PREFIX)
 
 
 def describe_session(session_id: str) -> str:
     """Return a display name for a session: the client's id, the namespace's labels, or what else it is."""
     if session_id == LEARNING_SESSION_ID:
         return "state of learning"
+    if is_files_session(session_id):
+        return "files of a user" if session_id.startswith(f"{_FILES_PREFIX}u") else "files of an agent"
     labels = parse_namespace_labels(session_id)
     if labels is not None:
         return f"namespace {'.'.join(labels)}"
@@ -51,3 +64,7 @@ def describe_session(session_id: str) -> str:
 def is_client_session(session_id: str) -> bool:
     """Return whether this is an ordinary session, whose id a client chose or received, and not one that engram creates."""
     return not session_id.startswith(INTERNAL_ID_MARK)
+
+
+def _hash_owner_id(owner_id: str) -> str:
+    return blake2b(owner_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()

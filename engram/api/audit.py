@@ -72,7 +72,16 @@ class AuditLog:
             return
         at_ms = self._clock.now_ms()
         key_id, tenant = (None, None) if access is None else (access.key_id, access.tenant)
-        line = AuditLine(format_time(at_ms), key_id, tenant, route, session, status, index, request_id)
+        line = AuditLine(
+            at=format_time(at_ms),
+            key=key_id,
+            tenant=tenant,
+            route=route,
+            session=session,
+            status=status,
+            index=index,
+            request_id=request_id,
+        )
         self._buffered_by_day[_utc_date(at_ms)].append(_encode(line))
         self._buffered_count += 1
 

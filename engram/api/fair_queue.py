@@ -32,6 +32,11 @@ SHORT_BODY_BYTES: Final = 64 * 1024
 UPLOAD_SLOT_TIMEOUT_S: Final = 0.25
 """A body that is not complete after this time loses its slot, so that slow clients do not block others."""
 
+LARGE_FILES_MAX: Final = 8
+"""Large files that are being received, parsed or stored: each takes up to twice its 50 MiB."""
+
+FILE_QUEUE_TIMEOUT_S: Final = 30.0
+
 QUEUED_PER_TENANT_MAX: Final = 256
 """Requests of one tenant that wait."""
 
@@ -191,6 +196,7 @@ class FairQueue:
     def __init__(self, *, wait_s: float = QUEUE_TIMEOUT_S, long_wait_s: float = LONG_QUEUE_TIMEOUT_S) -> None:
         self.short_slots = SlotPool(ACTIVE_REQUESTS_MAX - LONG_REQUESTS_MAX, wait_s)
         self.long_slots = SlotPool(LONG_REQUESTS_MAX, long_wait_s)
+        self.file_slots = SlotPool(LARGE_FILES_MAX, FILE_QUEUE_TIMEOUT_S)
         self._upload_slots: dict[str, SlotPool] = {}
         self._long_wait_s = long_wait_s
         self.request_count = 0

@@ -10,6 +10,7 @@ from engram.api.auth.origin_guard import OriginGuard
 from engram.api.fair_queue import FairQueue
 from engram.api.http.bodies import BODY_DEADLINE_S
 from engram.api.http.open_streams import OpenStreams
+from engram.file_formats.extractor import TextExtractor
 from engram.ingest import TextPreparer
 from engram.log.cluster import Cluster
 from engram.observability.metrics import Metrics
@@ -86,6 +87,7 @@ class HandlerServices:
     origin_guard: OriginGuard = field(default_factory=OriginGuard)
     authenticator: Authenticator = field(default_factory=Authenticator)
     fair_queue: FairQueue = field(default_factory=FairQueue)
+    text_extractor: TextExtractor = field(default_factory=TextExtractor)
     streams: OpenStreams = field(default_factory=OpenStreams)
     floor_index: int = 0
     """The commit index when the node started. Until it is applied, reads would lack acknowledged writes."""

@@ -104,6 +104,7 @@ def _merge_results(results: Sequence[Imported]) -> Imported:
         refused=sum(result.refused for result in results),
         refusals=refusals[:REFUSALS_MAX],
         index=max((result.index or 0 for result in results), default=0) or None,
+        not_taken_over=sorted({state for result in results for state in result.not_taken_over}),
     )
 
 

@@ -3,7 +3,9 @@
 from typing import Any
 from urllib.parse import quote
 
+from engram.api.file_forwarding import forward_file
 from engram.api.forwarding import FORWARDED_HEADER, forward_request
+from engram.api.handlers.files import put_file
 from engram.api.http.errors import RedirectError, RedirectLoopError
 from engram.api.http.responses import RelayedReply
 from engram.api.http.router import split_target
@@ -68,6 +70,8 @@ async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: C
         raise error
     target = to_origin_form(request.raw_path)
     try:
+        if route.handler is put_file:
+            return await forward_file(context, cluster, target)
         if route.request_type is not None:
             return await forward_import(cluster, request, target, context.request_id, node.clock.now_ms())
         return await forward_request(cluster, request, target, context.request_id, node.body_deadline_s)

@@ -7,6 +7,7 @@ from aiohttp import hdrs, web
 
 from engram.api.as_of import resolve_moment
 from engram.api.auth.authenticator import ANONYMOUS, Authenticator
+from engram.api.default_sessions import DEFAULT_SESSION_HEADER
 from engram.api.http.bodies import read_body_bytes
 from engram.api.http.errors import MalformedRequestError, ReadOnlyError
 from engram.api.http.parameters import QueryReader
@@ -184,6 +185,16 @@ def enter_fair_queue(context: QueryContext[Any], chain: MiddlewareChain) -> Awai
     )
 
 
+def select_default_session(context: QueryContext[Any], _: MiddlewareChain) -> Awaitable[None] | None:
+    """Replace the session in the path by the caller's own default session, if the request asks for that."""
+    return _select_default_session(context) if context.request.headers.get(DEFAULT_SESSION_HEADER) == "true" else None
+
+
+async def _select_default_session(context: QueryContext[Any]) -> None:
+    requested_id, *others = context.path_params
+    context.path_params = [await context.memory.resolve_default_session(requested_id), *others]
+
+
 def check_expected_owner(context: QueryContext[Any], chain: MiddlewareChain) -> Awaitable[None] | None:
     """Refuse a request that names another owner than its session or namespace has."""
     context.expected_owner = OwnerQuery(user_id=context.query.user_id, agent_id=context.query.agent_id)
@@ -225,6 +236,7 @@ MIDDLEWARE_STEPS: Final[Mapping[MiddlewareStep, Callable[[Route], bool]]] = {
     reject_conditional_delete: lambda route: route.method == "DELETE",
     wait_for_consistency: lambda route: route.is_about_memory or issubclass(route.query_type, ReadQuery),
     enter_fair_queue: lambda route: route.queue_weight > 0,
+    select_default_session: lambda route: route.path.startswith("/sessions/{"),
     check_expected_owner: lambda route: route.checks_owner,
     apply_as_of: lambda route: issubclass(route.query_type, AsOfQuery),
 }

@@ -43,6 +43,8 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     index: int
     """The log index that the response is as of."""
     now_ms: int
+    now_offset: str = "Z"
+    """How the offset of `now` is written when the request is repeated."""
     tokens: int | None = None
     results: int = 0
     """Pieces or messages in the response."""

@@ -172,13 +172,17 @@ class RequestContext:
 
     async def read_optional_body(self, decoder: "msgspec.json.Decoder[Body]") -> Body | None:
         """Return the JSON body like `read_body`; None when there is none."""
+        data = await self.read_optional_json_bytes()
+        return decode_json(data, decoder) if data else None
+
+    async def read_optional_json_bytes(self) -> bytes:
+        """Return the JSON body undecoded; empty when there is none."""
         data = await read_body_bytes(self.request, self.node.body_deadline_s, upload_slot=self._create_upload_slot())
         if self.queue_weight and not self.try_acquire_slot(size := self.queue_weight * len(data)):
             await self.acquire_slot(size)
-        if not data:
-            return None
-        check_media_type(self.request)
-        return decode_json(data, decoder)
+        if data:
+            check_media_type(self.request)
+        return data
 
     async def read_json_bytes(self, bytes_max: int = BODY_BYTES_MAX) -> bytes:
         """Return the JSON body undecoded; its size is limited to `bytes_max`."""

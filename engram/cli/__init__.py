@@ -4,7 +4,7 @@
 command names to the modules in `commands/`, and imports each only when it runs, so that `--help` stays fast. A command takes a
 struct of options whose fields are filled from the arguments of the same name.
 
-A command works in one of two ways. With a running node it sends HTTP requests (`node_client`, `remote_jobs`, `import_online`).
+A command works in one of two ways. With a running node it sends HTTP requests, all of them through `node_client`.
 With a stopped node it opens the log and the read models itself (`offline`). `files` and `archives` read and write backups and exports.
 Results go to standard output; progress and errors go to standard error (`progress`).
 

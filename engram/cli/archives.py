@@ -38,7 +38,7 @@ UNPACKED_BYTES_MAX: Final = 64 * 1024**3
 SNIFF_BYTES: Final = 1024
 """Enough to detect the format of a file."""
 
-_FULLY_READ_SUFFIXES: Final = frozenset({".json", ".jsonl", ".af", ".zip"})
+_FULLY_READ_SUFFIXES: Final = frozenset({".json", ".jsonl", ".af", ".csv", ".tsv", ".zip"})
 """Usual suffixes of files that are read to their end, and not only until their format is known."""
 
 _CORRUPTION_ERRORS: Final = (EOFError, zlib.error, lzma.LZMAError, zipfile.BadZipFile)

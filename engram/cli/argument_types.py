@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 from typing import get_args
 from urllib.parse import urlsplit
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from engram.errors import RequestError
 from engram.events import Right
@@ -35,6 +36,24 @@ def parse_node_url(value: str) -> str:
     if not is_valid:
         raise argparse.ArgumentTypeError(f"{value!r} is not the address of a node, as in http://127.0.0.1:3000")
     return url.rstrip("/")
+
+
+def parse_time_zone(value: str) -> str:
+    """Return the name of a time zone, if the system knows it."""
+    try:
+        ZoneInfo(value)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise argparse.ArgumentTypeError(f"{value!r} is not a known time zone, such as Europe/Berlin") from None
+    return value
+
+
+def parse_encoding(value: str) -> str:
+    """Return the name of a text encoding, if Python knows it."""
+    try:
+        "a".encode(value)
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(f"{value!r} is not a known encoding, such as windows-1251") from None
+    return value
 
 
 def parse_header(value: str) -> tuple[str, str]:

@@ -8,7 +8,29 @@ import msgspec
 
 from engram.cli import argument_types
 from engram.events import Event, Right
-from engram.import_export.importers.formats import FORMATS
+from engram.import_export.importers.csv_times import DateOrder
+from engram.import_export.importers.formats import FORMAT_NAMES
+
+
+def _add_data_dir(command: argparse._ActionsContainer, description: str = "the data folder of a stopped node") -> None:
+    """Add `--data-dir`, which `dispatch` puts in the place of the setting. Every command that opens a data folder has it."""
+    command.add_argument(
+        "--data-dir",
+        type=argument_types.parse_folder,
+        metavar="FOLDER",
+        help=f"{description}; default: ENGRAM_DATA_DIR",
+    )
+
+
+def _add_url_or_data_dir(
+    command: argparse.ArgumentParser,
+    url_help: str = "URL of a running node; default: use the data folder of a stopped node",
+) -> argparse._MutuallyExclusiveGroup:
+    """Add `--url` for a running node and `--data-dir` for a stopped one, and return the group in which they exclude each other."""
+    node = command.add_mutually_exclusive_group()
+    node.add_argument("--url", type=argument_types.parse_node_url, help=url_help)
+    _add_data_dir(node)
+    return node
 
 
 def add_import_export_commands(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
@@ -28,12 +50,7 @@ def add_import_export_commands(commands: "argparse._SubParsersAction[argparse.Ar
 
 def _add_backup_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
     backup = commands.add_parser("backup", help="write a consistent, checksummed copy of the log to a file")
-    source = backup.add_mutually_exclusive_group()
-    source.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
+    source = _add_url_or_data_dir(backup)
     source.add_argument(
         "--running", dest="is_running", action="store_true", help="back up the running node that the settings describe"
     )
@@ -51,11 +68,7 @@ def _add_backup_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
 
 def _add_export_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
     export = commands.add_parser("export", help="write events as JSON lines, oldest first")
-    export.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
+    _add_url_or_data_dir(export)
     export.add_argument("file", metavar="FILE", help="a new file; - for standard output")
     export.add_argument(
         "--after",
@@ -82,12 +95,7 @@ def _add_export_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
 def _add_restore_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     restore = commands.add_parser("restore", help="create a standalone node from a backup, in an empty data folder")
     restore.add_argument("file", metavar="FILE", help="a file written by `engram backup`")
-    restore.add_argument(
-        "--data-dir",
-        type=argument_types.parse_folder,
-        metavar="FOLDER",
-        help="the new data folder; default: ENGRAM_DATA_DIR",
-    )
+    _add_data_dir(restore, "the new data folder")
     add_decrypt_option(restore)
     restore.add_argument(
         "--forgotten",
@@ -123,12 +131,7 @@ def _add_import_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     target.add_argument(
         "--url", type=argument_types.parse_node_url, help="URL of a running node; default: create a new data folder"
     )
-    target.add_argument(
-        "--data-dir",
-        type=argument_types.parse_folder,
-        metavar="FOLDER",
-        help="the new data folder; default: ENGRAM_DATA_DIR",
-    )
+    _add_data_dir(target, "the new data folder")
     command.add_argument(
         "--on-conflict",
         choices=("stop", "skip"),
@@ -155,7 +158,7 @@ def _add_foreign_import_options(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--from",
         dest="kind",
-        choices=tuple(FORMATS),
+        choices=FORMAT_NAMES,
         help="the program that exported the files, folders or archives; default: detected from their content",
     )
     command.add_argument("--user", dest="user_id", metavar="ID", help="user id for records that have none")
@@ -174,14 +177,45 @@ def _add_foreign_import_options(command: argparse.ArgumentParser) -> None:
         action="store_true",
         help="only report what would be imported from another program's export",
     )
+    _add_csv_options(command)
+
+
+def _add_csv_options(command: argparse.ArgumentParser) -> None:
+    command.add_argument(
+        "--role",
+        dest="roles",
+        nargs=2,
+        action="append",
+        default=[],
+        metavar=("SPEAKER", "ROLE"),
+        help="for CSV: import a speaker's rows as user, assistant, system or tool, or skip them; '*' is every unknown speaker; "
+        "may be repeated",
+    )
+    command.add_argument(
+        "--date-order",
+        choices=get_args(DateOrder),
+        help="for CSV: the order of day, month and year in dates like 03/04/2026; default: detected, or the file is refused",
+    )
+    command.add_argument(
+        "--time-zone",
+        type=argument_types.parse_time_zone,
+        metavar="ZONE",
+        help="for CSV: the zone of times that name none, such as Europe/Berlin; default: UTC",
+    )
+    command.add_argument(
+        "--encoding",
+        type=argument_types.parse_encoding,
+        metavar="NAME",
+        help="for CSV: the encoding, such as shift-jis; default: UTF-8, UTF-16 or Windows-1252, as detected",
+    )
 
 
 EVENT_TYPES = tuple(kind.__name__ for kind in get_args(Event))
 
 
 EPILOG = """\
-Settings come from the environment, and from .env in the current folder. The commands cluster, key, learn, tenant and user work
-on a running node. Those that use a data folder need its node stopped, unless they are given --url.
+Settings come from the environment, and from .env in the current folder. The commands add, cluster, key, learn, tenant and user
+work on a running node. Those that use a data folder (--data-dir) need its node stopped, unless they are given --url instead.
 """
 
 PACKAGE_DIR = Path(__file__).parents[1]
@@ -222,6 +256,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
     _add_demo_command(commands)
     _add_serve_command(commands)
+    _add_files_command(commands)
     verify = commands.add_parser(
         "verify",
         aliases=["check"],
@@ -230,11 +265,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
         "the result. For each read model, name the first key that differs and its log entry. Nothing is "
         "changed.",
     )
-    verify.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
+    _add_url_or_data_dir(verify)
     _add_diff_command(commands)
     _add_replay_command(commands)
     add_import_export_commands(commands)
@@ -285,12 +316,7 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         type=argument_types.parse_port,
         help="port to listen on, 0 for any free one; default: that of ENGRAM_BIND_ADDR",
     )
-    serve.add_argument(
-        "--data-dir",
-        type=argument_types.parse_folder,
-        metavar="FOLDER",
-        help="folder for all data; default: ENGRAM_DATA_DIR",
-    )
+    _add_data_dir(serve, "folder for all data")
     serve.add_argument(
         "--while-stdin",
         action="store_true",
@@ -307,6 +333,50 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     )
 
 
+def _add_files_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    add = commands.add_parser(
+        "add",
+        help="store files and folders as memory of a user or an agent; can be interrupted and resumed",
+        description="Store files, so that contexts have the passages that fit. A file in a folder is named by its path from "
+        "the folder's parent, as in notes/2026/may.md, and a single file by its base name. Unchanged files are not sent "
+        "again. In folders, hidden files, links, empty files and unknown formats are skipped. What was skipped or failed is "
+        "listed with the cause, and a stored version of it stays. Needs the rights `read` and `write`, and `forget` for "
+        "--prune. It exits with 1 if a file failed, and stops at once if the node is unreachable or refuses the key.",
+    )
+    add.add_argument(
+        "paths",
+        nargs="+",
+        type=argument_types.parse_folder,
+        metavar="PATH",
+        help="a file, or a folder with its subfolders",
+    )
+    owner = add.add_mutually_exclusive_group(required=True)
+    owner.add_argument("--user", dest="user_id", metavar="ID", help="the user who owns the files")
+    owner.add_argument("--agent", dest="agent_id", metavar="ID", help="the agent that has the files for all its users")
+    add.add_argument(
+        "--prune",
+        dest="prunes",
+        action="store_true",
+        help="afterwards erase the stored files that are named after one of the folders, but are no longer in it",
+    )
+    node = add.add_mutually_exclusive_group()
+    node.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR",
+    )
+    node.add_argument(
+        "--data-dir",
+        type=argument_types.parse_folder,
+        metavar="FOLDER",
+        help="use the node of this data folder, such as that of Engram.local; if none runs, one is started meanwhile",
+    )
+    add.add_argument(
+        "--key-file", type=argument_types.parse_path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
+    )
+    add.add_argument("--tenant", metavar="NAME", help="with an operator's key: the tenant to act on")
+
+
 def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     rebuild = commands.add_parser(
         "rebuild",
@@ -320,11 +390,7 @@ def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.Argument
         default="all",
         help="the read models to rebuild; default: all",
     )
-    rebuild.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
+    _add_url_or_data_dir(rebuild)
     clean_ids = commands.add_parser(
         "clean-ids",
         help="remove user ids from the session ids that earlier versions generated, in a stopped node",
@@ -333,6 +399,7 @@ def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.Argument
         "sessions are renamed too, and the read models are rebuilt. In a cluster, stop all nodes and run it "
         "on each.",
     )
+    _add_data_dir(clean_ids)
     clean_ids.add_argument(
         "--yes",
         dest="is_sure",
@@ -348,11 +415,7 @@ def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
         description="Show what changed in a session, or in a namespace of documents, between two log indexes or RFC 3339 "
         "times. On a stopped node, the read models are brought up to date first.",
     )
-    diff.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node; default: use the data folder of a stopped node",
-    )
+    _add_url_or_data_dir(diff)
     _add_session_options(
         diff, "compare this session", "compare the documents of this namespace, such as `users.ann`", is_required=True
     )
@@ -392,9 +455,11 @@ def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
         "print the documents of this namespace",
     )
     replay.add_argument("--tenant", metavar="NAME", help="tenant to show; default: the default tenant")
-    replay.add_argument(
+    source = replay.add_mutually_exclusive_group()
+    source.add_argument(
         "--backup", type=argument_types.parse_path, metavar="FILE", help="replay this backup; default: the data folder"
     )
+    _add_data_dir(source)
     add_decrypt_option(replay)
     replay.add_argument("--json", dest="is_json", action="store_true", help="print one JSON document")
     replay.add_argument(
@@ -422,8 +487,8 @@ def _add_learn_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         "to four users at a time; sessions that opted out are skipped. After Ctrl-C, the same command "
         "continues where it stopped. It retries for a minute if the leader changes or the node restarts. It "
         "exits with 1 if learning is off, after a minute without progress when the model's server is down or "
-        "the budget is spent, and after 30 minutes without progress otherwise. The tokens that it reports are "
-        "all that the tenant used meanwhile.",
+        "the budget is spent, after 10 minutes when the server asks for a pause, and after 30 minutes without "
+        "progress otherwise. The tokens that it reports are all that the tenant used meanwhile.",
     )
     learn.add_argument("--tenant", metavar="NAME", help="with an operator's key: the tenant to act on")
     learn.add_argument("--user", dest="user_id", metavar="ID", help="only the sessions of this user")
@@ -432,11 +497,18 @@ def _add_learn_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         metavar="TIME",
         help="only sessions whose latest message is from this RFC 3339 time or later, including their earlier messages",
     )
-    learn.add_argument(
+    selection = learn.add_mutually_exclusive_group()
+    selection.add_argument(
+        "--skipped",
+        dest="only_skipped",
+        action="store_true",
+        help="only the messages that were skipped because the model failed on them",
+    )
+    selection.add_argument(
         "--again",
         dest="rereads",
         action="store_true",
-        help="also messages that were read with another model or other settings, or were given up; the counts are "
+        help="also messages that were read with another model, prompt or settings; the counts are "
         "too high until the node has checked the model",
     )
     learn.add_argument(
@@ -464,10 +536,9 @@ def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.Argument
         "running node and its whole cluster switch to --embedder. Without --url, a stopped node switches to "
         "the embedder that its settings name.",
     )
-    reembed.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of a running node, which keeps serving; default: use the data folder and settings of a stopped node",
+    _add_url_or_data_dir(
+        reembed,
+        "URL of a running node, which keeps serving; default: use the data folder and settings of a stopped node",
     )
     reembed.add_argument(
         "--embedder",
@@ -584,6 +655,7 @@ def _add_offline_cluster_actions(actions: "argparse._SubParsersAction[argparse.A
         description="Create a new cluster from the last surviving node. Unlike the other cluster commands, it needs that "
         "node's settings, and the node must be stopped.",
     )
+    _add_data_dir(recover)
     recover.add_argument(
         "--others-are-lost",
         action="store_true",
@@ -765,6 +837,7 @@ def _add_log_command(commands: "argparse._SubParsersAction[argparse.ArgumentPars
     show = log.add_subparsers(dest="log_command", required=True, metavar="COMMAND").add_parser(
         "show", help="print events, oldest first"
     )
+    _add_data_dir(show)
     show.add_argument(
         "--from",
         dest="first",

@@ -29,7 +29,7 @@ DOTENV = Path(".env")
 SQLITE_MIN = (3, 37, 0)
 """The first with STRICT tables. Python uses the system's SQLite, which can be older."""
 
-LOCAL_NODE_COMMANDS = frozenset({"cluster", "key", "learn", "tenant"})
+LOCAL_NODE_COMMANDS = frozenset({"add", "cluster", "key", "learn", "tenant"})
 """Commands that send requests to the node in the settings, unless `--url` names another."""
 
 STOP_OR_USE_URL_HINT = "stop the node first, or name it with --url http://HOST:PORT"

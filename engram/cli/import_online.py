@@ -7,42 +7,34 @@ follow a new leader, and can send a part again after an error: lines that were i
 import asyncio
 import os
 import re
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import aiohttp
 import msgspec
 
 from engram.api.handlers.imports import EXPORT_TYPE, Imported
-from engram.api.http.common_schemas import Problem
 from engram.cli.files import MAGIC_BYTES_MAX, STDIO_NAME, is_compressed, read_file_chunks
-from engram.cli.node_client import (
-    CONNECT_TIMEOUT_S,
-    RemoteError,
-    decode_response,
-    describe_connection_error,
-    open_client,
-    unreachable_error,
-)
+from engram.cli.node_client import NodeClient, RawBody, RefusedError, RemoteError, RetryPolicy, open_client
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError
 from engram.import_export.export_format import ExportReader
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
+from engram.import_export.learning_plan import LearningState
 from engram.util.clock import SystemClock
 
 RESPONSE_TIMEOUT_S: Final = 120.0
 """A part takes less than a second; an overloaded node may wait for 30 s."""
 
-RETRIES_MAX: Final = 20
-RETRY_S: Final = 0.25
-RETRY_MAX_S: Final = 2.0
-"""Backoff between attempts to send a part, doubled up to the second value: half a minute in all, several elections."""
+ATTEMPTS_MAX: Final = 20
+"""For each request of an import: the waits between them are half a minute in all, or several elections."""
 
-REDIRECT_STATUS: Final = 307
-RETRYABLE_STATUSES: Final = frozenset({429, 502, 503, 504})
-REDIRECTS_MAX: Final = 5
+_STATE_NAMES: Final[Mapping[LearningState, str]] = {
+    "learning_settings": "the settings of learning (this tenant has its own)",
+    "learning_usage": "the tokens that the source's chat model has spent",
+    "learning_check": "the result of the check of the source's chat model",
+}
 
 
 class ImportPolicy(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,9 +60,9 @@ async def import_into_node(url: str, files: Sequence[str], policy: ImportPolicy,
         RemoteError: The node refuses, or does not answer for too long. The message says which line was reached.
     """
     refused = 0
-    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=RESPONSE_TIMEOUT_S)
-    async with open_client(url, timeout, keep_alive=False) as client:  # else a balancer chooses the same node each time
-        sender = PartSender(client, url, policy, conflict_hint="; --on-conflict skip leaves such lines out")
+    # The error ends with the line to resume at, so it gives no advice on the address.
+    async with open_client(url, RESPONSE_TIMEOUT_S, keep_alive=False, url_option=None, names_path=False) as node:
+        sender = PartSender(node, policy, conflict_hint="; --on-conflict skip leaves such lines out")
         for number, file in enumerate(files):
             refused += await _import_file(sender, file, 2 if number else policy.from_line, progress)
     return 1 if refused else 0
@@ -89,7 +81,8 @@ async def _import_file(sender: "PartSender", file: str, from_line: int, progress
                     results.append(_report_refusals(imported, progress))
                     advance(part.size_bytes)
     except (RemoteError, CorruptionError) as error:
-        raise type(error)(f"{file}: {error}; {_format_resume_hint(_last_imported_line(error, last_line))}") from None
+        error_type = RemoteError if isinstance(error, RemoteError) else CorruptionError
+        raise error_type(f"{file}: {error}; {_format_resume_hint(_last_imported_line(error, last_line))}") from None
     except asyncio.CancelledError:
         progress.report(f"{file}: {_format_resume_hint(last_line)}")
         raise
@@ -129,7 +122,14 @@ def _format_summary(results: Sequence[Imported]) -> str:
     details = "".join(f", {count} {label}" for label, count in others.items() if count)
     refused = sum(each.refused for each in results)
     conflicts = f"; {refused} lines left out for conflicts" if refused else ""
-    return f"{recorded} events are new here, {existing} were here already{details}{conflicts}"
+    not_taken_over = format_not_taken_over({state for each in results for state in each.not_taken_over})
+    return f"{recorded} events are new here, {existing} were here already{details}{conflicts}{not_taken_over}"
+
+
+def format_not_taken_over(states: Collection[LearningState]) -> str:
+    """Return the end of an import's summary that names what was left out of the source's state of learning; empty if nothing was."""
+    names = [name for state, name in _STATE_NAMES.items() if state in states]
+    return f"; not taken over: {', '.join(names)}" if names else ""
 
 
 async def _split_export(file: str, from_line: int) -> AsyncGenerator[_SizedPart]:
@@ -153,12 +153,10 @@ _REFUSED_LINE: Final = re.compile(r"line (\d+): ")
 class PartSender:
     """Sends parts to the leader."""
 
-    def __init__(self, client: aiohttp.ClientSession, url: str, policy: ImportPolicy, *, conflict_hint: str) -> None:
+    def __init__(self, node: NodeClient, policy: ImportPolicy, *, conflict_hint: str) -> None:
         """`conflict_hint` ends the error about a conflict."""
         self._conflict_hint = conflict_hint
-        self._client = client
-        self._url = url
-        self._leader = url
+        self._node = node
         self._policy = policy
 
     async def send(self, part: ExportPart) -> Imported:
@@ -167,54 +165,18 @@ class PartSender:
         Raises:
             RemoteError: It was refused, or not accepted in time.
         """
-        wait_s, problem = RETRY_S, ""
-        for _ in range(RETRIES_MAX):
-            try:
-                status, data = await self._post(part)
-            except aiohttp.ClientConnectorCertificateError as error:  # waiting does not change that
-                raise unreachable_error(self._leader, error) from None
-            except (aiohttp.ClientError, OSError) as error:
-                status, problem = 0, f"no node answers at {self._leader}: {describe_connection_error(error)}"
-            else:
-                if status == 200:  # noqa: PLR2004 - the only status with a result
-                    return decode_response(self._leader, data, Imported)
-                problem = _format_problem(data, self._leader, status, self._conflict_hint)
-            if status and status not in RETRYABLE_STATUSES:
-                raise RemoteError(problem)
-            self._leader = self._url  # the node that was named may know the new leader
-            await asyncio.sleep(wait_s)
-            wait_s = min(RETRY_MAX_S, 2 * wait_s)
-        raise RemoteError(problem)
-
-    async def _post(self, part: ExportPart) -> tuple[int, bytes]:
         query = {
             "on_conflict": self._policy.on_conflict,
             "deletions": self._policy.deletions,
             "first_line": str(part.first_line),
         }
-        data = b""
-        for _ in range(REDIRECTS_MAX):
-            async with self._client.post(
-                f"{self._leader}/import",
-                params=query,
-                data=part.data,
-                headers={"Content-Type": EXPORT_TYPE},
-                allow_redirects=False,
-            ) as response:
-                data = await response.read()
-                if response.status != REDIRECT_STATUS:
-                    return response.status, data
-                self._leader = response.headers.get("Location", "").partition("/import")[0]
-        return 503, data  # nodes redirect to one another: an election is under way
-
-
-def _format_problem(data: bytes, url: str, status: int, conflict_hint: str) -> str:
-    try:
-        problem = msgspec.json.decode(data, type=Problem)
-    except msgspec.MsgspecError:
-        return f"the server at {url} is not an engram node (status {status})"
-    hint = conflict_hint if problem.code.endswith(("_conflict", "_deleted")) else ""
-    return f"{problem.detail} ({problem.code}){hint}"
+        body, retry = RawBody(EXPORT_TYPE, part.data), RetryPolicy(attempts_max=ATTEMPTS_MAX)
+        try:
+            return await self._node.request_json("POST", "/import", Imported, body, query=query, retry=retry)
+        except RefusedError as error:
+            if error.problem_code.endswith(("_conflict", "_deleted")):
+                raise RemoteError(f"{error}{self._conflict_hint}") from None
+            raise
 
 
 def _uncompressed_file_size(file: str) -> int:

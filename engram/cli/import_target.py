@@ -7,18 +7,10 @@ from http import HTTPStatus
 from typing import TypeVar
 from urllib.parse import quote
 
-import aiohttp
 import msgspec
 
-from engram.cli.import_online import RESPONSE_TIMEOUT_S, RETRIES_MAX, RETRY_MAX_S, RETRY_S, RETRYABLE_STATUSES
-from engram.cli.node_client import (
-    CONNECT_TIMEOUT_S,
-    RemoteError,
-    decode_response,
-    error_from_response,
-    open_client,
-    unreachable_error,
-)
+from engram.cli.import_online import ATTEMPTS_MAX, RESPONSE_TIMEOUT_S
+from engram.cli.node_client import NodeClient, RefusedError, RemoteError, RetryPolicy, is_transient, open_client
 from engram.import_export.importers.session_resolver import SessionOwners
 
 ResponseT = TypeVar("ResponseT")
@@ -36,9 +28,8 @@ class _MessageResponse(msgspec.Struct):
 class HttpTargetNode:
     """A `TargetNode` for the thread of the conversion; the requests run on the event loop that created it."""
 
-    def __init__(self, client: aiohttp.ClientSession, url: str) -> None:
-        self._client = client
-        self._url = url
+    def __init__(self, node: NodeClient) -> None:
+        self._node = node
         self._loop = asyncio.get_running_loop()
 
     def get_session_owners(self, session_id: str) -> SessionOwners | None:
@@ -52,31 +43,22 @@ class HttpTargetNode:
         return None if message is None else message.content
 
     def _get_json(self, response_type: type[ResponseT], *segments: str) -> ResponseT | None:
+        """Return None if there is no such thing, or the key may not see it. A conflict then stops the import."""
         if not {".", ".."}.isdisjoint(segments):  # a URL cannot have these
             return None
-        path = "/".join(quote(segment, safe="") for segment in segments)
-        data = asyncio.run_coroutine_threadsafe(self._get_with_retry(f"{self._url}/{path}"), self._loop).result()
-        return None if data is None else decode_response(self._url, data, response_type)
+        path = "".join(f"/{quote(segment, safe='')}" for segment in segments)
+        retry = RetryPolicy(is_retryable=_is_node_failure, attempts_max=ATTEMPTS_MAX)
+        request = self._node.request_json("GET", path, response_type, retry=retry)
+        try:
+            return asyncio.run_coroutine_threadsafe(request, self._loop).result()
+        except RefusedError as error:
+            if _is_node_failure(error):
+                raise
+            return None
 
-    async def _get_with_retry(self, url: str) -> bytes | None:
-        """Return the body; None if there is no such thing, or the key may not see it. A conflict then stops the import."""
-        failure = RemoteError("the import was stopped")
-        for attempt in range(RETRIES_MAX):
-            if self._client.closed:
-                break
-            try:
-                async with self._client.get(url) as response:
-                    data = await response.read()
-            except aiohttp.ClientConnectorCertificateError as error:  # waiting does not change that
-                raise unreachable_error(self._url, error) from None
-            except (aiohttp.ClientError, OSError) as error:
-                failure = unreachable_error(self._url, error)
-            else:
-                if response.status not in RETRYABLE_STATUSES and response.status < HTTPStatus.INTERNAL_SERVER_ERROR:
-                    return data if response.ok else None
-                failure = error_from_response(self._url, response.status, data)
-            await asyncio.sleep(min(RETRY_MAX_S, RETRY_S * 2**attempt))
-        raise failure
+
+def _is_node_failure(error: RemoteError) -> bool:
+    return is_transient(error) or (isinstance(error, RefusedError) and error.status >= HTTPStatus.INTERNAL_SERVER_ERROR)
 
 
 @asynccontextmanager
@@ -85,7 +67,5 @@ async def open_target_node(url: str | None) -> AsyncIterator[HttpTargetNode | No
     if url is None:
         yield None
         return
-    async with open_client(
-        url, aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=RESPONSE_TIMEOUT_S)
-    ) as client:
-        yield HttpTargetNode(client, url)
+    async with open_client(url, RESPONSE_TIMEOUT_S, names_path=False) as node:
+        yield HttpTargetNode(node)

@@ -1,49 +1,34 @@
 """The requests of `engram learn` to a running node, with retries during a restart or a change of leader."""
 
-import asyncio
-from collections.abc import AsyncIterator, Mapping
-from typing import Final, TypeVar
+from collections.abc import AsyncIterator
+from typing import Final
 from urllib.parse import quote
 
-import aiohttp
-
-from engram.api.http.common_schemas import Problem
 from engram.api.schemas.learning import LearningProgress, LearningStatus
 from engram.api.schemas.resources import SessionList, SessionView
-from engram.cli.import_online import RETRY_MAX_S, RETRY_S, RETRYABLE_STATUSES
-from engram.cli.node_client import RemoteError, decode_response, error_from_response, unreachable_error
-from engram.util.clock import SystemClock
+from engram.cli.node_client import NodeClient, RefusedError, RetryPolicy, is_transient
 
 PAGE_SIZE: Final = 200
 
 _LATEST: Final = {"consistency": "linearizable"}
 """A follower's own state may lack the newest sessions and tokens."""
 
-ResponseT = TypeVar("ResponseT")
-
-
-class _RefusedError(RemoteError):
-    """A node refused a request with `problem_code`."""
-
-    def __init__(self, text: str, problem_code: str) -> None:
-        super().__init__(text)
-        self.problem_code = problem_code
-
 
 class LearningClient:
     """Sends requests to one node, and follows its redirects. All methods raise RemoteError if it refuses or stays unreachable."""
 
-    def __init__(self, client: aiohttp.ClientSession, url: str, *, retry_s: float) -> None:
-        """`retry_s`: for how long a request is retried after its first failure."""
-        self._client = client
-        self._url = url
-        self._clock = SystemClock()
-        self._retry_s = retry_s
-        self._has_answered = False
+    def __init__(self, node: NodeClient, *, retry_s: float, rereads: bool, only_skipped: bool) -> None:
+        """`retry_s`: for how long a request is retried after its first failure. The flags select the messages to read."""
+        self._selection = {name: "true" for name, is_set in (("again", rereads), ("skipped", only_skipped)) if is_set}
+        self._node = node
+        # A node that has never answered is more likely a wrong address than a restart.
+        self._retry = RetryPolicy(
+            is_retryable=lambda error: node.has_answered and is_transient(error), duration_s=retry_s
+        )
 
     async def fetch_status(self) -> LearningStatus:
         """Return the state of learning for the tenant."""
-        return await self._request("GET", "/learning", _LATEST, LearningStatus)
+        return await self._node.request_json("GET", "/learning", LearningStatus, query=_LATEST, retry=self._retry)
 
     async def iter_sessions(self, user_id: str | None, *, with_preview: bool) -> AsyncIterator[SessionView]:
         """Yield the sessions of a user, or of all, oldest first."""
@@ -51,50 +36,30 @@ class LearningClient:
         if user_id is not None:
             query["user_id"] = user_id
         while True:
-            page = await self._request("GET", "/sessions", query, SessionList)
+            page = await self._node.request_json("GET", "/sessions", SessionList, query=query, retry=self._retry)
             for session in page.sessions:
                 yield session
             if page.next_cursor is None:
                 return
             query["cursor"] = page.next_cursor
 
-    async def learn(self, session_id: str, *, wait_s: int, rereads: bool, after: int) -> LearningProgress | None:
+    async def learn(
+        self, session_id: str, *, wait_s: int, after: int, until: int | None = None
+    ) -> LearningProgress | None:
         """Have a session read for `wait_s`, or with 0 only counted; None if it was deleted or has opted out.
 
-        The result has the notes recorded after the log index `after`.
+        The result has the notes recorded after the log index `after`. `until` is that of an earlier result.
         """
-        query = {"wait": str(wait_s), "again": str(rereads).lower(), "after": str(after)}
+        query = {"wait": str(wait_s), "after": str(after), **self._selection}
+        if until is not None:
+            query["until"] = str(until)
+        path = f"/sessions/{quote(session_id, safe='')}/learn"
         try:
-            return await self._request("POST", f"/sessions/{quote(session_id, safe='')}/learn", query, LearningProgress)
-        except _RefusedError as error:
+            return await self._node.request_json("POST", path, LearningProgress, query=query, retry=self._retry)
+        except RefusedError as error:
             if error.problem_code == "session_not_found":
                 return None
             # A tenant that has turned learning off gets the same code as a session that has opted out.
             if error.problem_code == "learning_off" and (await self.fetch_status()).enabled:
                 return None
             raise
-
-    async def _request(
-        self, method: str, path: str, query: Mapping[str, str], response_type: type[ResponseT]
-    ) -> ResponseT:
-        backoff_s, deadline_s = RETRY_S, None
-        while True:
-            try:
-                async with self._client.request(method, self._url + path, params=query) as response:
-                    data = await response.read()
-            except (aiohttp.ClientError, OSError) as error:
-                failure = unreachable_error(self._url, error)
-                if not self._has_answered:  # more likely a wrong address than a restart
-                    raise failure from None
-            else:
-                self._has_answered = True
-                if response.ok:
-                    return decode_response(self._url, data, response_type)
-                failure = error_from_response(self._url, response.status, data)
-                if response.status not in RETRYABLE_STATUSES:
-                    raise _RefusedError(str(failure), decode_response(self._url, data, Problem).code)
-            deadline_s = deadline_s or self._clock.monotonic_s() + self._retry_s
-            if self._clock.monotonic_s() >= deadline_s:
-                raise failure
-            await asyncio.sleep(backoff_s)
-            backoff_s = min(RETRY_MAX_S, 2 * backoff_s)

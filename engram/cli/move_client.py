@@ -1,32 +1,17 @@
 """The requests of `engram user move` to one of its two clusters."""
 
-from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing, asynccontextmanager
 from http import HTTPStatus
 from typing import Final, NamedTuple
 from urllib.parse import quote, urlencode
 
-import aiohttp
-from yarl import URL
-
-from engram.api.http.common_schemas import Problem
 from engram.api.schemas.users import UserGone
 from engram.cli.import_online import RESPONSE_TIMEOUT_S, ImportPolicy, PartSender
-from engram.cli.node_client import (
-    CONNECT_TIMEOUT_S,
-    RemoteError,
-    decode_response,
-    error_from_response,
-    format_address_hint,
-    open_client,
-    stream_get,
-    unreachable_error,
-)
-from engram.import_export.export_format import ExportEntry, ExportReader
+from engram.cli.node_client import READ_TIMEOUT_S, NodeClient, RefusedError, RemoteError, open_client
+from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader
 from engram.import_export.export_splitting import ExportPart
 from engram.import_export.inventory import Inventory
-
-_TIMEOUT: Final = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=RESPONSE_TIMEOUT_S)
 
 _IMPORT_POLICY: Final = ImportPolicy(on_conflict="stop", deletions="undo", from_line=2)
 """Without `undo`, nothing arrives of a user who has left this cluster before."""
@@ -37,10 +22,15 @@ _CONFLICT_HINT: Final = "; the user stays in the source: delete one of the two, 
 class UserSnapshot(NamedTuple):
     """What a cluster has of a user."""
 
-    cluster_id: str
+    head: ExportHeader
     log_index: int
     """It includes every write up to here."""
     inventory: Inventory
+
+    @property
+    def cluster_id(self) -> str:
+        """The id of the cluster, or of the store of a standalone node."""
+        return self.head.cluster_id or self.head.store_id
 
 
 class MoveClient:
@@ -53,12 +43,12 @@ class MoveClient:
 
     async def stream_export(self, **query: str) -> AsyncGenerator[bytes]:
         """Yield the bytes of an export."""
-        try:
-            async with stream_get(self.url, f"/export?{urlencode(query)}", self._headers) as chunks:
-                async for data in chunks:
-                    yield data
-        except RemoteError as error:
-            raise self._name_side(error) from None
+        async with (
+            self._connect(READ_TIMEOUT_S, names_path=True) as node,
+            node.stream(f"/export?{urlencode(query)}") as chunks,
+        ):
+            async for data in chunks:
+                yield data
 
     async def read_entries(self, reader: ExportReader, **query: str) -> AsyncGenerator[ExportEntry]:
         """Yield the entries of an export, which `reader` checks."""
@@ -76,36 +66,37 @@ class MoveClient:
                 inventory.add_entry(entry.events)
         assert reader.head is not None
         assert reader.end is not None
-        return UserSnapshot(reader.head.cluster_id or reader.head.store_id, reader.end.index, inventory)
+        return UserSnapshot(reader.head, reader.end.index, inventory)
 
     async def import_part(self, part: ExportPart) -> None:
         """Import a part of an export; what is there already is skipped."""
-        try:
-            async with open_client(self.url, _TIMEOUT, keep_alive=False, headers=self._headers) as client:
-                await PartSender(client, self.url, _IMPORT_POLICY, conflict_hint=_CONFLICT_HINT).send(part)
-        except RemoteError as error:
-            raise self._name_side(error) from None
+        async with self._connect(RESPONSE_TIMEOUT_S) as node:
+            await PartSender(node, _IMPORT_POLICY, conflict_hint=_CONFLICT_HINT).send(part)
 
     async def forget_user(self, user_id: str, *, if_unchanged_since: int) -> UserGone | None:
         """Forget a user, and return what was deleted; None: the user has changed after that log index."""
         segment = quote(user_id, safe="").replace(".", "%2E")  # the ids `.` and `..` would change the path
-        url = URL(f"{URL(self.url)}/users/{segment}?if_unchanged_since={if_unchanged_since}", encoded=True)
-        try:
-            async with open_client(self.url, _TIMEOUT, headers=self._headers) as client, client.delete(url) as response:
-                data = await response.read()
-        except (aiohttp.ClientError, OSError) as error:
-            raise self._name_side(unreachable_error(self.url, error)) from None
-        if response.ok:
-            return decode_response(self.url, data, UserGone)
-        if response.status == HTTPStatus.PRECONDITION_FAILED:
-            return None
-        if (
-            response.status == HTTPStatus.BAD_REQUEST
-            and decode_response(self.url, data, Problem).code == "unknown_parameter"
-        ):
-            raise self._name_side(RemoteError("it runs a version that cannot delete a user on a condition: upgrade it"))
-        raise self._name_side(error_from_response(self.url, response.status, data, has_own_headers=True))
+        query = {"if_unchanged_since": str(if_unchanged_since)}
+        async with self._connect(RESPONSE_TIMEOUT_S) as node:
+            try:
+                return await node.request_json("DELETE", f"/users/{segment}", UserGone, query=query)
+            except RefusedError as error:
+                if error.status == HTTPStatus.PRECONDITION_FAILED:
+                    return None
+                if error.problem_code == "unknown_parameter":
+                    raise RemoteError(
+                        "it runs a version that cannot delete a user on a condition: upgrade it"
+                    ) from None
+                raise
 
-    def _name_side(self, error: RemoteError) -> RemoteError:
-        own_hint = format_address_hint("--from" if self._side == "source" else "--to")
-        return RemoteError(f"the {self._side}: {str(error).replace(format_address_hint('--url'), own_hint)}")
+    @asynccontextmanager
+    async def _connect(self, timeout_s: float, *, names_path: bool = False) -> AsyncIterator[NodeClient]:
+        """Open a client for this side, and put the side's name before its errors."""
+        option = "--from" if self._side == "source" else "--to"
+        try:
+            async with open_client(
+                self.url, timeout_s, keep_alive=False, headers=self._headers, url_option=option, names_path=names_path
+            ) as node:
+                yield node
+        except RemoteError as error:
+            raise RemoteError(f"the {self._side}: {error}") from None

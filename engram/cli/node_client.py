@@ -1,19 +1,24 @@
-"""HTTP requests from commands to a running node, and their errors."""
+"""The HTTP client of all commands: requests to a running node, redirects to its leader, retries, and errors in plain words."""
 
 import asyncio
 import os
 import ssl
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager
 from contextvars import ContextVar
-from typing import TypeVar
+from dataclasses import dataclass
+from http import HTTPStatus
+from math import inf
+from typing import NamedTuple, TypeVar
+from urllib.parse import urljoin
 
 import aiohttp
 import msgspec
+from yarl import URL
 
 from engram.api.auth.authenticator import KEY_HEADER, TENANT_HEADER
 from engram.api.http.common_schemas import Problem
-from engram.errors import ConfigError, EngramError
+from engram.errors import ConfigError, EngramError, NoLeaderError
 
 CONNECT_TIMEOUT_S = 5.0
 CA_FILE_VARIABLE = "ENGRAM_CA_FILE"
@@ -22,6 +27,18 @@ TLS_SHUTDOWN_S = 0.25
 
 READ_TIMEOUT_S = 60.0
 """Timeout for the next bytes of a response."""
+
+RETRY_S = 0.25
+RETRY_MAX_S = 2.0
+"""The wait before a retry doubles from the first value up to the second."""
+
+REDIRECTS_MAX = 5
+"""More redirects are a loop: an election is under way."""
+
+_REDIRECT_STATUSES = frozenset({307, 308})
+"""Those that keep the method and the body. A follower sends 307; a proxy may send 308."""
+
+_TRANSIENT_STATUSES = frozenset({429, 502, 503, 504})
 
 # OpenSSL's X509_V_ERR_* codes, from x509_vfy.h; the ssl module has no names for them.
 _NAME_MISMATCH_CODES = frozenset({62, 64})
@@ -38,6 +55,68 @@ class RemoteError(EngramError):
     """A node rejected a request, or is unreachable."""
 
 
+class UnreachableError(RemoteError):
+    """There was no response. Unless `was_connected` is false, the node may have carried out the request."""
+
+    def __init__(self, text: str, *, was_connected: bool) -> None:
+        super().__init__(text)
+        self.was_connected = was_connected
+
+
+class RefusedError(RemoteError):
+    """The response has an error status. `problem_code` and `detail` are empty if it is not from an engram node."""
+
+    def __init__(self, text: str, status: int, problem_code: str = "", detail: str = "") -> None:
+        super().__init__(text)
+        self.status = status
+        self.problem_code = problem_code
+        self.detail = detail
+
+
+def is_transient(error: RemoteError) -> bool:
+    """Return whether a restart, an election or overload can be the cause of `error`."""
+    return isinstance(error, UnreachableError) or (
+        isinstance(error, RefusedError) and error.status in _TRANSIENT_STATUSES
+    )
+
+
+def has_problem_code(error: RemoteError, code: str) -> bool:
+    """Return whether `error` is a node's refusal with this code."""
+    return isinstance(error, RefusedError) and error.problem_code == code
+
+
+@dataclass(frozen=True, kw_only=True)
+class RetryPolicy:
+    """Which failures are retried, and for how long. The limit that is reached first ends the retries."""
+
+    is_retryable: Callable[[RemoteError], bool] = is_transient
+    duration_s: float = inf
+    """Counted from the first failure."""
+    attempts_max: float = inf
+    on_retry: Callable[[RemoteError, int], None] | None = None
+    """Called before each retry, with the error and the number of failures so far."""
+
+    async def run(self, attempt: Callable[[], Awaitable[ResponseT]]) -> ResponseT:
+        """Return the result of the first `attempt` that succeeds; raise the error of the last one if none does."""
+        loop = asyncio.get_running_loop()
+        failures, deadline_s, wait_s = 0, inf, RETRY_S
+        while True:
+            try:
+                return await attempt()
+            except RemoteError as error:
+                failures += 1
+                deadline_s = min(deadline_s, loop.time() + self.duration_s)
+                if not self.is_retryable(error) or failures >= self.attempts_max or loop.time() >= deadline_s:
+                    raise
+                if self.on_retry is not None:
+                    self.on_retry(error, failures)
+            await asyncio.sleep(min(wait_s, deadline_s - loop.time()))
+            wait_s = min(RETRY_MAX_S, 2 * wait_s)
+
+
+NO_RETRY = RetryPolicy(attempts_max=1)
+
+
 def set_credentials(key: str | None, tenant: str | None) -> None:
     """Send a key, and name a tenant, with every request of this command.
 
@@ -52,30 +131,181 @@ def current_api_key() -> str | None:
     return _headers.get().get(KEY_HEADER)
 
 
+class RawBody(NamedTuple):
+    """A request body that is not JSON."""
+
+    content_type: str
+    data: bytes
+
+
+class NodeClient:
+    """Sends requests to one node, and follows its redirects. Later writes go straight to the leader, until one of them fails.
+
+    A `path` is sent as it is, so ids in it must be percent-encoded. All methods raise RemoteError.
+    """
+
+    def __init__(
+        self, session: aiohttp.ClientSession, url: str, *, url_option: str | None, names_path: bool, has_own_key: bool
+    ) -> None:
+        self.url = url
+        self.leader_url = url
+        """Where the last write was sent."""
+        self.has_answered = False
+        self._session = session
+        self._url_option = url_option
+        self._names_path = names_path
+        self._has_own_key = has_own_key
+
+    def at(self, url: str) -> "NodeClient":
+        """Return a client for another node of the cluster, with the same connections and key."""
+        return NodeClient(
+            self._session, url, url_option=self._url_option, names_path=self._names_path, has_own_key=self._has_own_key
+        )
+
+    async def request_json(
+        self,
+        method: str,
+        path: str,
+        response_type: type[ResponseT],
+        body: object = None,
+        *,
+        query: Mapping[str, str] | None = None,
+        retry: RetryPolicy = NO_RETRY,
+    ) -> ResponseT:
+        """Like `request_bytes`, but decode the response with `decode_response`."""
+        data = await self.request_bytes(method, path, body, query=query, retry=retry)
+        return decode_response(self._format_target(self.url, path), data, response_type)
+
+    async def request_bytes(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        query: Mapping[str, str] | None = None,
+        retry: RetryPolicy = NO_RETRY,
+    ) -> bytes:
+        """Send a request, and return the body of its successful response. `body` is sent as JSON, unless it is a `RawBody`."""
+        if body is not None and not isinstance(body, RawBody):
+            body = RawBody("application/json", msgspec.json.encode(body))
+        return await retry.run(lambda: self._follow_redirects(method, path, query or {}, body))
+
+    @asynccontextmanager
+    async def stream(self, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
+        """GET a path, which may have a query, and stream the response. It is never retried."""
+        try:
+            async with self._session.get(self.url + path) as response:
+                if not response.ok:
+                    raise self._refusal(self.url, response.status, await response.read())
+                async with aclosing(_iter_response_chunks(response, self.url)) as parts:
+                    yield parts
+        except (aiohttp.ClientError, OSError) as error:
+            raise self._connection_failure(self.url, path, error) from None
+
+    async def _follow_redirects(self, method: str, path: str, query: Mapping[str, str], body: RawBody | None) -> bytes:
+        is_write = method != "GET"
+        url = self.leader_url if is_write else self.url
+        try:
+            for _ in range(REDIRECTS_MAX):
+                if is_write:
+                    self.leader_url = url
+                status, data, location = await self._send_once(url, method, path, query, body)
+                if status < HTTPStatus.MULTIPLE_CHOICES:
+                    return data
+                if status not in _REDIRECT_STATUSES or not location:
+                    raise self._refusal(self._format_target(url, path), status, data)
+                url = _parse_node_url(urljoin(url, location), path)
+            text = f"{self.url} and other nodes redirect to one another: there is no leader yet, try again"
+            raise RefusedError(text, HTTPStatus.SERVICE_UNAVAILABLE, NoLeaderError.code)
+        except RemoteError as error:
+            if is_transient(error):
+                self.leader_url = self.url  # the node that was named may know the new leader
+            raise
+
+    async def _send_once(
+        self, url: str, method: str, path: str, query: Mapping[str, str], body: RawBody | None
+    ) -> tuple[int, bytes, str]:
+        """Return the status, the body and the `Location` of the response."""
+        if self._session.closed:  # another thread still asks after Ctrl-C
+            raise RemoteError("the command was stopped")
+        try:
+            async with self._session.request(
+                method,
+                URL(f"{URL(url)}{path}", encoded=True).with_query(query),
+                data=body and body.data,
+                headers=body and {"Content-Type": body.content_type},
+                allow_redirects=False,
+            ) as response:
+                self.has_answered = True
+                return response.status, await response.read(), response.headers.get("Location", "")
+        except (aiohttp.ClientError, OSError, ValueError) as error:
+            raise self._connection_failure(url, path, error) from None
+
+    def _format_target(self, url: str, path: str) -> str:
+        return url + path if self._names_path else url
+
+    def _connection_failure(self, url: str, path: str, error: Exception) -> RemoteError:
+        text = f"no node answers at {self._format_target(url, path)}: {_describe_connection_error(error)}"
+        if isinstance(error, aiohttp.ClientConnectorCertificateError):  # waiting does not change that
+            return RemoteError(text)
+        if not isinstance(error, aiohttp.ClientConnectorError):
+            return UnreachableError(text, was_connected=True)
+        if self._url_option and isinstance(error.os_error, ConnectionRefusedError):
+            text += f"; start the node, or name another with {self._url_option}"
+        return UnreachableError(text, was_connected=False)
+
+    def _refusal(self, url: str, status: int, data: bytes) -> RefusedError:
+        try:
+            problem = msgspec.json.decode(data, type=Problem)
+        except msgspec.MsgspecError:
+            return RefusedError(f"the server at {url} is not an engram node (status {status})", status)
+        text = problem.detail
+        if problem.code == "unauthenticated" and current_api_key() is None and not self._has_own_key:
+            # The node's own text is about headers.
+            text = "this node requires a key: set ENGRAM_KEY, or name a file with --key-file"
+        return RefusedError(f"{text} ({problem.code})", status, problem.code, problem.detail)
+
+
 @asynccontextmanager
 async def open_client(
     url: str,
-    client_timeout: aiohttp.ClientTimeout,
+    timeout_s: float = READ_TIMEOUT_S,
     *,
     keep_alive: bool = True,
     headers: Mapping[str, str] | None = None,
-) -> AsyncIterator[aiohttp.ClientSession]:
-    """Open an HTTP client for the node at `url`, with `headers`, else with the key of this command. `keep_alive`: connections are reused.
+    url_option: str | None = "--url",
+    names_path: bool = True,
+) -> AsyncIterator[NodeClient]:
+    """Open a client for the node at `url`. Over TLS it trusts the authorities in ENGRAM_CA_FILE, else those of this machine.
 
-    Over TLS it trusts the authorities in ENGRAM_CA_FILE, else those of this machine.
+    Args:
+        url: The node's address, without a trailing slash.
+        timeout_s: How long to wait for the next bytes of a response.
+        keep_alive: Whether connections are reused. If so, a load balancer chooses the same node each time.
+        headers: Sent with every request; None: the key and the tenant of this command.
+        url_option: The option that an error recommends when nothing listens at `url`; None: it gives no advice.
+        names_path: Whether errors name the request's path after the address.
 
     Raises:
         ConfigError: That file has no certificates.
     """
-    headers = _headers.get() if headers is None else headers
-    has_tls = url.startswith("https:")
+    has_tls, has_own_key = url.startswith("https:"), headers is not None
     connector = aiohttp.TCPConnector(ssl=_build_ssl_context() if has_tls else True, force_close=not keep_alive)
+    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=timeout_s)
     try:
-        async with aiohttp.ClientSession(timeout=client_timeout, connector=connector, headers=headers) as client:
-            yield client
+        async with aiohttp.ClientSession(
+            timeout=timeout, connector=connector, headers=headers if has_own_key else _headers.get()
+        ) as session:
+            yield NodeClient(session, url, url_option=url_option, names_path=names_path, has_own_key=has_own_key)
     finally:
         if has_tls:  # aiohttp does not wait for the TLS shutdown, and a loop that ends before it fails
             await asyncio.sleep(TLS_SHUTDOWN_S)
+
+
+def _parse_node_url(location: str, path: str) -> str:
+    """Return the address of the node that a redirect of `path` names: what stands before that path, else only scheme and host."""
+    target = location.partition("?")[0]
+    return target.removesuffix(path) if target.endswith(path) else urljoin(target, "/").rstrip("/")
 
 
 def _build_ssl_context() -> ssl.SSLContext | bool:
@@ -90,46 +320,7 @@ def _build_ssl_context() -> ssl.SSLContext | bool:
         ) from None
 
 
-@asynccontextmanager
-async def stream_get(
-    url: str, path: str, headers: Mapping[str, str] | None = None
-) -> AsyncIterator[AsyncGenerator[bytes]]:
-    """GET a path of the node at `url`, and stream the response.
-
-    Raises:
-        RemoteError: It does not answer, refuses, or breaks off.
-    """
-    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=READ_TIMEOUT_S)
-    try:
-        async with open_client(url, timeout, headers=headers) as client, client.get(url + path) as response:
-            if not response.ok:
-                raise error_from_response(
-                    url, response.status, await response.read(), has_own_headers=headers is not None
-                )
-            async with aclosing(_iter_response_chunks(response, url)) as parts:
-                yield parts
-    except (aiohttp.ClientError, OSError) as error:
-        raise unreachable_error(url + path, error) from None
-
-
-def unreachable_error(url: str, error: Exception) -> RemoteError:
-    """Return the error for a request to `url` that got no response, with the reason in plain words."""
-    return RemoteError(f"no node answers at {url}: {describe_connection_error(error)}{connection_hint(error)}")
-
-
-def connection_hint(error: Exception) -> str:
-    """Return the advice for an address where nothing listens, as the end of a sentence."""
-    is_refused = isinstance(error, aiohttp.ClientConnectorError) and isinstance(error.os_error, ConnectionRefusedError)
-    return format_address_hint("--url") if is_refused else ""
-
-
-def format_address_hint(option: str) -> str:
-    """Return that advice for a command that takes the address in `option`."""
-    return f"; start the node, or name another with {option}"
-
-
-def describe_connection_error(error: Exception) -> str:
-    """Return why a connection failed."""
+def _describe_connection_error(error: Exception) -> str:
     match error:
         case TimeoutError():
             return "it takes too long"
@@ -161,18 +352,6 @@ def _describe_certificate_error(error: Exception, host: str) -> str:
     return f"its certificate is not one that this machine trusts; {CA_FILE_VARIABLE} can name the file of its authority ({message})"
 
 
-def error_from_response(url: str, status: int, data: bytes, *, has_own_headers: bool = False) -> RemoteError:
-    """Return the error for a response with an error status. `has_own_headers`: the request did not have the key of this command."""
-    try:
-        problem = msgspec.json.decode(data, type=Problem)
-    except msgspec.MsgspecError:
-        return RemoteError(f"the server at {url} is not an engram node (status {status})")
-    if problem.code == "unauthenticated" and current_api_key() is None and not has_own_headers:
-        # The node's own text is about headers.
-        return RemoteError(f"this node requires a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
-    return RemoteError(f"{problem.detail} ({problem.code})")
-
-
 def decode_response(url: str, data: bytes, response_type: type[ResponseT]) -> ResponseT:
     """Decode a response of the node at `url` as one of the API's types.
 
@@ -185,24 +364,9 @@ def decode_response(url: str, data: bytes, response_type: type[ResponseT]) -> Re
         raise RemoteError(f"the server at {url} is not an engram node") from None
 
 
-async def request_json(
-    client: aiohttp.ClientSession, method: str, url: str, path: str, response_type: type[ResponseT], body: object = None
-) -> ResponseT:
-    """Send a request to the node at `url`, and decode the response with `decode_response`.
-
-    Raises:
-        RemoteError: The server rejects the request, or is not an engram node.
-    """
-    async with client.request(method, url + path, json=body) as response:
-        data = await response.read()
-        if not response.ok:
-            raise error_from_response(url, response.status, data)
-    return decode_response(url, data, response_type)
-
-
 async def _iter_response_chunks(response: aiohttp.ClientResponse, url: str) -> AsyncGenerator[bytes]:
     try:
         async for part in response.content.iter_any():
             yield part
     except (aiohttp.ClientError, TimeoutError) as error:
-        raise RemoteError(f"the answer of {url} broke off: {describe_connection_error(error)}") from None
+        raise RemoteError(f"the answer of {url} broke off: {_describe_connection_error(error)}") from None

@@ -54,7 +54,9 @@ async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLo
         CorruptionError: It is damaged; never when `read_only`.
     """
     if not await asyncio.to_thread(config.log_path.exists):
-        raise ConfigError(f"there is no log at {config.log_path}; ENGRAM_DATA_DIR and RAFT_DB_PATH set its location")
+        raise ConfigError(
+            f"there is no log at {config.log_path}; --data-dir, ENGRAM_DATA_DIR and RAFT_DB_PATH set its location"
+        )
     log = await open_log_of(config, read_only=read_only)
     try:
         yield log

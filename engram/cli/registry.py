@@ -30,7 +30,7 @@ def exit_code(error: EngramError) -> int:
 
 def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli import parent_watch
-    from engram.node import server
+    from engram.node import server, settings_file
 
     if arguments.idle_exit is not None and config.node_id is not None:
         raise ConfigError(
@@ -38,15 +38,18 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
         )
 
     async def serve() -> int:
-        if arguments.while_stdin:
-            parent_watch.stop_when_stdin_closes()
+        stdin_closed = parent_watch.stop_when_stdin_closes() if arguments.while_stdin else None
         try:
             await server.serve(config, _print_serving_address, arguments.idle_exit)
         except FatalError as error:
+            if "is locked" in str(error):
+                settings_file.check_running_node_settings(config)
             if config.log_format == "pretty":
                 raise
             _log.critical("%s", error, extra={"code": error.code})  # as JSON, like all lines of this node's log
             return exit_code(error)
+        if stdin_closed is not None and stdin_closed.is_set():
+            await parent_watch.remove_temporary_folder(config.data_dir)
         return EXIT_OK
 
     return serve()
@@ -61,6 +64,12 @@ def _run_demo(_: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.demo import command
 
     return command.run(convert_to_options(arguments, command.DemoOptions), sys.stdout, ProgressReporter())
+
+
+def _run_add(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
+    from engram.cli.commands import add
+
+    return add.run(config, convert_to_options(arguments, add.AddOptions), sys.stdout, ProgressReporter())
 
 
 def _run_backup(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
@@ -189,6 +198,7 @@ def _run_restore(config: Config, arguments: argparse.Namespace) -> CommandCorout
 
 COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], CommandCoroutine]] = {
     "serve": _run_serve,
+    "add": _run_add,
     "backup": _run_backup,
     "check": _run_verify,
     "clean-ids": _run_clean_ids,

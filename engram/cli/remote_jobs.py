@@ -4,10 +4,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
-import aiohttp
-
 from engram.api.handlers.admin import FindingView, JobView, MoveView
-from engram.cli.node_client import CONNECT_TIMEOUT_S, RemoteError, open_client, request_json, unreachable_error
+from engram.cli.node_client import RemoteError, open_client
 from engram.cli.progress import ProgressReporter
 from engram.projections.maintenance.comparison import StoreDifference
 
@@ -48,15 +46,9 @@ async def rebuild_running_node(url: str, target: str, progress: ProgressReporter
 
 
 async def _run_remote_job(url: str, path: str, body: object, progress: ProgressReporter) -> JobView:
-    timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)
-    try:
-        async with open_client(url, timeout) as client:
-            job = await request_json(client, "POST", url, path, JobView, body)
-            job = await watch_job(
-                job, lambda: request_json(client, "GET", url, path, JobView), lambda job: job.step, progress
-            )
-    except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise unreachable_error(url + path, error) from None
+    async with open_client(url, RESPONSE_TIMEOUT_S) as node:
+        job = await node.request_json("POST", path, JobView, body)
+        job = await watch_job(job, lambda: node.request_json("GET", path, JobView), lambda job: job.step, progress)
     for note in job.notes:
         progress.report(note)
     if job.state != "done":

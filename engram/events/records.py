@@ -15,6 +15,15 @@ NOTES_COLLECTION: Final = "notes"
 LEARNED_COLLECTION: Final = "learned"
 """One record for each message that a model has read, derived from that message."""
 
+FILES_COLLECTION: Final = "files"
+"""One record for each file of a user or an agent, under its name."""
+
+FILE_PARTS_COLLECTION: Final = "file_parts"
+"""The texts of those files."""
+
+IMPORTED_VERSION: Final = "imported"
+"""The `version` in such a record if the message was not read but imported: a model reads it only on request."""
+
 
 def record_name(collection: str, key: str) -> str:
     """Return the name that the log has for a record after its deletion: a hash, since the key may contain private text."""
@@ -46,6 +55,8 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     reach: SessionRestriction | None = None
     changed_at_ms: int | None = None
     """Set if the put only moves `expires_at_ms`: when the value, which it repeats, was last changed."""
+    other_message_ids: tuple[str, ...] = ()
+    """Further messages of the session that it was derived from, and is forgotten with: the same in all versions of a record."""
 
     @cached_property
     def name(self) -> str:

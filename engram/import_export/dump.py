@@ -16,6 +16,7 @@ from engram.errors import NotReadyError, OverloadedError
 from engram.events import Event, UserForgotten
 from engram.import_export.backup_format import BackupHeader, BackupWriter
 from engram.import_export.export_format import ExportHeader, ExportWriter
+from engram.import_export.learning_plan import is_state_reset
 from engram.import_export.user_export import UserFilteredLog
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, has_events
 from engram.projections.primary.event_effects import find_entries_without_effect
@@ -167,6 +168,7 @@ def _select_entries(rows: Sequence[LogEntry], tenant: str, session_id: str | Non
         if first.tenant == tenant
         and session_id in {None, first.session_id}
         and (first.session_id or isinstance(first, UserForgotten))
+        and not is_state_reset(first)
     ]
 
 

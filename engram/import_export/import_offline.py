@@ -1,16 +1,19 @@
 """An import into a new log: makes its rows from the events of an export.
 
 Every entry keeps its index. So references to indexes stay valid (vectors refer to the index of their message), and every read model
-gets the same digest. Where the source had an entry without events, there is one here too.
+gets the same digest. Where the source had an entry without events, there is one here too. If the source had a chat model, one more
+entry ends its learning, so that no model reads the imported messages unasked.
 """
 
 from collections.abc import Iterator, Sequence
 
 from engram.errors import CorruptionError, InvalidError
-from engram.events import encode
+from engram.events import RecordPut, encode
 from engram.import_export.export_format import ExportHeader, ExportReader, ExportTrailer
 from engram.import_export.import_plan import TimestampCorrector
+from engram.import_export.learning_plan import LearningState, build_state_reset, name_state
 from engram.log.consensus.types import Entry, EntryKind
+from engram.session_ids import LEARNING_SESSION_ID
 
 TERM = 1
 """The term of every row: the terms of the source have no meaning in this log."""
@@ -31,6 +34,8 @@ class OfflineImporter:
         """The head of the export that is read, or was read last."""
         self._reader = ExportReader()
         self._index = 0
+        self._learning_state: dict[str, RecordPut] = {}
+        self.not_taken_over: set[LearningState] = set()
 
     def feed(self, data: bytes) -> Iterator[Sequence[Entry]]:
         """Take the next bytes, and yield the rows that are complete by then, in order.
@@ -45,6 +50,8 @@ class OfflineImporter:
             self._index = entry.index
             self.events += len(entry.events)
             events = self._timestamp_corrector.correct(entry.events, self._now_ms)
+            if events[0].session_id == LEARNING_SESSION_ID:
+                self._learning_state |= {event.key: event for event in events if isinstance(event, RecordPut)}
             yield [Entry(term=TERM, index=entry.index, kind=EntryKind.NORMAL, data=encode(events))]
 
     def finish(self) -> Iterator[Sequence[Entry]]:
@@ -58,6 +65,12 @@ class OfflineImporter:
         self._check_continuity()
         yield from self._fill_gap(end.index)
         self._reader = ExportReader()
+
+    def close(self) -> Sequence[Entry]:
+        """Return the rows that follow the last export."""
+        events = build_state_reset(list(self._learning_state.values()), self._now_ms)
+        self.not_taken_over = set(filter(None, map(name_state, events)))
+        return [Entry(term=TERM, index=self._index + 1, kind=EntryKind.NORMAL, data=encode(events))] if events else []
 
     def _check_continuity(self) -> None:
         """Check, once for each export, that nothing is missing before it."""

@@ -42,7 +42,7 @@ from engram.import_export.import_plan import (
     TargetState,
     TimestampCorrector,
     check_event,
-    depends_on_unrecorded_message,
+    depends_on_unrecorded_entry,
     find_forgotten_sessions,
     find_session_owners,
     plan_entry,
@@ -50,16 +50,27 @@ from engram.import_export.import_plan import (
     plan_if_already_imported,
     prepend_tombstones,
 )
+from engram.import_export.learning_plan import (
+    LearningState,
+    LearningTarget,
+    build_import_markers,
+    is_marker,
+    name_state,
+)
 from engram.ingest import PreparedTexts, TextPreparer
+from engram.note_deletions import add_note_deletions
 from engram.observability.metrics import Metrics
 from engram.projections.primary import tombstones
 from engram.projections.primary.load_state import load_batch_state
 from engram.projections.primary.queries import snapshot
-from engram.projections.primary.rows import EmbeddingSpace
+from engram.projections.primary.record_queries import records_by_slot
+from engram.projections.primary.rows import EmbeddingSpace, RecordRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs, fold
+from engram.projections.state_machine.records import RECORD
 from engram.projections.state_machine.state import BatchState, Outcome, TombstoneSubject, Verdict
 from engram.recorder import Receipt, Recorder, attribute_to_key
+from engram.session_ids import LEARNING_SESSION_ID
 from engram.util.clock import Clock
 
 BATCH_LINES: Final = 128
@@ -91,6 +102,8 @@ class ImportLine(NamedTuple):
     """Whether it was converted from another program's file."""
     formerly: str = ""
     """The session that earlier versions imported it into."""
+    export_id: str = ""
+    """The same in all parts of one export, and in no other."""
 
 
 class RefusedLine(NamedTuple):
@@ -111,6 +124,7 @@ class ImportCounts:
         """Number of events by status, without those of refused lines."""
         self.refused = 0
         self.refusals: list[RefusedLine] = []
+        self.not_taken_over: set[LearningState] = set()
         self.log_index = 0
         """Log index of the last entry that was recorded; 0: none was."""
         self.deleted_index = 0
@@ -118,6 +132,14 @@ class ImportCounts:
         self.timestamp_corrector = TimestampCorrector()
         self.tombstones: dict[TombstoneSubject, int] = {}
         """Sessions in the lines so far whose users were forgotten here, and when."""
+
+    def add_statuses(self, events: Sequence[Event], statuses: Sequence[ImportStatus]) -> None:
+        """Count the events of a line that was not refused."""
+        self.statuses.update(statuses)
+        for event, status in zip(events, statuses, strict=False):
+            if (state := name_state(event)) is not None:
+                is_left_out = status is ImportStatus.INAPPLICABLE
+                (self.not_taken_over.add if is_left_out else self.not_taken_over.discard)(state)
 
     def add_refusal(self, refusal: RefusedLine) -> None:
         """Count a line that was left out."""
@@ -130,6 +152,12 @@ class _PlannedLine(NamedTuple):
     line: ImportLine
     entry_plan: EntryPlan
     refusal: RefusedLine | None
+
+
+class _StoredState(NamedTuple):
+    batch: BatchState
+    tombstones: Mapping[TombstoneSubject, int]
+    learning_rows: Mapping[int, RecordRow]
 
 
 class OnlineImporter:
@@ -189,10 +217,12 @@ class OnlineImporter:
         by: str | None,
         deletions: DeletionPolicy,
         skips_conflicts: bool,
+        marks_messages: bool = False,
     ) -> None:
         """Record the new events in `lines` in a tenant's memory, whatever tenant they came from; count all lines in `counts`.
 
-        `by` is the id of the key that is used; None: there is none.
+        `by` is the id of the key that is used; None: there is none. `marks_messages`: a model reads new messages, so these must be
+        marked as imported.
 
         Raises:
             InvalidError, ConflictError: A line cannot be taken; those before it are recorded.
@@ -209,7 +239,9 @@ class OnlineImporter:
             planned, plan_error = await self._plan_lines(
                 pending, counts.tombstones, deletions=deletions, skips_conflicts=skips_conflicts
             )
-            done, error = await self._record_planned(planned, counts, by, skips_conflicts=skips_conflicts)
+            done, error = await self._record_planned(
+                planned, counts, by, skips_conflicts=skips_conflicts, marks_messages=marks_messages
+            )
             pending = pending[done:]
             if isinstance(error, OverloadedError) and waited_s < OVERLOAD_WAIT_MAX_S:
                 await asyncio.sleep(wait_s)
@@ -236,15 +268,15 @@ class OnlineImporter:
         ]
         now_ms = self._clock.now_ms()
         users = [] if deletions == "undo" else [user for line in lines for _, user in find_session_owners(line.events)]
-        batch, stored_tombstones = await self._reads.run_query(
-            partial(_load_batch_and_tombstones, entries=entries, users=users, now_ms=now_ms)
+        batch, stored_tombstones, learning_rows = await self._reads.run_query(
+            partial(_load_stored_state, entries=entries, users=users, now_ms=now_ms)
         )
         deleted_at_ms = dict(stored_tombstones)
         index = self._reads.applied_index
         planned: list[_PlannedLine] = []
         for line in lines:
             session = batch.find_session(line.events[0])
-            if depends_on_unrecorded_message(session, line.events):
+            if depends_on_unrecorded_entry(session, line.events):
                 break
             try:
                 self._check_line(line)
@@ -255,7 +287,7 @@ class OnlineImporter:
             deleted_at_ms |= {
                 subject: max(at_ms, deleted_at_ms.get(subject, 0)) for subject, at_ms in session_tombstones.items()
             }
-            plan = self._plan_line(batch, deleted_at_ms, line, deletions)
+            plan = self._plan_line(batch, deleted_at_ms, learning_rows, line, deletions)
             if session is None and (new_sessions := forgotten.keys() - stored_tombstones.keys()):
                 plan = prepend_tombstones(plan, {subject: forgotten[subject] for subject in new_sessions})
             index += 1
@@ -270,6 +302,7 @@ class OnlineImporter:
         self,
         batch: BatchState,
         deleted_at_ms: Mapping[TombstoneSubject, int],
+        learning_rows: Mapping[int, RecordRow],
         line: ImportLine,
         deletions: DeletionPolicy,
     ) -> EntryPlan:
@@ -284,8 +317,9 @@ class OnlineImporter:
             )
             if plan is not None:
                 return plan
+        learning = LearningTarget(learning_rows, line.export_id)
         return plan_entry(
-            TargetState(batch.find_session(line.events[0]), deleted_at_ms, self._space, line.is_foreign),
+            TargetState(batch.find_session(line.events[0]), deleted_at_ms, self._space, line.is_foreign, learning),
             line.events,
             deletions,
         )
@@ -295,11 +329,21 @@ class OnlineImporter:
             check_event(event, now_ms=self._clock.now_ms())
 
     async def _record_planned(
-        self, planned: Sequence[_PlannedLine], counts: ImportCounts, by: str | None, *, skips_conflicts: bool
+        self,
+        planned: Sequence[_PlannedLine],
+        counts: ImportCounts,
+        by: str | None,
+        *,
+        skips_conflicts: bool,
+        marks_messages: bool,
     ) -> tuple[int, EngramError | None]:
         """Return how many of `planned` are done, and the error that stopped the others."""
         to_record = [plan for plan in planned if plan.entry_plan.events and plan.refusal is None]
-        entries = await self._add_tokens_and_vectors(to_record)
+        entries = [
+            await add_note_deletions(self._reads, each) for each in await self._add_tokens_and_vectors(to_record)
+        ]
+        if marks_messages:
+            entries = [[*events, *build_import_markers(events)] for events in entries]
         recorded = await self._recorder.record_in_order([attribute_to_key(events, by) for events in entries])
         receipts = dict(zip((plan.line.number for plan in to_record), recorded.receipts, strict=False))
         written = dict(zip((plan.line.number for plan in to_record), entries, strict=True))
@@ -319,7 +363,7 @@ class OnlineImporter:
                 return done, ConflictError(refusal.detail, code=refusal.code)
             counts.entries += 1
             if refusal is None:
-                counts.statuses.update(plan.entry_plan.statuses)
+                counts.add_statuses(plan.line.events, plan.entry_plan.statuses)
             else:
                 counts.add_refusal(refusal)
         return len(planned), None
@@ -379,18 +423,30 @@ def _messages_without_vectors(events: Sequence[Event]) -> list[MessageAppended]:
     return [event for event in messages if event.message_id not in embedded]
 
 
-def _load_batch_and_tombstones(
+def _load_stored_state(
     connection: Connection, entries: Sequence[DecodedEntry], users: Iterable[TombstoneSubject], now_ms: int
-) -> tuple[BatchState, Mapping[TombstoneSubject, int]]:
+) -> _StoredState:
     subjects = {
         TombstoneSubject(event.tenant, event.session_id, item)
         for entry in entries
         for event in entry.events
         for item in ("", RULES[type(event)].tombstone_name(event))
     }
+    needs = collect_needs(entries)
+    for marker in (event for entry in entries for event in entry.events if is_marker(event)):
+        needs[marker.tenant, marker.session_id].require_item(RECORD, "message_id", marker.message_id or "")
     with snapshot(connection):
-        return load_batch_state(connection, collect_needs(entries)), tombstones.deletion_times(
-            connection, [*subjects, *users], now_ms
+        batch = load_batch_state(connection, needs)
+        slots = [
+            record.slot
+            for session in batch.sessions.values()
+            for record in session.items(RECORD).values()
+            if record.message_id is not None or session.session_id == LEARNING_SESSION_ID
+        ]
+        return _StoredState(
+            batch,
+            tombstones.deletion_times(connection, [*subjects, *users], now_ms),
+            {row.slot: row for row in records_by_slot(connection, slots)},
         )
 
 

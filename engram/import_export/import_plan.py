@@ -32,11 +32,12 @@ from engram.events import (
     optional_user_digest,
     user_digest,
 )
-from engram.learning.state import TenantSettings
+from engram.import_export.learning_plan import LearningTarget, compare_readings, plan_state
 from engram.limits import CLOCK_AHEAD_MS_MAX, check_session_id
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
+from engram.projections.state_machine.records import RECORD
 from engram.projections.state_machine.state import EMBEDDING_DONE, Outcome, SessionState, TombstoneSubject
 from engram.projections.state_machine.users import belongs_to_forgotten_user, hash_tombstone_subject
 from engram.session_ids import LEARNING_SESSION_ID
@@ -60,7 +61,9 @@ class ImportStatus(StrEnum):
     FORGOTTEN = "forgotten"
     """Its subject was deleted here since."""
     INAPPLICABLE = "foreign"
-    """Useless here: vectors of another model, a summary of missing messages, a worker's failure, a deletion of nothing."""
+    """Useless here: vectors of another model, a summary of missing messages, a worker's failure, a deletion of nothing, the
+    state of learning.
+    """
     SKIPPED_DELETION = "unwanted"
     """A deletion, where deletions are to be left out."""
 
@@ -90,17 +93,26 @@ class TargetState(NamedTuple):
     space: EmbeddingSpace
     match_by_id: bool = False
     """Whether a message with a known id counts as the same, whatever its text is."""
+    learning: LearningTarget = LearningTarget()
 
 
 def plan_entry(target: TargetState, events: Sequence[Event], deletions: DeletionPolicy) -> EntryPlan:
     """Return the events of an entry that are new here, and the status of each."""
+    if events[0].session_id == LEARNING_SESSION_ID:
+        planned = [plan_state(target.learning, target.session, event) for event in events]
+        accepted = [event for outcome, event in planned if outcome is Outcome.ACCEPTED]
+        return EntryPlan(accepted, [_STATUS_BY_OUTCOME[outcome] for outcome, _ in planned])
+    return _plan_memory_entry(target, events, deletions)
+
+
+def _plan_memory_entry(target: TargetState, events: Sequence[Event], deletions: DeletionPolicy) -> EntryPlan:
     session = target.session
     new_events: list[Event] = []
     statuses: list[ImportStatus] = []
     incoming: dict[str, MessageAppended] = {}
     has_begun = False
     for event in events:
-        status = _classify_event(target, event, deletions)
+        status = _classify_event(target, event, deletions, compare_readings(target.learning, session, event, events))
         has_begun = has_begun or (session is None and status is ImportStatus.NEW and creates_session(event))
         if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
             status = ImportStatus.NEW  # it keeps the position of a deleted message
@@ -128,10 +140,12 @@ def plan_if_already_imported(
     return EntryPlan([], statuses)
 
 
-def depends_on_unrecorded_message(session: SessionState | None, events: Sequence[Event]) -> bool:
-    """Return whether an entry refers to the log index of a message that is not in the log yet."""
+def depends_on_unrecorded_entry(session: SessionState | None, events: Sequence[Event]) -> bool:
+    """Return whether an entry refers to the log index of a message, or of settings, that are not in the log yet."""
     if session is None:
         return False
+    if session.session_id == LEARNING_SESSION_ID:
+        return bool(session.items(RECORD).added)
     return any(
         (isinstance(event, MessageEmbedded | RecordPut) and event.message_id in session.new_messages)
         or (isinstance(event, MessagesSummarized) and not session.new_messages.keys().isdisjoint(event.message_ids))
@@ -139,13 +153,12 @@ def depends_on_unrecorded_message(session: SessionState | None, events: Sequence
     )
 
 
-def _classify_event(target: TargetState, event: Event, deletions: DeletionPolicy) -> ImportStatus:
+def _classify_event(
+    target: TargetState, event: Event, deletions: DeletionPolicy, reading: Outcome | None = None
+) -> ImportStatus:
+    """Return the status of an event; `reading` is its outcome where a comparison of readings has decided that."""
     if deletions == "skip" and isinstance(event, DELETION_EVENTS):
         return ImportStatus.SKIPPED_DELETION
-    if event.session_id == LEARNING_SESSION_ID and not (
-        isinstance(event, RecordPut) and event.key == TenantSettings.KEY
-    ):
-        return ImportStatus.INAPPLICABLE  # the spending and the model of another installation
     session, rules = target.session, RULES[type(event)]
     if (
         target.match_by_id
@@ -157,7 +170,7 @@ def _classify_event(target: TargetState, event: Event, deletions: DeletionPolicy
     session_ms = item_ms = target.tombstones.get(TombstoneSubject(event.tenant, event.session_id), NEVER_DELETED)
     if item := rules.tombstone_name(event):
         item_ms = target.tombstones.get(TombstoneSubject(event.tenant, event.session_id, item), NEVER_DELETED)
-    outcome = rules.import_outcome(session, event, item_ms)
+    outcome = rules.import_outcome(session, event, item_ms) if reading is None else reading
     if outcome is Outcome.ACCEPTED and deletions != "undo" and event.at_ms < max(session_ms, item_ms):
         return ImportStatus.FORGOTTEN
     return _STATUS_BY_OUTCOME[outcome]

@@ -1,6 +1,7 @@
 """What an export holds in the end, item by item, so that two copies of the same memory can be compared. Pure.
 
-Texts are kept as digests. What a node derives by itself is left out: token counts, vectors and summaries.
+Texts are kept as digests. What a node derives by itself is left out: token counts, vectors, summaries, and the markers of
+messages that a model has read.
 """
 
 from collections.abc import Sequence
@@ -10,6 +11,7 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from engram.events import (
+    NOTES_COLLECTION,
     Event,
     FactPinned,
     FactUnpinned,
@@ -20,6 +22,7 @@ from engram.events import (
     SessionCreated,
     VisibilityChanged,
 )
+from engram.import_export.learning_plan import is_edit, is_marker
 
 ItemKind = Literal["session", "visibility", "message", "fact", "record"]
 """Documents, statements and notes are records."""
@@ -53,6 +56,10 @@ class Inventory:
         self.items: dict[ItemKey, ItemVersion] = {}
         """What the sessions contain."""
         self.entry_count = 0
+        self.note_messages: dict[ItemKey, Sequence[ItemKey]] = {}
+        """The messages of each note, its own first."""
+        self.edited_messages: set[ItemKey] = set()
+        """Those of which a client has corrected or forgotten a note."""
 
     def add_entry(self, events: Sequence[Event]) -> None:
         """Take the next entry of the export."""
@@ -61,8 +68,15 @@ class Inventory:
             if isinstance(event, SessionCreated):
                 self.sessions.setdefault(event.session_id, event)  # later writes repeat it
                 continue
+            if is_marker(event):
+                if is_edit(event.value):
+                    self.edited_messages.add(ItemKey(event.session_id, "message", event.message_id or ""))
+                continue
             key, content = _describe_item(event)
             if key is not None:
+                if isinstance(event, RecordPut) and event.collection == NOTES_COLLECTION and event.message_id:
+                    message_ids = (event.message_id, *event.other_message_ids)
+                    self.note_messages[key] = [ItemKey(event.session_id, "message", each) for each in message_ids]
                 digest = None if content is None else blake2b(_encoder.encode(content), digest_size=16).digest()
                 self.items[key] = ItemVersion(event.at_ms, digest)
 
@@ -74,8 +88,40 @@ class Inventory:
         """Return what `copy` lacks, or has in another version that is not newer. It may have other things besides."""
         return [
             *(ItemKey(name, "session") for name, event in self.sessions.items() if not copy.has_session_for(event)),
-            *(key for key, version in self.items.items() if not _is_covered(key, version, copy.items.get(key))),
+            *(
+                key
+                for key, version in self.items.items()
+                if not _is_covered(key, version, copy.items.get(key)) and not self._is_note_refused(key, copy)
+            ),
         ]
+
+    def find_rival_notes_in(self, copy: "Inventory") -> list[ItemKey]:
+        """Return the notes that `copy` took by itself from messages that were read here, too.
+
+        Each would double a note, or bring back a forgotten one. Where a client of `copy` has edited a message's notes, these stay.
+        """
+        read_messages = self.edited_messages | {
+            messages[0]
+            for key, messages in self.note_messages.items()
+            if not (self.is_deleted(key) or copy.is_deleted(key))
+        }
+        return [
+            key
+            for key, messages in copy.note_messages.items()
+            if messages[0] in read_messages and messages[0] not in copy.edited_messages
+            and key not in self.items and not copy.is_deleted(key)
+        ]  # fmt: skip
+
+    def _is_note_refused(self, key: ItemKey, copy: "Inventory") -> bool:
+        """Return whether an item is a note that `copy` does not take, because of what a client has deleted or edited there."""
+        messages = self.note_messages.get(key)
+        if messages is None or key in copy.items:
+            return False
+        return messages[0] in copy.edited_messages or any(map(copy.is_deleted, messages))
+
+    def is_deleted(self, key: ItemKey) -> bool:
+        """Return whether the export ends with the deletion of an item."""
+        return key in self.items and self.items[key].digest is None
 
     def has_session_for(self, event: SessionCreated) -> bool:
         """Return whether the session of this id has the event's user, and the agent and metadata that the event names, if any."""

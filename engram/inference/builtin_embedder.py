@@ -259,6 +259,12 @@ class BuiltinEmbedder:
         return total
 
 
+@cache
+def get_builtin_embedder() -> BuiltinEmbedder:
+    """Return an embedder that this process shares, loading it on first use."""
+    return BuiltinEmbedder()
+
+
 def _pack_token_ids(token_ids: Iterable[int]) -> PackedTokenIds:
     return array("H", token_ids).tobytes()
 

@@ -2,13 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, TypedDict, TypeVar
-
-import msgspec
+from typing import Final, Literal, NamedTuple, TypedDict
 
 from engram.errors import UnavailableError
-
-AnswerT = TypeVar("AnswerT")
 
 
 class ChatMessage(TypedDict):
@@ -24,6 +20,8 @@ class ChatRequest(NamedTuple):
     messages: Sequence[ChatMessage]
     options: Mapping[str, object] = {}
     """The most important first. Those that a server refuses are left out."""
+    fallbacks: Mapping[str, object] = {}
+    """For some options, the value to try before leaving them out."""
 
 
 @dataclass(slots=True)
@@ -39,12 +37,16 @@ class TokenUsage:
         return self.input + self.output
 
 
-FailureKind = Literal["failed", "refused", "late", "cut", "useless"]
-"""Any failure of the server; a request that it finds invalid; no answer in time; an answer that the server ended early; one that is
-not what was asked for.
+FailureKind = Literal["failed", "busy", "unpaid", "refused", "late", "cut", "useless"]
+"""Any other failure of the server; it asks to try again later; the account has no credit; a request that it finds invalid; no answer in
+time; an answer that the server ended early; one that is not what was asked for.
 
 With the last two the server works, and only this prompt has no answer.
 """
+
+
+BUSY_REASON_PREFIX: Final = "the model's server is busy"
+"""Begins the reason for a pause that ends by itself."""
 
 
 class ChatError(UnavailableError):
@@ -69,6 +71,15 @@ class ChatError(UnavailableError):
         self.read_share = read_share
         """The share of the prompt that the model has read, if not all: a shorter one fits."""
         self.kind: FailureKind = kind
+        self.field: str | None = None
+        """The field of the request that the server objects to, if it says."""
+        self.blames_prompt = False
+        """The server says that it refuses the request because of its prompt."""
+
+    @property
+    def is_postponed(self) -> bool:
+        """Whether the server takes no such request at the moment. That never counts against the prompt."""
+        return self.kind in {"busy", "unpaid"}
 
 
 def object_schema(**properties: Mapping[str, object]) -> Mapping[str, object]:
@@ -79,18 +90,6 @@ def object_schema(**properties: Mapping[str, object]) -> Mapping[str, object]:
 def build_json_request(messages: Sequence[ChatMessage], name: str, schema: Mapping[str, object]) -> ChatRequest:
     """Return a request for an answer in JSON. The prompt must describe the format, too: not every server takes a schema."""
     response_format = {"type": "json_schema", "json_schema": {"name": name, "strict": True, "schema": schema}}
-    return ChatRequest(messages, {"response_format": response_format, "temperature": 0})
-
-
-def decode_json_answer(answer: str, kind: type[AnswerT]) -> AnswerT:
-    """Return the JSON object in an answer, which may have a code fence or words around it.
-
-    Raises:
-        ChatError: There is no object of that type.
-    """
-    try:
-        return msgspec.json.decode(answer[answer.find("{") : answer.rfind("}") + 1], type=kind, strict=False)
-    except (msgspec.MsgspecError, RecursionError):
-        raise ChatError(
-            "the model did not answer with the JSON that was asked for", permanent=False, kind="useless"
-        ) from None
+    return ChatRequest(
+        messages, {"response_format": response_format, "temperature": 0}, {"response_format": {"type": "json_object"}}
+    )

@@ -15,6 +15,7 @@ from itertools import chain
 from typing import Final
 
 from engram.inference import sentence_scoring as reading
+from engram.inference.chat import TokenUsage
 from engram.inference.sentence_scoring import LINE_BYTES, Sentence, TermExtractor
 from engram.inference.summarizer import TranscriptLine
 
@@ -59,7 +60,7 @@ class ExtractiveSummarizer:
     def __init__(self, terms: TermExtractor) -> None:
         self._terms = terms
 
-    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:  # noqa: ARG002 - it spends no tokens
         return await asyncio.to_thread(summarize, messages, self._terms)
 
     async def close(self) -> None: ...

@@ -176,7 +176,14 @@ def _score_sentence(
         (factor for applies, factor in factors if applies), start=STEP_WEIGHT if base_weight is None else base_weight
     )
     return Sentence(
-        message_index, position, text, topic, all_terms, weight, len(text.encode()) + LINE_BYTES, base_weight is None
+        message_index=message_index,
+        position=position,
+        text=text,
+        topic=topic,
+        terms=all_terms,
+        weight=weight,
+        size=len(text.encode()) + LINE_BYTES,
+        is_step=base_weight is None,
     )
 
 

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import NamedTuple, Protocol
 
 from engram.events import Role
+from engram.inference.chat import TokenUsage
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -50,8 +51,10 @@ class Summarizer(Protocol):
     def is_local(self) -> bool:
         """Whether it runs on this machine's CPU."""
 
-    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:
         """Return the summary of one or more messages of a conversation, in order; never empty.
+
+        A chat model's tokens are added to `usage`, also if it fails.
 
         Raises:
             ChatError: There is none. The caller decides about retries.
@@ -72,7 +75,7 @@ class MockSummarizer:
     prompt_version = "summarize_v1"
     is_local = True
 
-    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:  # noqa: ARG002 - it spends no tokens
         excerpts = "; ".join(f"{message.role}: {message.text[:MOCK_CHARACTERS_MAX]}" for message in messages)
         return f"Summary of {len(messages)} messages: {excerpts}"
 

@@ -191,21 +191,21 @@ def extract_from_message(message: MessageRow) -> list[SourcedStatement]:
     ) + message.ordinal % _MESSAGE_POSITIONS_PER_ENTRY * STATEMENTS_PER_MESSAGE_MAX
     return [
         SourcedStatement(
-            Statement(
+            statement=Statement(
                 subject=extracted.subject or message.name or "",
                 relation=extracted.relation,
                 object=extracted.object,
                 replaces=replaces_by_default(extracted.relation),
                 valid_from_ms=message.when_ms,
             ),
-            "",
-            first_slot + position,
-            message.log_index,
-            message.when_ms,
-            "",
-            message.message_id,
-            "rules",
-            extracted.quote,
+            statement_id="",
+            slot=first_slot + position,
+            log_index=message.log_index,
+            at_ms=message.when_ms,
+            session_id="",
+            message_id=message.message_id,
+            by="rules",
+            quote=extracted.quote,
         )
         for position, extracted in enumerate(extract_from_text(message.text))
     ]

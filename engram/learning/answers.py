@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.inference.chat import ChatMessage, ChatRequest, build_json_request, decode_json_answer, object_schema
+from engram.inference.chat import ChatMessage, ChatRequest, build_json_request, object_schema
+from engram.inference.json_answers import decode_json_answer
 from engram.learning.quotes import find_quote
 
 CITATIONS_MAX: Final = 10

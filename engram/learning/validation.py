@@ -1,48 +1,40 @@
 """Turns a model's answer into notes. The answer is untrusted: a note is kept only as far as its message supports it. Pure."""
 
 import re
-from collections.abc import Collection, Iterable, Sequence
-from typing import Final, Literal, NamedTuple
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final, Literal, NamedTuple, get_args
 
-import msgspec
+from msgspec.structs import replace
 
-from engram.inference.chat import decode_json_answer
-from engram.learning.notes import TEXT_CHARACTERS_MAX, Note, NoteKind
-from engram.learning.prompt import NOTES_MAX, RELATIONS, Batch, Turn
-from engram.learning.quotes import find_quote, normalize
+from engram.inference.json_answers import decode_json_list
+from engram.inference.lexicon import get_lexicon
+from engram.learning.evidence import Evidence, Source, shares_words
+from engram.learning.exchanges import find_question, format_exchange
+from engram.learning.notes import CRITICAL_KINDS, CUE_CHARACTERS_MAX, CUES_MAX, TEXT_CHARACTERS_MAX, Note, NoteKind
+from engram.learning.prompt import ENDED, EVENT, NOTES_MAX, RELATIONS, SECRET, Batch, Turn
+from engram.learning.proposals import Proposal, parse_proposal
+from engram.learning.quotes import find_mended_quote, find_quote, fold_text
 
-DropReason = Literal["form", "quote", "secret", "duplicate", "kind"]
+DropReason = Literal["form", "quote", "secret", "duplicate", "kind", "excess", "cue", "group"]
+"""`excess`: beyond NOTES_MAX. `cue`: only a cue, not its note. `group`: a message or a note of a session with several speakers."""
 
 QUOTE_CHARACTERS_MAX: Final = 1000
-
-NAME_PREFIX_CHARACTERS: Final = 5
-"""So much of a name must be in the message: names are inflected."""
-
-GERMAN_SUBJECTS: Final = ("nutzer", "benutzer", "user")
-"""German capitalizes nouns, so "the user" would look like a name."""
-
 KEY_CHARACTERS_MIN: Final = 20
 
-_word: Final = re.compile(r"\w+")
-_number: Final = re.compile(r"\d+")
-_address_mark: Final = re.compile(r"@|://|[a-z0-9]\.[a-z]{2}", re.IGNORECASE)
+_STORED_KINDS: Final[Mapping[str, NoteKind]] = {
+    **{kind: kind for kind in get_args(NoteKind)},
+    EVENT: "other",
+    ENDED: "other",
+}
+
+_UNNAMED_RELATIONS: Final = frozenset({"", "age", "birthday", "works_as", "allergic_to", "likes"})
+"""The objects of all other relations are names."""
+
 _secret_word: Final = re.compile(r"passw|contraseña|api.?key|\d(?:[ -]?\d){14}", re.IGNORECASE)
 """The digits are those of a payment card."""
+_brand: Final = re.compile(r"\b(?:\d|[A-Z][a-z]{1,20})[A-Z][a-z]{1,20}\b")
+"""A name with a capital inside, as "1Password"."""
 _ascii_token: Final = re.compile(r"[\w-]+", re.ASCII)
-
-
-class _Proposal(msgspec.Struct):
-    quote: str
-    text: str
-    kind: NoteKind
-    message: int = 0
-    replaces: int | None = None
-    relation: str | None = None
-    object: str | None = None
-
-
-class _Answer(msgspec.Struct):
-    notes: list[msgspec.Raw]
 
 
 class ValidNote(NamedTuple):
@@ -51,8 +43,10 @@ class ValidNote(NamedTuple):
     note: Note
     turn_index: int
     """The position of its message in the batch."""
-    known_index: int | None
-    """The position of the known note that it replaces."""
+    known_indexes: tuple[int, ...]
+    """The positions of the known notes that it replaces."""
+    sources: tuple[Source, ...] = ()
+    """The other messages of the batch that its words come from. It must be erased with each of them."""
 
 
 class ValidatedAnswer(NamedTuple):
@@ -60,86 +54,186 @@ class ValidatedAnswer(NamedTuple):
 
     notes: Sequence[ValidNote]
     dropped: Sequence[DropReason]
+    repeats: Sequence[ValidNote] = ()
+    """Those of the duplicates with which the user has said an existing note again."""
 
     @property
     def is_full(self) -> bool:
         """Whether the answer has as many different notes as it may have, so that some may be missing."""
-        return len(self.notes) + sum(reason != "duplicate" for reason in self.dropped) >= NOTES_MAX
+        others = sum(reason not in {"duplicate", "cue", "excess"} for reason in self.dropped)
+        return len(self.notes) + len(self.repeats) + others >= NOTES_MAX
 
 
 def validate_answer(
-    answer: str, batch: Batch, *, existing_texts: Iterable[str] = (), excluded_kinds: Collection[NoteKind] = ()
+    answer: str,
+    batch: Batch,
+    *,
+    known_notes: Sequence[Note] = (),
+    existing_texts: Iterable[str] = (),
+    excluded_kinds: Collection[str] = (),
 ) -> ValidatedAnswer:
-    """Return the notes of a model's answer to `batch`. `existing_texts` are those of current notes, also the ones that it was not shown.
+    """Return the notes of a model's answer to `batch`.
+
+    Args:
+        answer: What the model wrote.
+        batch: What it read.
+        known_notes: The notes of the batch's known texts, if they are stored ones.
+        existing_texts: Those of all current notes, also of the ones that the model was not shown.
+        excluded_kinds: Kinds of notes, and EVENT.
 
     Raises:
         ChatError: The answer is not a JSON object with a list of notes.
     """
-    notes: list[ValidNote] = []
-    dropped: list[DropReason] = []
-    seen = set(map(normalize, (*batch.known_texts, *existing_texts)))
-    for raw in decode_json_answer(answer, _Answer).notes[:NOTES_MAX]:
-        result = _validate_note(raw, batch)
-        if not isinstance(result, ValidNote):
-            dropped.append(result)
-        elif result.note.kind in excluded_kinds:
-            dropped.append("kind")
-        elif normalize(result.note.text) in seen:
-            dropped.append("duplicate")
+    raws = decode_json_list(answer, "notes", item_field="quote")
+    validator = _Validator(batch, known_notes, existing_texts, excluded_kinds)
+    proposals = [parse_proposal(raw) for raw in raws[:NOTES_MAX]]
+    validator.dropped += ["form"] * proposals.count(None)
+    validator.dropped += ["excess"] * len(raws[NOTES_MAX:])
+    for proposal in sorted(filter(None, proposals), key=lambda proposal: proposal.message):
+        validator.add(proposal)
+    return ValidatedAnswer(validator.notes, validator.dropped, validator.repeats)
+
+
+class _Validator:
+    """Checks the notes of one answer, in the order of their messages."""
+
+    def __init__(
+        self, batch: Batch, known_notes: Sequence[Note], existing_texts: Iterable[str], excluded_kinds: Collection[str]
+    ) -> None:
+        self.notes: list[ValidNote] = []
+        self.repeats: list[ValidNote] = []
+        self.dropped: list[DropReason] = []
+        self._batch = batch
+        self._known_kinds = {index: note.kind for index, note in enumerate(known_notes)}
+        self._known_keys = list(map(fold_text, batch.known_texts))
+        self._existing_keys = {*self._known_keys, *map(fold_text, existing_texts)}
+        self._added_keys: set[str] = set()
+        self._excluded_kinds = excluded_kinds
+        self._evidence = Evidence(
+            batch, (note.object for note in known_notes if note.relation not in _UNNAMED_RELATIONS)
+        )
+
+    def add(self, proposal: Proposal) -> None:
+        """Keep a note, or count why not."""
+        located = self._locate(proposal)
+        if not isinstance(located, ValidNote):
+            self.dropped.append(located)
+            return
+        key = fold_text(proposal.text)
+        links = tuple(index for index in located.known_indexes if self._known_keys[index] != key)
+        if key in self._added_keys or (key in self._existing_keys and not links):
+            self.dropped.append("duplicate")
+            if key not in self._added_keys:
+                self._add_repeat(located, proposal)
+            return
+        twins = (index for index, known_key in enumerate(self._known_keys) if known_key == key)
+        valid = self._confirm(located._replace(known_indexes=(*links, *twins)))
+        if located.note.kind == "home" and valid.note.kind == "other" and not located.note.ends:
+            # "We're in!" cannot keep the town that it took from a known note, so that note must go on saying it.
+            kept = tuple(
+                index for index in valid.known_indexes if not self._evidence.has_names_of(proposal.text, index)
+            )
+            valid = valid._replace(known_indexes=kept)
+        if valid.note.kind in self._excluded_kinds:
+            self.dropped.append("kind")
+        elif _has_secret(f"{valid.note.text} {valid.note.question}"):
+            self.dropped.append("secret")
+        elif (kept_key := fold_text(valid.note.text)) != key and kept_key in self._added_keys:
+            self.dropped.append("duplicate")
         else:
-            seen.add(normalize(result.note.text))
-            notes.append(result)
-    return ValidatedAnswer(notes, dropped)
+            self._added_keys |= {key, kept_key}
+            self._existing_keys -= {self._known_keys[index] for index in links}
+            self.notes.append(self._add_cues(valid, proposal))
+
+    def _locate(self, proposal: Proposal) -> ValidNote | DropReason:
+        """Return a note with its message and its links, before its text is checked."""
+        if proposal.kind == SECRET:
+            return "secret"
+        links = tuple(number - 1 for number in proposal.replaces if 0 < number <= len(self._known_keys))
+        kind, ends = _STORED_KINDS.get(proposal.kind), proposal.kind == ENDED
+        if kind is None or not proposal.text or (len(links) < len(proposal.replaces) and kind not in CRITICAL_KINDS):
+            return "form"
+        if ends and links:
+            kind = self._known_kinds.get(links[0], kind)
+        if kind in self._excluded_kinds or (proposal.kind in self._excluded_kinds and not links):
+            return "kind"
+        source = _find_source(proposal, self._batch.turns)
+        if source is None:
+            return self._keep_unquoted(proposal, kind) or "quote"
+        turn_index, quote = source
+        if _has_secret(f"{quote} {proposal.text}"):
+            return "secret"
+        related = find_quote(proposal.object[:TEXT_CHARACTERS_MAX], quote) if proposal.relation in RELATIONS else None
+        note = Note(text=proposal.text, kind=kind, quote=quote, core=proposal.core, ends=ends)
+        if related and not ends:
+            note = replace(note, relation=proposal.relation, object=related)
+        return ValidNote(note, turn_index, links)
+
+    def _keep_unquoted(self, proposal: Proposal, kind: NoteKind) -> ValidNote | None:
+        """Return the exchange of a critical note whose quote is wrong, if its message is on that subject. It replaces nothing."""
+        if kind not in CRITICAL_KINDS or not 0 < proposal.message <= len(self._batch.turns):
+            return None
+        turn = self._batch.turns[proposal.message - 1]
+        is_on_subject = shares_words(proposal.text, f"{find_question(turn)} {turn.user_text}")
+        if not (is_on_subject and 0 < len(turn.user_text) <= TEXT_CHARACTERS_MAX):
+            return None
+        return ValidNote(Note(text="", kind=kind, quote=turn.user_text, core=proposal.core), proposal.message - 1, ())
+
+    def _confirm(self, located: ValidNote) -> ValidNote:
+        """Return a note with its sources. If they do not confirm its text, the exchange takes the place of that."""
+        note, turn = located.note, self._batch.turns[located.turn_index]
+        assistant = Source(located.turn_index, "assistant")
+        trace = self._evidence.trace(note.text[:TEXT_CHARACTERS_MAX], located.turn_index)
+        sources = set(trace.sources)
+        if note.kind == "wish" and (assistant in sources or not shares_words(note.text, note.quote)):
+            note = replace(note, question=find_question(turn, takes_statement=assistant in sources))
+        if not (trace.is_confirmed and 0 < len(note.text) <= TEXT_CHARACTERS_MAX):
+            # Words that need other messages to be understood would be a line without a subject in every context.
+            needs_others = not note.relation and (trace.uses_known_notes or bool(sources - {assistant}))
+            has_lead = needs_others and note.kind in CRITICAL_KINDS
+            text = format_exchange(turn, note.quote, trace.masked_text if has_lead else "")
+            is_shown = not needs_others or note.kind in {*CRITICAL_KINDS, "wish"}
+            note = replace(note, text=text, kind=note.kind if is_shown else "other")
+            sources = (sources if has_lead else set()) | ({assistant} if find_question(turn) else set())
+        if note.question:
+            sources.add(assistant)
+        return located._replace(note=note, sources=tuple(sorted(sources)))
+
+    def _add_repeat(self, located: ValidNote, proposal: Proposal) -> None:
+        """Keep a duplicate if its own turn says it, but for a verb: it will outlive the note that it repeats."""
+        valid = self._confirm(located._replace(known_indexes=()))
+        if valid.note.text == proposal.text and self._evidence.count_unsaid_words(proposal.text, valid.turn_index) <= 1:
+            self._added_keys.add(fold_text(proposal.text))
+            self.repeats.append(self._add_cues(valid, proposal))
+
+    def _add_cues(self, valid: ValidNote, proposal: Proposal) -> ValidNote:
+        cues = tuple(
+            cue
+            for cue in proposal.cues[: 2 * CUES_MAX]
+            if len(cue) <= CUE_CHARACTERS_MAX
+            and not _has_secret(cue)
+            and self._evidence.allows_cue(cue, valid.note.text, valid.turn_index)
+        )[:CUES_MAX]
+        self.dropped += ["cue"] * (len(proposal.cues) - len(cues))
+        return valid._replace(note=replace(valid.note, cues=cues))
 
 
-def _validate_note(raw: msgspec.Raw, batch: Batch) -> ValidNote | DropReason:
-    try:
-        proposal = msgspec.json.decode(raw, type=_Proposal, strict=False)
-    except msgspec.MsgspecError:
-        return "form"
-    text, replaces = " ".join(proposal.text.split()), proposal.replaces or 0
-    if not (0 < len(text) <= TEXT_CHARACTERS_MAX and 0 <= replaces <= len(batch.known_texts)):
-        return "form"
-    source = _find_source(proposal, batch.turns) if len(proposal.quote) <= QUOTE_CHARACTERS_MAX else None
-    if source is None:
-        return "quote"
-    turn_index, quote = source
-    if not _is_supported(text, batch.turns[turn_index]):
-        text = quote  # a name from another message would outlive that message
-    if len(text) > TEXT_CHARACTERS_MAX or len(quote) > QUOTE_CHARACTERS_MAX:
-        return "form"
-    if _has_secret(f"{quote} {text}"):
-        return "secret"
-    relation = proposal.relation if proposal.relation in RELATIONS else None
-    related = relation and find_quote((proposal.object or "")[:TEXT_CHARACTERS_MAX], quote)
-    note = Note(text=text, kind=proposal.kind, quote=quote, relation=(related and relation) or "", object=related or "")
-    return ValidNote(note, turn_index, replaces - 1 if replaces else None)
-
-
-def _find_source(proposal: _Proposal, turns: Sequence[Turn]) -> tuple[int, str] | None:
+def _find_source(proposal: Proposal, turns: Sequence[Turn]) -> tuple[int, str] | None:
     """Return the position of the message that has the quote, the named one if it does, and the quote as the message has it."""
-    for index in sorted(range(len(turns)), key=lambda index: index != proposal.message - 1):
-        quote = find_quote(proposal.quote, turns[index].user_text)
-        if quote is not None:
-            return index, quote
+    indexes = sorted(range(len(turns)), key=lambda index: index != proposal.message - 1)
+    for find in (find_quote, find_mended_quote) if len(proposal.quote) <= QUOTE_CHARACTERS_MAX else ():
+        for index in indexes:
+            quote = find(proposal.quote, turns[index].user_text)
+            if quote is not None and len(quote) <= QUOTE_CHARACTERS_MAX:
+                return index, quote
     return None
-
-
-def _is_supported(text: str, turn: Turn) -> bool:
-    """Return whether a text's names and numbers are in its message or the assistant's before it, and its addresses in its message."""
-    source = f"{turn.assistant_text} {turn.user_text}".casefold()
-    names = [word.casefold() for word in _word.findall(text)[1:] if word[0].isupper()]
-    addresses = [word for word in text.split() if _address_mark.search(word)]
-    return (
-        text.isprintable()
-        and all(name[:NAME_PREFIX_CHARACTERS] in source or name.startswith(GERMAN_SUBJECTS) for name in names)
-        and set(_number.findall(text)) <= set(_number.findall(source))
-        and all(find_quote(address, turn.user_text) for address in addresses)
-    )
 
 
 def _has_secret(text: str) -> bool:
     long_tokens = (token for token in _ascii_token.findall(text) if len(token) >= KEY_CHARACTERS_MIN)
-    return _secret_word.search(text) is not None or any(
-        any(map(str.isdigit, token)) and any(map(str.isalpha, token)) for token in long_tokens
+    plain = _brand.sub("", text)
+    return (
+        _secret_word.search(plain) is not None
+        or any(any(map(str.isdigit, token)) and any(map(str.isalpha, token)) for token in long_tokens)
+        or any(word.meanings[0] == "password" for word in get_lexicon().find_words(plain))
     )

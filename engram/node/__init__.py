@@ -5,8 +5,8 @@
 * `auth_setup`, `certificates` and `tracing` set up authentication, TLS and traces from the settings.
 * `frontends` runs extra HTTP processes. The node's main process stays the only writer.
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.
-* `address_file`, `event_loop`, `lost_log_recovery` and `sighup` publish the node's address, monitor the event loop, recover from a lost log, and
-  handle SIGHUP.
+* `address_file` and `settings_file` publish the node's address and settings to programs on the same machine.
+* `event_loop`, `lost_log_recovery` and `sighup` monitor the event loop, recover from a lost log, and handle SIGHUP.
 
 A part that fails stops the whole node, and every part resumes from stored state after a restart.
 """

@@ -32,6 +32,7 @@ from engram.api.server import HttpServer
 from engram.api.services import NodeServices
 from engram.errors import AddressError, FatalError, NotReadyError, unwrap_exception_group
 from engram.events import RECORDS_LEVEL
+from engram.file_formats.extractor import TextExtractor
 from engram.ids import IdGenerator
 from engram.import_export.dump import LogDumper
 from engram.import_export.import_online import OnlineImporter
@@ -49,6 +50,7 @@ from engram.node.frontends.factory import create_frontend_pool
 from engram.node.frontends.pool import FrontendPool
 from engram.node.frontends.server import DispatchingServer
 from engram.node.idle_exit import wait_until_idle
+from engram.node.settings_file import publish_settings
 from engram.node.sighup import SighupHandler
 from engram.node.storage import (
     NodeStorage,
@@ -245,7 +247,16 @@ async def run_node(
             asyncio.to_thread(NodeCertificates, config, storage.tls, storage.cluster, clock),
         )
         sighup_handler.on_reload = certificates.request_reload
-        node = _Node(config, storage, embedder_factory, models, auth, certificates, metrics, clock)
+        node = _Node(
+            config=config,
+            storage=storage,
+            embedder_factory=embedder_factory,
+            models=models,
+            auth=auth,
+            certificates=certificates,
+            metrics=metrics,
+            clock=clock,
+        )
         await node.run(stopping, on_ready, idle_exit_s)
     _log.info("stopped")
 
@@ -276,10 +287,12 @@ class _Node:
             observer=metrics, clock=clock, rng=random.SystemRandom(),
         )  # fmt: skip
         self._searcher = Searcher(
-            store, embedder, self._feed, cache_bytes_max=config.recall_cache_bytes_max, metrics=metrics, clock=clock
-        )
+            store, embedder, self._feed, cache_bytes_max=config.recall_cache_bytes_max, metrics=metrics, clock=clock,
+            tokens=tokens,
+        )  # fmt: skip
         self._searcher.reranker = reranker
         self._eraser = Eraser(storage.replica, store, self._feed, storage.space_guard.free_space_for_erase)
+        self._eraser.forget_cached_texts = self._searcher.files.forget
         self._redis = storage.create_redis_projection(config, clock=clock, observer=metrics)
         self._maintenance = self._make_maintenance()
         self._long_text_process = long_text_process.create_process_handle(clock)
@@ -330,6 +343,7 @@ class _Node:
             erased=self._eraser if self._redis is None else RedisErasureWaiter(self._eraser, self._redis.feed),
             searcher=self._searcher,
             recall_history=RecallHistory(config.recalls_max, store),
+            usage=storage.usage,
             extracts_knowledge=config.finds_knowledge,
             as_of_reader=AsOfReader(
                 store,
@@ -342,6 +356,7 @@ class _Node:
             ),
             context_reader=ContextReader(short_term, self._searcher, tokens, short_term_count=config.short_term_count),
             ingest=ingest,
+            text_extractor=TextExtractor(text_only=config.file_formats == "text"),
             importer=OnlineImporter(storage.recorder, store, ingest, self._clock, metrics, embedder_space(embedder)),
             clock=self._clock,
             metrics=metrics,
@@ -378,7 +393,7 @@ class _Node:
                 self._auth.wrap_peer_handler(ForwardedRequestHandler(server.url))
             )
         tune_garbage_collector()
-        with publish_address(self._config.data_dir, server.url):
+        with publish_settings(self._config), publish_address(self._config.data_dir, server.url):
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(background) for background in (server.run(), *self._background_tasks())]
                 if idle_exit_s is not None:
@@ -489,7 +504,7 @@ class _Node:
             if self._learning is None:
                 group.create_task(record_learning_off(self._storage.store, self._storage.recorder))
             else:
-                group.create_task(self._learning.run())
+                group.create_task(self._learning.run(last_index))
 
     async def _run_embedding(self) -> None:
         """Embed the messages that wait, once it is known which embedder is in use."""

@@ -9,7 +9,7 @@ import logging
 import random
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,10 +22,10 @@ from engram.disk.folders import check_lance_folder
 from engram.disk.folders import create_data_folders as prepare_folders
 from engram.disk.free_space import FreeSpaceGuard, free_disk_space
 from engram.errors import ConfigError, NotReadyError
-from engram.events import EVENT_LEVEL, LEARNING_LEVEL
+from engram.events import EVENT_LEVEL
 from engram.ids import IdGenerator
 from engram.import_export.backup_format import BackupHeader
-from engram.inference import factory
+from engram.inference import builtin_embedder, factory
 from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
 from engram.inference.factory import AnyEmbedder, EmbedderSpec, InferenceServer
 from engram.inference.remote.chat import RemoteChat
@@ -43,7 +43,9 @@ from engram.log.transport_adapter import TransportAdapter
 from engram.node.address_file import remove_stale_address
 from engram.node.certificates import load_node_tls
 from engram.node.lost_log_recovery import open_store
+from engram.node.settings_file import remove_stale_settings
 from engram.observability.metrics import Metrics
+from engram.observability.usage import UsageHistory
 from engram.projections.maintenance.scratch_folders import remove_abandoned_folders
 from engram.projections.primary.quotas import TenantQuotas
 from engram.projections.primary.rows import EmbeddingSpace
@@ -51,7 +53,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.projection import RedisProjection, open_redis
-from engram.recall.context.reader import LOOK_BACK_MESSAGES
+from engram.recall.context.inputs import LOOK_BACK_MESSAGES
 from engram.recall.ranking.query_vectors import Embedder
 from engram.recorder import Recorder
 from engram.settings.cluster import LOOPBACK_HOSTS
@@ -88,6 +90,7 @@ class NodeStorage:
     store: PrimaryStore
     projector: Projector
     recorder: Recorder
+    usage: UsageHistory
     cluster: Cluster | None
     """None: standalone."""
     space_guard: FreeSpaceGuard
@@ -138,6 +141,7 @@ class NodeStorage:
             clock=clock,
             rng=random.SystemRandom(),
             metrics=metrics,
+            usage=self.usage,
         )
 
     def create_learning_worker(self, config: Config, *, clock: Clock, metrics: "Metrics") -> LearningWorker | None:
@@ -150,9 +154,10 @@ class NodeStorage:
             self.store,
             self.recorder,
             tokens_per_day=settings.tokens_per_day,
-            find_outdated_members=lambda: () if cluster is None else cluster.find_members_below_level(LEARNING_LEVEL),
+            find_outdated_members=lambda level: () if cluster is None else cluster.find_members_below_level(level),
             clock=clock,
             metrics=metrics,
+            usage=self.usage,
         )
         limits = LearningLimits(settings.delay_s, settings.concurrency_max, settings.checks_model)
         return LearningWorker(
@@ -194,6 +199,7 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
         log = await open_log(config)
         stack.push_async_callback(log.close)
         await asyncio.to_thread(remove_stale_address, config.data_dir)
+        await asyncio.to_thread(remove_stale_settings, config.data_dir)
         await space_guard.refresh()
         log.retry_on_full_disk(space_guard)
         store = await open_store(
@@ -206,6 +212,7 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
         tls = await asyncio.to_thread(load_node_tls, config)
         adapter = None if config.node_id is None else _create_transport_adapter(config, log, replica, store, clock, tls)
         projector = Projector(replica, store, may_delay=lambda: not replica.is_leader)
+        usage = UsageHistory(clock, lambda tenant: store.keyring.created_index(tenant))  # noqa: PLW0108 - the keyring is replaced
         async with asyncio.TaskGroup() as tasks:
             if adapter is not None:
                 tasks.create_task(adapter.transport.run(), name="transport")
@@ -219,7 +226,8 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
                 replica=replica,
                 store=store,
                 projector=projector,
-                recorder=_create_recorder(config, replica, projector, store, space_guard, clock),
+                recorder=_create_recorder(config, replica, projector, store, space_guard, clock, usage),
+                usage=usage,
                 cluster=None if adapter is None else _create_cluster(config, log, replica, adapter, clock),
                 space_guard=space_guard,
                 tls=tls,
@@ -275,6 +283,7 @@ def _create_recorder(
     store: PrimaryStore,
     space_guard: FreeSpaceGuard,
     clock: Clock,
+    usage: UsageHistory,
 ) -> Recorder:
     return Recorder(
         replica,
@@ -286,6 +295,7 @@ def _create_recorder(
             space_guard.check_write(size) if replica.is_leader else None
         ),  # another node may have room
         may_have_legacy_members=lambda: replica.may_have_legacy_members,
+        usage=usage,
         quotas=TenantQuotas(store, lambda: replica.is_leader),
     )
 
@@ -490,10 +500,12 @@ async def check_embedding_space(store: PrimaryStore, embedder: LocalEmbedder | R
 
 def _check_same_space(stored: EmbeddingSpace, configured: EmbeddingSpace) -> None:
     if stored != configured:
+        is_builtin = stored == EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
         raise ConfigError(
             f"the stored vectors are of model {stored.model} with {stored.dimension} dimensions, but the settings name "
             f"{configured.model} with {configured.dimension}: run `engram reembed` with these settings, or set the old ones "
             "and move the running node by `engram reembed --url`"
+            + ('. To keep the stored vectors, set EMBEDDER="builtin"' if is_builtin else "")
         )
 
 
@@ -502,5 +514,9 @@ async def _prepare_data_folder(config: Config) -> FreeSpaceGuard:
     folders = {"log": config.log_path.parent, "projections": config.projections_path.parent}
     await asyncio.to_thread(prepare_folders, [config.data_dir, *folders.values()], config.umask)
     await asyncio.to_thread(check_lance_folder, config.lance_uri)
+    if Path(config.lance_uri) == config.data_dir / "lancedb":
+        # Before the read models: a folder that has those but not this one counts as keeping its table elsewhere.
+        with suppress(OSError):
+            await asyncio.to_thread(Path(config.lance_uri).mkdir, exist_ok=True)
     await asyncio.to_thread(remove_abandoned_folders, folders["projections"])
     return await FreeSpaceGuard.create(folders, config.disk_reserve_bytes, Path(config.lance_uri))

@@ -19,7 +19,7 @@ from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.lance.feed import LongTermStore
 from engram.projections.primary.queries import EntryTrace
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.erasures import MESSAGE_ERASING_KINDS, Erasure, ErasureKind
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD, MESSAGE_ERASING_KINDS, Erasure, ErasureKind
 from engram.projections.state_machine.redaction import redact_payloads
 from engram.session_ids import is_client_session
 
@@ -32,7 +32,11 @@ BATCH_ERASURES: int = 256
 """Erasures taken at a time: they share one rewriting of the log, which costs a flush."""
 
 ENTRIES_MAX: int = 4_096
-"""Entries rewritten at a time: each may have 4 MiB, though few have."""
+REWRITE_BYTES_MAX: int = 32 * 1024 * 1024
+"""Entries rewritten at a time, and the size of what remains of them."""
+
+_ErasuresByEntry = dict[int, dict[Erasure, bool]]
+"""By log index: the erasures that concern an entry, in order, each with whether the entry had an effect on its session."""
 
 
 class RewritableLog(ReadableLog, Protocol):
@@ -65,6 +69,8 @@ class Eraser:
         """Set when there may be something new for the long-term store."""
         self.wait_for_other_processes: Callable[[], Awaitable[None]] = _do_nothing
         """Returns when no other process has deleted data in memory, or reads an old state of the projections' file."""
+        self.forget_cached_texts: Callable[[Sequence[int]], Awaitable[None]] = lambda _: _do_nothing()
+        """Drops what was deleted from the sessions with these keys from this process's indexes of files."""
         self._free_disk_space = free_disk_space or _do_nothing
         self.rewrite_lock = asyncio.Lock()
         """Held while entries of the log are read and rewritten: an erased text must not come back with an old copy."""
@@ -123,42 +129,57 @@ class Eraser:
         await self._store.erase_leftover_messages(
             [each.session_key for each in erasures if each.kind is ErasureKind.SESSION]
         )
-        payloads: dict[int, bytes] = {}
+        pending: _ErasuresByEntry = {}
         message_entry_indexes: set[int] = set()
         for erasure in erasures:
             while len(traces := await self._store.erasure_traces(erasure, ENTRIES_MAX)) == ENTRIES_MAX:
                 await self._store.blank_leftover_contents([trace.log_index for trace in traces])
-                payloads |= await self._redact_traced_entries(erasure, traces, payloads)
-                await self._log.rewrite(payloads)
-                payloads = {}
+                await self._rewrite_entries(_add_traces(pending, erasure, traces))
+                pending = {}
                 await self._store.drop_traces(erasure, [trace.log_index for trace in traces])
             if erasure.kind in MESSAGE_ERASING_KINDS:
                 message_entry_indexes.update(trace.log_index for trace in traces)
-            payloads |= await self._redact_traced_entries(erasure, traces, payloads)
-            if len(payloads) >= ENTRIES_MAX:
-                await self._log.rewrite(payloads)
-                payloads = {}
-        if payloads:
-            await self._log.rewrite(payloads)
+            if len(_add_traces(pending, erasure, traces)) >= ENTRIES_MAX:
+                await self._rewrite_entries(pending)
+                pending = {}
+        await self._rewrite_entries(pending)
         if message_entry_indexes:
             await self._store.blank_leftover_contents(message_entry_indexes)
         await self._store.blank_erased_items(erasures)
+        await self.forget_cached_texts([erasure.session_key for erasure in erasures])
         await self.wait_for_other_processes()
         while not await self._store.scrub_deleted_data():
             _logger.warning("a long read keeps deleted pages on disk; trying again")
         await self._store.complete_erasures(erasures, log_only=True)
         self._notify_waiters(erasures)
 
-    async def _redact_traced_entries(
-        self, erasure: Erasure, traces: Sequence[EntryTrace], changed: Mapping[int, bytes]
-    ) -> dict[int, bytes]:
-        effective = {trace.log_index for trace in traces if trace.is_effective}
-        payloads = await self._read_payloads(erasure, traces, changed)
-        if erasure.kind is ErasureKind.DELETIONS:
-            payloads = {
-                index: data for index, data in payloads.items() if not await self._is_session_id_reused(data, erasure)
-            }
-        return redact_payloads(payloads, erasure, effective)
+    async def _rewrite_entries(self, erasures_by_entry: _ErasuresByEntry) -> None:
+        """Rewrite each entry once for all its erasures: every part of a file is in each of its versions."""
+        payloads: dict[int, bytes] = {}
+        size_bytes = 0
+        for log_index in sorted(erasures_by_entry):
+            if (payload := await self._redact_entry(log_index, erasures_by_entry[log_index])) is not None:
+                payloads[log_index] = payload
+                size_bytes += len(payload)
+            if size_bytes >= REWRITE_BYTES_MAX:
+                await self._log.rewrite(payloads)
+                payloads, size_bytes = {}, 0
+        if payloads:
+            await self._log.rewrite(payloads)
+
+    async def _redact_entry(self, log_index: int, erasures: Mapping[Erasure, bool]) -> bytes | None:
+        """Return the payload of an entry after some erasures; None if it stays as it is."""
+        if any(erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY} for erasure in erasures):
+            return ERASED_PAYLOAD
+        entries = await self._log.read(log_index - 1, 1)
+        if not entries or entries[0].index != log_index:  # the whole entry was erased
+            return None
+        payload = entries[0].data
+        for erasure, is_effective in erasures.items():
+            if erasure.kind is not ErasureKind.DELETIONS or not await self._is_session_id_reused(payload, erasure):
+                effective = {log_index} if is_effective else set()
+                payload = redact_payloads({log_index: payload}, erasure, effective).get(log_index, payload)
+        return None if payload == entries[0].data else payload
 
     async def _is_session_id_reused(self, deletion: bytes, erasure: Erasure) -> bool:
         """Return whether a session's id was taken by another owner before its user was forgotten.
@@ -170,22 +191,6 @@ class Eraser:
             if session is not None and session.session_key < erasure.log_index:
                 return True
         return False
-
-    async def _read_payloads(
-        self, erasure: Erasure, traces: Sequence[EntryTrace], changed: Mapping[int, bytes]
-    ) -> dict[int, bytes]:
-        """Return the payloads of the traced entries as they are now; `changed` ones are not written yet."""
-        if erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY}:
-            return {trace.log_index: _UNREAD_PAYLOAD for trace in traces}
-        payloads: dict[int, bytes] = {}
-        for log_index, _ in traces:
-            if log_index in changed:
-                payloads[log_index] = changed[log_index]
-                continue
-            for entry in await self._log.read(log_index - 1, 1):
-                if entry.index == log_index:  # else the whole entry was erased
-                    payloads[log_index] = entry.data
-        return payloads
 
     async def _run_log_erasure_loop(self) -> None:
         while True:
@@ -241,5 +246,8 @@ async def _do_nothing() -> None:
     """Return at once: there are no other processes, or there is nothing to do."""
 
 
-_UNREAD_PAYLOAD = b"\x00"
-"""Placeholder for a payload that is not read, because the whole entry is erased."""
+def _add_traces(pending: _ErasuresByEntry, erasure: Erasure, traces: Sequence[EntryTrace]) -> _ErasuresByEntry:
+    for log_index, is_effective in traces:
+        erasures = pending.setdefault(log_index, {})
+        erasures[erasure] = is_effective or erasures.get(erasure, False)
+    return pending

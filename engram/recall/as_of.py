@@ -10,6 +10,7 @@ from engram.projections.primary import time_index
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader
+from engram.recall.files.selection import PassageQuery, PassageSelection
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import Clock, SystemClock
@@ -35,6 +36,10 @@ class AsOfSearcher:
         }
         result = await self._searcher.search(scope, request, cuts=cuts | cuts_without_vectors)
         return result._replace(degraded=result.degraded or bool(cuts_without_vectors))
+
+    async def select_passages(self, sessions: Sequence[SessionRow], query: PassageQuery) -> PassageSelection:
+        """Return the passages for a context, of the files that these sessions had."""
+        return await self._searcher.select_passages(sessions, query, self._reads)
 
 
 class AsOfServices(NamedTuple):

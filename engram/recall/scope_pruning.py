@@ -61,6 +61,8 @@ class PrunedScope(NamedTuple):
     messages_left_out: int = 0
     chosen_by: ChosenBy | None = None
     """None: the scope was not pruned."""
+    degraded: bool = False
+    """Whether sessions that could match the query were left out for their age alone."""
 
 
 class PruningQuery(NamedTuple):
@@ -129,11 +131,13 @@ class ScopePruner:
             sessions_max = min(sessions_max, max(CHOSEN_SESSIONS, len({session.session_key for session in needed})))
         keys = _take_within_limits(chain(needed, latest, _sort_latest_first(scope)), self._rows_max, sessions_max)
         selected = [session for session in scope if session.session_key in keys]
+        has_all_matching = is_complete and all(session.session_key in keys for session in matching)
         return PrunedScope(
             selected,
             max(0, session_count - len(selected)),  # a wide scope was counted before its sessions were read
             max(0, message_count - _count_messages(selected)),
             "latest" if nearest is None else "nearest",
+            degraded=nearest is None and bool(query.text) and not has_all_matching,
         )
 
     async def _read_candidates(
@@ -183,6 +187,19 @@ class ScopePruner:
 
     def _take_share(self, order: Iterable[SessionRow], sessions_max: int) -> list[SessionRow]:
         return list(_take_within_limits(order, int(NEAREST_SHARE * self._rows_max), sessions_max).values())
+
+
+def has_many_users(scope: Sequence[SessionRow]) -> bool:
+    """Return whether a scope is not one user's, and has more sessions than are chosen from a wide one.
+
+    So a growing scope does not change its ranking at the point where pruning begins. A session without a user may be anybody's.
+    """
+    if isinstance(scope, WideScope):
+        return True
+    if len(scope) <= CHOSEN_SESSIONS:
+        return False
+    users = [session.user_id or session.session_key for session in scope if session.message_count]
+    return len(users) > CHOSEN_SESSIONS and len(set(users)) > 1
 
 
 def _count_scope(scope: Sequence[SessionRow]) -> tuple[int, int]:

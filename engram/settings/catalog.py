@@ -20,6 +20,7 @@ EmbedderChoice = Literal["auto", "builtin", "minilm", "multilingual", "openai"]
 SummarizerChoice = Literal["extractive", "mock", "openai", "off"]
 RaftTls = Literal["off", "both", "required"]
 LogFormat = Literal["pretty", "json"]
+FileFormats = Literal["all", "text"]
 
 ENGRAM_PREFIX = "ENGRAM_"
 """A name with this prefix is meant for us, so a typo in it is an error."""
@@ -92,6 +93,7 @@ SUMMARIZERS: Mapping[str, SummarizerChoice] = {
 }
 RAFT_TLS_MODES: Mapping[str, RaftTls] = {"off": "off", "both": "both", "required": "required"}
 LOG_FORMATS: Mapping[str, LogFormat] = {"pretty": "pretty", "json": "json"}
+FILE_FORMAT_CHOICES: Mapping[str, FileFormats] = {"all": "all", "text": "text"}
 AUTH_MODES: Mapping[str, Literal["auto", "optional", "off"]] = {"auto": "auto", "optional": "optional", "off": "off"}
 BOOLEAN_VALUES: Mapping[str, bool] = {"on": True, "off": False, "true": True, "false": False, "1": True, "0": False}
 _LANCE_SCHEMES = ", ".join(f"`{scheme}`" for scheme in parsers.LANCE_SCHEMES)
@@ -357,6 +359,16 @@ RECORD_HISTORY_DAYS = Setting(
     parsers.integer_parser(0, 36_500),
     group=Group.MEMORY,
     description="For how many days earlier versions of documents are kept. 0 keeps them for ever.",
+)
+FILE_FORMATS = Setting[FileFormats](
+    "ENGRAM_FILE_FORMATS",
+    "all",
+    parsers.choice_parser(FILE_FORMAT_CHOICES),
+    group=Group.MEMORY,
+    description="Which uploaded files the node reads.\n\n"
+    "* `all`: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF and EPUB. The parsers run in a "
+    "child process with limits, which contains a crash but is not a sandbox.\n"
+    "* `text`: only plain text and Markdown. No parser runs, and other files are refused with 415.",
 )
 RECALLS = Setting(
     "ENGRAM_RECALLS",

@@ -12,8 +12,10 @@ from typing import Any, Final, Literal, Self
 
 from engram.settings import auth
 from engram.settings import catalog as settings
+from engram.settings.app_variables import ignore_app_variables
 from engram.settings.catalog import LogFormat, RaftTls, Setting, SummarizerChoice
 from engram.settings.cluster import read_member_settings
+from engram.settings.comparison import describe_settings
 from engram.settings.environment import EnvironmentReader
 from engram.settings.parsers import LogLevel
 from engram.util.addresses import Address
@@ -54,6 +56,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "session_days": settings.SESSION_DAYS,
     "history_days": settings.HISTORY_DAYS,
     "record_history_days": settings.RECORD_HISTORY_DAYS,
+    "file_formats": settings.FILE_FORMATS,
     "verify_hour": settings.VERIFY_HOUR,
     "asks_for_keys": settings.AUTH,
     "audit": settings.AUDIT,
@@ -181,6 +184,8 @@ class Config:
     history_days: int | None
     """None: all of the history is kept."""
     record_history_days: int
+    file_formats: Literal["all", "text"]
+    """text: the parsers of uploaded files are turned off."""
     verify_hour: int | None
     """Hour in UTC of the daily verification. None: the node verifies only on request."""
     asks_for_keys: Literal["auto", "optional", "off"]
@@ -226,8 +231,12 @@ class Config:
     traces: TracingSettings
     log_level: LogLevel
     log_format: LogFormat
-    warnings: tuple[str, ...]
+    warnings: tuple[str, ...] = ()
     """Warnings to log at start-up, once logging is set up, such as old names, and settings that nothing reads."""
+    given_names: tuple[str, ...] = field(default=(), compare=False)
+    """The names that an app passed to the node that it starts."""
+    descriptions: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    """Each setting's value in a form that can be compared and shown."""
 
     @classmethod
     def from_env(
@@ -237,7 +246,7 @@ class Config:
         *,
         host: str | None = None,
         port: int | None = None,
-    ) -> Self:
+    ) -> "Config":
         """Return the settings in `environ`, and in the file `dotenv` where that exists; `host` and `port` win over both.
 
         The file's variables for libraries are exported to the process's environment: call this before threads start.
@@ -248,6 +257,7 @@ class Config:
         reader = EnvironmentReader(environ, dotenv)
         bind = _read_bind_address(reader, host, port)
         data_dir = reader.get(settings.DATA_DIR)
+        ignore_app_variables(reader, data_dir)
         embedder = _resolve_embedder(reader)
         member_settings = read_member_settings(reader, bind)
         config = cls(
@@ -276,20 +286,22 @@ class Config:
             peers=member_settings.peers,
             http_peers=member_settings.http_peers,
             raft_tls=member_settings.tls,
-            warnings=(),
             **{name: reader.get(setting) for name, setting in SETTINGS_BY_FIELD.items()},
         )
-        return replace(config, warnings=_validate_and_collect_warnings(reader, config, exports=dotenv is not None))
+        return _validate_and_complete(reader, config, exports=dotenv is not None)
 
 
-def _validate_and_collect_warnings(reader: EnvironmentReader, config: Config, *, exports: bool) -> tuple[str, ...]:
-    """Check the settings together, and return the warnings."""
+def _validate_and_complete(reader: EnvironmentReader, config: Config, *, exports: bool) -> Config:
+    """Check the settings together, and return them with their warnings and descriptions."""
     _check_related_settings(reader)
     _check_base_urls(reader, config)
     warnings = reader.finish()
     if exports:
         reader.export_library_variables(os.environ)
-    return warnings
+    resolved = {settings.EMBEDDER.name: config.embedder, settings.EMBEDDING_DIMENSION.name: config.embedding_dimension}
+    return replace(
+        config, warnings=warnings, given_names=reader.given_names, descriptions=describe_settings(reader, resolved)
+    )
 
 
 def _read_disk_reserve_bytes(reader: EnvironmentReader) -> int | None:

@@ -25,7 +25,7 @@ TYPO_SIMILARITY_MIN = 0.85
 """How close a name in `.env` must be to one of ours before it is taken for a typo: 1 is equal."""
 
 GIVEN_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
-"""Variable with the names, separated by commas, that a program set for the node that it starts. A typo in one of them is an error.
+"""Variable with the names, separated by commas, that an app set for the node that it starts. A typo in one of them is an error.
 
 It does not have our prefix, so that earlier versions ignore it.
 """
@@ -69,7 +69,12 @@ class EnvironmentReader:
     def __init__(self, environ: Mapping[str, str], dotenv: Path | None) -> None:
         self.problems: list[str] = []
         self.warnings: list[str] = []
-        self._raw_values = {**self._read_dotenv(dotenv), **{name: value for name, value in environ.items() if value}}
+        self.is_started_by_app = GIVEN_NAMES_VARIABLE in environ
+        self.given_names = tuple(name for name in environ.get(GIVEN_NAMES_VARIABLE, "").split(",") if name)
+        """The names that the app passed to the node."""
+        self._dotenv, self._dotenv_values = dotenv, self._read_dotenv(dotenv)
+        self._raw_values = {**self._dotenv_values, **{name: value for name, value in environ.items() if value}}
+        self._ignored_names: set[str] = set()
         self._values = {name: value for name, raw in self._raw_values.items() if (value := strip_quotes(raw))}
 
     def get(self, setting: Setting[T]) -> T:
@@ -92,6 +97,12 @@ class EnvironmentReader:
     def is_set(self, setting: Setting[T]) -> bool:
         """Return whether it is set."""
         return setting.name in self._values
+
+    def ignore(self, *names: str) -> None:
+        """Treat variables as unset, unless the app passed them."""
+        for name in set(names).difference(self.given_names):
+            self._ignored_names.add(name)
+            self._values.pop(name, None)
 
     def export_library_variables(self, process: MutableMapping[str, str]) -> None:
         """Put the variables of libraries into a process's environment. Empty ones are removed: a library takes them for a value."""
@@ -156,8 +167,11 @@ class EnvironmentReader:
 
     def _check_unknown_names(self) -> None:
         setting_names = [setting.name for setting in SETTINGS]
-        for name, intended in _find_typos(self._values.get(GIVEN_NAMES_VARIABLE, "").split(",")):
+        for name, intended in _find_typos(self.given_names):
             self.add_problem(f"{name} is not a setting; did you mean {intended}?")
+        for name, intended in _find_typos(self._dotenv_values):
+            if intended not in self._ignored_names:
+                self.warnings.append(f"{self._dotenv}: {name} is not a setting; did you mean {intended}?")
         for name, value in sorted(self._values.items()):
             if name in OLD_NAMES:
                 self.warnings.append(f"{name} is an old name; use {OLD_NAMES[name]}")
@@ -189,9 +203,6 @@ class EnvironmentReader:
                 self.add_problem(f"{path} line {binding.original.line} is not NAME=value")
             elif binding.key and binding.value:
                 values[binding.key] = binding.value
-        self.warnings.extend(
-            f"{path}: {name} is not a setting; did you mean {suggestion}?" for name, suggestion in _find_typos(values)
-        )
         return values
 
 

@@ -1,7 +1,9 @@
 """The only place that reads the system's clocks; everything else takes a `Clock`."""
 
 import time
-from typing import Protocol
+from typing import Final, Protocol
+
+DAY_MS: Final = 86_400_000
 
 
 class Clock(Protocol):

@@ -4,7 +4,7 @@ cachetools takes almost twice as long for each call, and refuses a value that is
 """
 
 from collections import Counter, OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
 Key = TypeVar("Key", bound=Hashable)
@@ -64,6 +64,11 @@ class LRU(Generic[Key, Value]):
             self._size_by_owner[owner] -= size
             if not self._size_by_owner[owner]:
                 del self._size_by_owner[owner]
+
+    def drop_where(self, should_drop: Callable[[Value], bool]) -> None:
+        """Drop the values for which `should_drop` returns True."""
+        for key in [key for key, (value, _, _) in self._entries.items() if should_drop(value)]:
+            self.drop(key)
 
     def _evict_to_fit(self) -> None:
         while self.size > self._size_max and len(self._entries) > 1:

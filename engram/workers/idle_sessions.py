@@ -15,9 +15,7 @@ from engram.projections.primary.idle_sessions import IdleSession, find_idle_sess
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Recorder
-from engram.util.clock import Clock
-
-DAY_MS: Final = 86_400_000
+from engram.util.clock import DAY_MS, Clock
 
 PASS_INTERVAL_S: Final = 3600.0
 """Between two scans of all sessions: idle time is measured in days."""

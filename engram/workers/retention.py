@@ -18,9 +18,7 @@ from engram.projections.entries import decode_entry
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import DecodedEntry
 from engram.projections.state_machine.retention import prune_entries, prune_old_record_values
-from engram.util.clock import Clock
-
-DAY_MS = 86_400_000
+from engram.util.clock import DAY_MS, Clock
 
 PASS_INTERVAL_S = 6 * 3600.0
 """Between passes. History is measured in days, so a quarter of one is often enough."""

@@ -32,7 +32,7 @@ from engram.errors import ForbiddenError, NotFoundError, NotReadyError, RateLimi
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary.keyring import KEYS_INDEX_UNKNOWN, Keyring
 from engram.projections.state_machine.key_state import ApiKey, Tenant
-from engram.util.clock import Clock, SystemClock
+from engram.util.clock import DAY_MS, Clock, SystemClock
 from engram.util.lru import LRU
 
 AuthSetting = Literal["auto", "optional", "off"]
@@ -43,7 +43,6 @@ KEY_HEADER: Final = "X-API-Key"
 TENANT_HEADER: Final = "Engram-Tenant"
 _BEARER_PREFIX: Final = "bearer "
 
-DAY_MS: Final = 86_400_000
 
 _NO_RIGHTS_MESSAGE: Final = f"this token names none in {', '.join(RIGHTS_CLAIMS)}: they read as `engram:read`"
 

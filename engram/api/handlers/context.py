@@ -1,7 +1,7 @@
 """Handlers that build a prompt context within a token budget, for a session or for an owner. They only read."""
 
 from collections.abc import Sequence
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -9,15 +9,22 @@ from msgspec import Meta
 from engram.api.handlers.recalls import record_recall
 from engram.api.http.parameters import TextParam, TimeParam
 from engram.api.http.responses import Reply, json_reply
-from engram.api.http.times import parse_time, parse_utc_offset
+from engram.api.http.times import format_local_time, get_offset_text, parse_time, parse_utc_offset
 from engram.api.query_params import AgentIdParam, AsOfQuery, UserIdParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.context import DEFAULT_TURNS, ContextBody, ContextTurns, ContextWithout
+from engram.api.schemas.context import (
+    DEFAULT_TURNS,
+    BaseContextBody,
+    ContextBody,
+    ContextTurns,
+    ContextWithout,
+    SessionContextBody,
+)
 from engram.errors import InvalidError
 from engram.limits import check_id, check_text
 from engram.recall.context.exclusions import NO_EXCLUSIONS, Exclusions
-from engram.recall.context.reader import ContextOwner, ContextRequest, Scope
+from engram.recall.context.request import ContextOwner, ContextRequest, FilesMode, Scope
 from engram.recall.context.response import Context, ContextFormat
 from engram.recall.context.turns import TurnOptions
 
@@ -60,7 +67,12 @@ class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
         | None
     ) = None
     today: (
-        Annotated[bool, Meta(description="Adds the weekday and date. Default: true if `now` is given without `as_of`.")]
+        Annotated[
+            bool,
+            Meta(
+                description="Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or `+00:00`."
+            ),
+        ]
         | None
     ) = None
     explain: Annotated[
@@ -71,6 +83,13 @@ class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
     profile: Annotated[
         bool, Meta(description="False: omits the section `profile`, a model's notes about the user.")
     ] = True
+    files: Annotated[
+        FilesMode,
+        Meta(
+            description="When to show passages of the user's and the agent's files: if they are `relevant` to the query, `always` the "
+            "best ones, or never (`off`)."
+        ),
+    ] = "relevant"
 
 
 class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
@@ -79,6 +98,10 @@ class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
     scope: Annotated[
         Scope, Meta(description="Whose sessions memories come from; with `user` also facts and standing instructions.")
     ] = "session"
+    summaries: Annotated[
+        bool,
+        Meta(description="False: omits the section `summaries`, which grows with the session."),
+    ] = True
 
 
 class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
@@ -91,11 +114,13 @@ class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
 class PostedContextQuery(OwnerContextQuery, frozen=True, kw_only=True):
     """The body and the query string of a `POST`, with the defaults of a `GET`."""
 
+    other_agent_ids: list[str] | None = None
     without: ContextWithout | None = None
     turns: ContextTurns | None = None
 
 
 _body_decoder = msgspec.json.Decoder(ContextBody)
+_session_body_decoder = msgspec.json.Decoder(SessionContextBody)
 
 
 async def get_context(ctx: QueryContext[SessionContextQuery]) -> Reply:
@@ -114,12 +139,25 @@ async def get_context(ctx: QueryContext[SessionContextQuery]) -> Reply:
       in English, German, French, Spanish, Portuguese, Italian, Dutch and Swedish. A chat model finds any wording, and
       what it finds holds in every scope.
     - `summaries` (`Summary:`): each with its days, as in `- [2026-05-01 to 2026-05-03] ...`.
+    - `files` (`Files:`): passages of the user's and the agent's files, in every scope, as in `- [lease.pdf, page 3] ...`.
+      They get at most 2 000 tokens, unless the query names a file.
     - `memories` (`Memories:`): earlier messages that are related to the query, each with its answer, its correction and
       later changes. A greeting or a question of general knowledge brings none, unless one fits clearly. "What did we
       talk about yesterday?" brings what the user said then, and "ok lets carry on" the end of the previous session.
     - `conversation` (`Conversation:`): the latest messages, always with the last user message and the newest message.
+      If one is of an earlier day than `now`, the first message of each day has its date.
     """
-    return await _build_context_reply(ctx, ctx.query, ctx.path_params[0], ctx.query.scope, _get_top_k(ctx))
+    return await _build_session_reply(ctx, ctx.query, _get_top_k(ctx))
+
+
+async def build_context(ctx: QueryContext[AsOfQuery]) -> Reply:
+    """Return a session's context like `GET`, with the parameters in a body, which proxies do not log.
+
+    It only reads, so any node serves it. Unknown fields in the body are refused.
+    """
+    body = await ctx.read_body(_session_body_decoder)
+    query = SessionContextQuery(**_read_given_fields(body), as_of=ctx.query.as_of)
+    return await _build_session_reply(ctx, query, body.long_term_top_k)
 
 
 async def get_context_of_owner(ctx: QueryContext[OwnerContextQuery]) -> Reply:
@@ -140,12 +178,15 @@ async def build_context_of_owner(ctx: QueryContext[AsOfQuery]) -> Reply:
     """
     body = await ctx.read_body(_body_decoder)
     owner = parse_owner(body.user_id, body.agent_id)
-    if body.query is not None:
-        check_text("query", body.query)
+    if body.other_agent_ids:
+        if body.user_id is None or body.agent_id is None:
+            raise InvalidError("other_agent_ids needs both user_id and agent_id")
+        owner = owner._replace(
+            other_agent_ids=tuple(check_id("other_agent_ids", each) for each in body.other_agent_ids)
+        )
     if body.turns is not None and body.long_term_top_k is not None:
         raise InvalidError("turns and long_term_top_k both limit the memories; it takes one or the other")
-    given = {name: value for name, value in msgspec.structs.asdict(body).items() if value is not None}
-    query = PostedContextQuery(**given, as_of=ctx.query.as_of)
+    query = PostedContextQuery(**_read_given_fields(body), as_of=ctx.query.as_of)
     return await _build_context_reply(
         ctx,
         query,
@@ -155,6 +196,12 @@ async def build_context_of_owner(ctx: QueryContext[AsOfQuery]) -> Reply:
         _parse_without(body.without),
         _parse_turns(body.turns),
     )
+
+
+def _read_given_fields(body: BaseContextBody) -> dict[str, Any]:
+    if body.query is not None:
+        check_text("query", body.query)
+    return {name: value for name, value in msgspec.structs.asdict(body).items() if value is not None}
 
 
 def _get_scope(owner: ContextOwner) -> Scope:
@@ -183,6 +230,28 @@ def _parse_turns(turns: ContextTurns | None) -> TurnOptions | None:
     return None if turns is None else TurnOptions(turns.count or DEFAULT_TURNS, bool(turns.strict))
 
 
+def _resolve_today(query: ContextQuery, now_ms: int) -> ContextQuery:
+    """Return the query with the default of `today`, and with a `now` that has the same default when `as_of` is added.
+
+    A trace is repeated with its `now` and `as_of`, and programs from before `today` send nothing else to tell whether it
+    had the date. The node's clock is reported with `Z`, and Python's `datetime` turns that into `+00:00`, so both must
+    mean "no date" there.
+    """
+    if query.today is not None or query.now is None:
+        return query
+    if get_offset_text(query.now) not in {"Z", "+00:00"}:
+        return msgspec.structs.replace(query, today=True)
+    if query.as_of is None:
+        return msgspec.structs.replace(query, today=True, now=format_local_time(now_ms, "-00:00"))
+    return query
+
+
+async def _build_session_reply(ctx: RequestContext, query: SessionContextQuery, top_k: int | None) -> Reply:
+    return await _build_context_reply(
+        ctx, query, ctx.path_params[0], query.scope, top_k, include_summaries=query.summaries
+    )
+
+
 async def _build_context_reply(
     ctx: RequestContext,
     query: ContextQuery,
@@ -191,21 +260,22 @@ async def _build_context_reply(
     top_k: int | None,
     without: Exclusions = NO_EXCLUSIONS,
     turns: TurnOptions | None = None,
+    *,
+    include_summaries: bool = True,
 ) -> Reply:
     metrics, clock = ctx.node.metrics, ctx.node.clock
     metrics.memory_context_requests_total.inc()
     started_s = clock.monotonic_s()
     now_ms = await ctx.memory.now_ms() if query.now is None else parse_time("now", query.now)
-    if query.today is None and query.now is not None and query.as_of is None:
-        # A recall is repeated with `now` and `as_of`, so its parameters have to say that it had the date.
-        query = msgspec.structs.replace(query, today=True)
+    utc_offset_min = None if query.now is None else parse_utc_offset(query.now)
+    query = _resolve_today(query, now_ms)
     context = await ctx.memory.context(
         ContextRequest(
             subject,
             query.max_tokens,
             query=query.query,
             now_ms=now_ms,
-            utc_offset_min=None if query.now is None else parse_utc_offset(query.now),
+            utc_offset_min=utc_offset_min,
             similarity_threshold=query.similarity_threshold,
             long_term_top_k=top_k,
             scope=scope,
@@ -214,6 +284,8 @@ async def _build_context_reply(
             rerank=query.rerank,
             include_date=bool(query.today),
             include_profile=query.profile,
+            include_summaries=include_summaries,
+            files=query.files,
             without=without,
             turns=turns,
         )
@@ -258,6 +330,10 @@ ROUTES: Sequence[Route] = (
     Route(
         "GET", "/sessions/{session_id}/context", get_context, needs="read", tag="memory", response=Context,
         problems=["session_not_found", *READ_PROBLEMS],
+    ),
+    Route(
+        "POST", "/sessions/{session_id}/context", build_context, needs="read", tag="memory", request=[SessionContextBody], response=Context,
+        on_any_node=True, problems=["session_not_found", *READ_PROBLEMS], example={"query": "where does Ann live?", "scope": "user"},
     ),
     Route("GET", "/context", get_context_of_owner, needs="read", tag="memory", response=Context, problems=READ_PROBLEMS),
     Route(

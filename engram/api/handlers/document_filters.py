@@ -7,15 +7,9 @@ from engram.api.http.validation_errors import quote_text
 from engram.api.schemas.documents import DocumentFilter
 from engram.api.schemas.filters import VALUES_MAX, FilterSizeLimiter
 from engram.errors import InvalidError
-from engram.recall.documents.filters import (
-    AllOf,
-    AnyOf,
-    ComparisonOperator,
-    DocumentCondition,
-    Negation,
-    PathComparison,
-)
+from engram.recall.documents.filters import ComparisonOperator, DocumentCondition, PathComparison
 from engram.recall.documents.json_paths import parse_path
+from engram.recall.ranking.filters import AllOf, AnyOf, Negation
 
 DEPTH_MAX: Final = 16
 """Of `and`, `or` and `not` inside one another."""

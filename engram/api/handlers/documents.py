@@ -292,8 +292,17 @@ async def _run_search(
         check_namespace(query.prefix)
     if query.query is not None:
         check_text("query", query.query)
+    elif query.min_score or query.questions_last:
+        raise InvalidError("min_score and questions_last need a query: without one, documents have no score")
     request = DocumentSearchRequest(
-        query.query, await documents.now_ms(), query.limit, query.offset, parse_document_filter(query.filter), budget
+        query=query.query,
+        now_ms=await documents.now_ms(),
+        limit=query.limit,
+        offset=query.offset,
+        where=parse_document_filter(query.filter),
+        budget=budget,
+        min_score=query.min_score or 0.0,
+        questions_last=bool(query.questions_last),
     )
     result = await documents.search_under_prefix(query.prefix, request, _expected_owner(query), shared=shared)
     return DocumentResults(results=list(map(_view_hit, result.hits)), namespaces_left_out=result.namespaces_left_out)

@@ -12,11 +12,11 @@ from engram.api.query_params import AfterIndexParam, ReadQuery
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.learning import LearningProgress, LearningSettingsChange, LearningStatus, ModelCheckView
-from engram.errors import ConflictError, NotFoundError
+from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.learning.model_check import POINTS_MAX
 from engram.learning.state import OPT_OUT_KEY, has_opted_out
 from engram.projections.primary.rows import SessionRow
-from engram.workers.learning.worker import LearningWorker
+from engram.workers.learning.worker import LearningWorker, ReadOptions
 
 WAIT_S_MAX: Final = 50
 """Below the minute after which a follower, or a usual proxy, gives up on a request."""
@@ -33,14 +33,27 @@ class LearnQuery(Struct, frozen=True, kw_only=True):
         int,
         Meta(ge=0, le=WAIT_S_MAX, description="Seconds in which batches are begun. 0: only count, and call no model."),
     ] = 30
-    again: Annotated[
-        bool, Meta(description="Also messages that were read with another model or other settings, or were given up.")
+    again: Annotated[bool, Meta(description="Also messages that were read with another model, prompt or settings.")] = (
+        False
+    )
+    skipped: Annotated[
+        bool, Meta(description="Only the messages that were skipped because the model failed on them.")
     ] = False
+    until: (
+        Annotated[
+            AfterIndexParam,
+            Meta(
+                description="With `skipped`: only those skipped up to this log index; the default is now. Repeat a request "
+                "with the `until` of its response, so that a message that fails again is not tried over and over."
+            ),
+        ]
+        | None
+    ) = None
     after: Annotated[AfterIndexParam, Meta(description="Return the notes recorded after this log index.")] | None = None
 
 
 async def get_learning(context: QueryContext[ReadQuery]) -> Reply:
-    """Return the state of learning: the model, the tenant's settings, and today's tokens."""
+    """Return the state of learning: the model, the tenant's settings, today's tokens, and what was skipped or dropped."""
     return json_reply(await _view_status(context))
 
 
@@ -84,11 +97,12 @@ async def _learn(
 ) -> Reply:
     learning, query = context.memory.learning, context.query
     worker, after = await learning.require_worker(), context.read_index if query.after is None else query.after
-    unread = await learning.find_unread(sessions, rereads=query.again)
+    options, error = _parse_options(context), None
+    unread = await learning.find_unread(sessions, options)
     if unread.sessions and query.wait:
         context.release_slots()
-        await worker.read_now(unread.sessions, rereads=query.again, wait_s=query.wait)
-        unread = await learning.find_unread(unread.sessions, rereads=query.again)
+        error = await worker.read_now(unread.sessions, options, wait_s=query.wait)
+        unread = await learning.find_unread(unread.sessions, options)
     scope = await load_scope(context)
     is_shown = context.access.has_right("read")
     new = [
@@ -101,25 +115,42 @@ async def _learn(
         pending_messages=unread.messages,
         estimated_calls=unread.calls,
         estimated_tokens=unread.tokens,
-        waiting_for=_waiting_for(worker, context.memory.tenant) if unread.messages else None,
+        waiting_for=(error or _waiting_for(worker, context.memory.tenant)) if unread.messages else None,
+        until=options.skipped_until,
     )
     return json_reply(progress, log_index=context.applied_index)
+
+
+def _parse_options(context: QueryContext[LearnQuery]) -> ReadOptions:
+    query = context.query
+    if query.skipped and query.again:
+        raise InvalidError("skipped and again are both true; a request takes one of them")
+    if query.until is not None and not query.skipped:
+        raise InvalidError(f"until is {query.until}; it needs skipped=true")
+    until = context.applied_index if query.until is None else min(query.until, context.applied_index)
+    return ReadOptions(context.memory.learning.payer, query.again, until if query.skipped else None)
 
 
 async def _view_status(context: RequestContext) -> LearningStatus:
     learning, tenant = context.memory.learning, context.memory.tenant
     worker, settings = learning.worker, await learning.settings()
     running = worker if worker is not None and worker.is_running else None
+    skipped, dropped = await learning.count_losses()
     return LearningStatus(
         model=None if worker is None else worker.model.name,
         check=None if worker is None else _view_check(worker, await learning.check_points(worker.model.name)),
         enabled=settings.enabled,
         instructions=settings.instructions,
         excluded_kinds=list(settings.excluded_kinds),
+        events=settings.events,
         tokens_today=await learning.tokens_today(),
         tokens_per_day=None if worker is None else worker.model.tokens_per_day,
         pending_messages=None if running is None else running.pending.count(tenant),
-        waiting_for=None if running is None else _waiting_for(running, tenant),
+        waiting_for=None if running is None else _waiting_for(running, tenant) or running.share_error(tenant),
+        skipped_messages=skipped.total(),
+        skipped_by_reason=dict(sorted(skipped.items())),
+        dropped_notes=dropped.total(),
+        dropped_by_reason=dict(sorted(dropped.items())),
     )
 
 

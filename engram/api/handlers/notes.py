@@ -110,6 +110,7 @@ def view_notes(notes: NoteSet, shown: Iterable[StoredNote]) -> list[NoteView]:
             text=stored.note.text,
             kind=stored.note.kind,
             quote=stored.note.quote,
+            cues=list(stored.note.cues),
             session_id=stored.session.session_id,
             message_id=stored.message.message_id,
             timestamp=format_time(stored.message.when_ms),

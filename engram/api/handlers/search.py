@@ -1,8 +1,9 @@
-"""Handlers that search messages, in one session or in all sessions of an owner. They only read."""
+"""Handlers that search memory, in one session or in all sessions of an owner. They only read."""
 
-from collections.abc import Awaitable, Callable, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -11,23 +12,42 @@ from engram.api.handlers.message_filters import parse_message_filter
 from engram.api.handlers.recalls import record_recall
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time, parse_time, parse_utc_offset
+from engram.api.memory.reads import SearchScope
 from engram.api.query_params import AsOfQuery
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.resources import DEFAULT_TOP_K, HitView, OwnersQuery, SearchQuery, SearchResults
+from engram.api.schemas.files import FilesQuery
+from engram.api.schemas.resources import (
+    DEFAULT_TOP_K,
+    PASSAGE_CHARACTERS,
+    HitSource,
+    HitView,
+    OwnersQuery,
+    SearchQuery,
+    SearchResults,
+)
 from engram.errors import InvalidError
 from engram.limits import ResponseSizeLimiter, check_text
 from engram.projections.primary.rows import SessionRow
-from engram.recall.context.reader import ContextOwner, Scope
-from engram.recall.ranking.filters import Condition
+from engram.recall.context.passage_extraction import PassageFinder
+from engram.recall.context.request import ContextOwner, Scope
+from engram.recall.files.selection import FileScope
+from engram.recall.ranking.filters import Condition, needs_labels
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
-from engram.recall.search_types import SearchHit, SearchRequest
+from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest
 from engram.recall.text.date_parsing import infer_utc_offset_min, may_mention_time
 
 RECENT_MESSAGES = 20
 """Messages that are searched for the user's offset from UTC."""
 
+DEFAULT_KINDS: Final[Sequence[MemoryKind]] = ("messages",)
+UNLABELLED_KINDS: Final = frozenset[MemoryKind]({"facts", "statements", "files"})
+
+INLINE_CHARACTERS_MAX: Final = 64_000
+"""Finding the passages in so many takes about 2 ms; in more they are found in a thread."""
+
 _session_query_decoder = msgspec.json.Decoder(SearchQuery)
+_files_query_decoder = msgspec.json.Decoder(FilesQuery)
 _owner_query_decoder = msgspec.json.Decoder(OwnersQuery)
 
 
@@ -39,10 +59,13 @@ async def search(context: QueryContext[AsOfQuery]) -> Reply:
 
     A message that was repeated four times or more, possibly with other numbers in it, is found once: the latest one,
     with its count in `times`. A query that names a number finds the message with that number.
+
+    With `kinds`, the pinned facts, clients' statements and notes of the same sessions are ranked together with the
+    messages, and so are the facts and statements about the session's user, and the files of its user and agent.
     """
     body = await context.read_body(_session_query_decoder)
     parsed = await _parse_search(context, body)
-    scope = await _sessions_in_scope(context, context.path_params[0], body.scope or "session")
+    scope = await _read_session_scope(context, context.path_params[0], body.scope or "session")
     return await _run_search(context, parsed, scope, partial(_session_utc_offset_min, context))
 
 
@@ -65,12 +88,30 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     Sessions that a filter allows by `session_id`, `agent_id` and `user_id` are chosen first. LanceDB applies the
     conditions that must all hold and that are bounds on the time, or `eq` or `in` on those three fields, `role` or
     `name`. It has no metadata: such a filter finds only messages in sessions that were chosen for another reason.
+
+    With `kinds`, the pinned facts, clients' statements and notes of the same sessions are searched too, and the facts
+    and statements about the user of `user_id`, or about everybody. All of them are ranked, so such a search is refused
+    (`scope_too_wide`) beyond 2 000 sessions, 2 000 users or 50 000 of these items. Files are those of `user_id` and of
+    `agent_id`; they cannot be searched for everybody.
     """
     body = await context.read_body(_owner_query_decoder)
     owner = _parse_search_owner(body)
     parsed = await _parse_search(context, body)
-    scope = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
-    return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, scope))
+    sessions = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
+    scope = SearchScope(sessions, owner.user_id, is_everybody=bool(body.everybody), agent_id=owner.agent_id)
+    return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, sessions))
+
+
+async def search_files(context: QueryContext[AsOfQuery]) -> Reply:
+    """Search the files of a user, an agent or both for the passages that match a query best, however well that is.
+
+    This is a short form of `POST /search` with `kinds: ["files"]`.
+    """
+    files_query = await context.read_body(_files_query_decoder)
+    owner = parse_owner(files_query.user_id, files_query.agent_id)
+    parsed = await _parse_search(context, OwnersQuery(**msgspec.structs.asdict(files_query), kinds=["files"]))
+    scope = SearchScope((), owner.user_id, agent_id=owner.agent_id)
+    return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, ()))
 
 
 class _ParsedSearch(NamedTuple):
@@ -79,26 +120,37 @@ class _ParsedSearch(NamedTuple):
     body: SearchQuery | OwnersQuery
     now_ms: int
     where: Condition | None
+    kinds: Collection[MemoryKind]
 
 
 async def _parse_search(context: RequestContext, body: SearchQuery | OwnersQuery) -> _ParsedSearch:
     check_text("query", body.query)
     now_ms = await context.memory.now_ms() if body.now is None else parse_time("now", body.now)
-    return _ParsedSearch(body, now_ms, parse_message_filter(body.filter))
+    where, kinds = parse_message_filter(body.filter), body.kinds or DEFAULT_KINDS
+    if where is not None and needs_labels(where) and (unlabelled := sorted(UNLABELLED_KINDS.intersection(kinds))):
+        raise InvalidError(
+            f"filter has a condition on role, name or metadata, which {' and '.join(unlabelled)} do not have:"
+            " take them out of kinds, or filter only by timestamp, session_id, user_id and agent_id",
+            code="unsupported_filter",
+        )
+    return _ParsedSearch(body, now_ms, where, kinds)
 
 
 async def _run_search(
     context: RequestContext,
     parsed: _ParsedSearch,
-    scope: Sequence[SessionRow],
+    scope: SearchScope,
     get_latest_offset: Callable[[], Awaitable[int]],
 ) -> Reply:
-    body, now_ms, where = parsed
+    body, now_ms, where, kinds = parsed
     started_s = context.node.clock.monotonic_s()
+    query = body.query.lstrip()[:QUERY_CHARS_MAX]
+    lines = await context.memory.lines(scope, kinds, now_ms, include_history=bool(body.history))
+    files = await context.memory.file_passages(scope) if "files" in kinds else FileScope()
     result = await context.memory.search(
-        scope,
+        scope.sessions if "messages" in kinds else (),
         SearchRequest(
-            body.query.lstrip()[:QUERY_CHARS_MAX],
+            query,
             top_k=body.top_k or DEFAULT_TOP_K,
             now_ms=now_ms,
             utc_offset_min=await _resolve_utc_offset_min(body, get_latest_offset),
@@ -109,17 +161,19 @@ async def _run_search(
             relevant_only=bool(body.relevant_only),
             rerank=body.rerank is not False,
             response_size=ResponseSizeLimiter("use a lower `top_k`"),
+            lines=[*lines, *files.lines],
+            keys=await context.memory.search_keys(scope),
         ),
     )
-    results = [_view_hit(hit) for hit in result.hits]
+    results = await _view_hits(result.hits, query)
     record_recall(
         context, "search", body, session_id=context.path_params[0] if context.path_params else None, now_ms=now_ms, index=context.read_index,
-        tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s, has_session=bool(scope),
+        tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s, has_session=bool(scope.sessions),
     )  # fmt: skip
     return json_reply(
         SearchResults(
             results=results,
-            degraded=result.degraded,
+            degraded=result.degraded or files.degraded,
             sessions_left_out=result.sessions_left_out,
             explain=result.explained,
         )
@@ -150,27 +204,54 @@ def _parse_search_owner(body: OwnersQuery) -> ContextOwner:
     return ContextOwner()
 
 
-async def _sessions_in_scope(context: RequestContext, session_id: str, scope: Scope) -> Sequence[SessionRow]:
+async def _read_session_scope(context: RequestContext, session_id: str, scope: Scope) -> SearchScope:
     session = await context.memory.session(session_id)
     if session is None:
-        return ()
+        return SearchScope(())
+    sessions: Sequence[SessionRow] = (session,)
     if scope == "agent" and session.agent_id is not None:
-        return await context.memory.search_scope(agent_id=session.agent_id)
-    if scope == "user" and session.user_id is not None:
-        return await context.memory.search_scope(user_id=session.user_id)
-    return (session,)
+        sessions = await context.memory.search_scope(agent_id=session.agent_id)
+    elif scope == "user" and session.user_id is not None:
+        sessions = await context.memory.search_scope(user_id=session.user_id)
+    return SearchScope(sessions, session.user_id, conversation=session, agent_id=session.agent_id)
 
 
-def _view_hit(hit: SearchHit) -> HitView:
-    message = hit.message
+async def _view_hits(hits: Sequence[SearchHit], query: str) -> list[HitView]:
+    characters = sum([len(hit.message.text) for hit in hits])
+    finder = PassageFinder(query, searched_characters_max=characters)
+
+    def view_all() -> list[HitView]:
+        return [_view_hit(hit, finder) for hit in hits]
+
+    return view_all() if characters <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(view_all)
+
+
+def _view_hit(hit: SearchHit, finder: PassageFinder) -> HitView:
+    message, session, line = hit.message, hit.session, hit.line
+    is_long = len(message.text) > PASSAGE_CHARACTERS
+    passage = line if isinstance(line, Passage) else None
     return HitView(
         text=message.text,
         score=hit.score,
         id=message.message_id,
-        session_id=hit.session.session_id,
+        session_id=session.session_id,
         role=message.role,
         timestamp=format_time(message.when_ms),
         index=message.log_index,
+        kind="messages" if line is None else line.kind,
+        source=HitSource(
+            user_id=session.user_id,
+            agent_id=session.agent_id,
+            session_id=(line and line.source_session_id) or session.session_id or None,
+            message_id=message.message_id if line is None else line.message_id,
+        ),
+        metadata=message.metadata,
+        passage=finder.extract_passage(message.text, PASSAGE_CHARACTERS) if is_long else None,
+        current=line is None or line.is_current,
+        valid_to=None if line is None or line.valid_to_ms is None else format_time(line.valid_to_ms),
+        file=None if passage is None else passage.file,
+        page=None if passage is None else passage.page,
+        heading=None if passage is None else passage.heading,
         times=hit.repeat_count,
         explain=hit.explained,
     )
@@ -179,11 +260,15 @@ def _view_hit(hit: SearchHit) -> HitView:
 ROUTES: Sequence[Route] = (
     Route(
         "POST", "/search", search_of_owner, needs="read", tag="memory", request=[OwnersQuery], response=SearchResults, on_any_node=True,
-        problems=["answer_too_large", *READ_PROBLEMS], example={"query": "where does Ann live?", "user_id": "ann"},
+        problems=["scope_too_wide", "unsupported_filter", "answer_too_large", *READ_PROBLEMS], example={"query": "where does Ann live?", "user_id": "ann"},
     ),
     Route(
         "POST", "/sessions/{session_id}/search", search, needs="read", tag="memory", request=[SearchQuery], response=SearchResults,
-        on_any_node=True, problems=["answer_too_large", *READ_PROBLEMS],
+        on_any_node=True, problems=["scope_too_wide", "unsupported_filter", "answer_too_large", *READ_PROBLEMS],
         example={"query": "where does Ann live?", "top_k": 5},
+    ),
+    Route(
+        "POST", "/files/search", search_files, needs="read", tag="files", request=[FilesQuery], response=SearchResults, on_any_node=True,
+        problems=READ_PROBLEMS, example={"query": "can I keep a cat?", "user_id": "ann"},
     ),
 )  # fmt: skip

@@ -18,6 +18,7 @@ from engram.api.query_params import PageQuery
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import INDEX_MAX, Count
+from engram.api.unknown_fields import decode_with_unknown_fields
 from engram.errors import InvalidError
 from engram.events import TENANT_DEFAULT, TenantLimits
 
@@ -54,6 +55,12 @@ class TenantView(Struct, kw_only=True):
     deleted: Annotated[bool, Meta(description="it is closed, and its remaining data is being deleted")]
 
 
+class TenantStoredView(TenantView, kw_only=True):
+    """A tenant that was created or changed."""
+
+    ignored_fields: Annotated[list[str], Meta(description="the fields of the request that the node does not know")] = []
+
+
 class TenantList(Struct, kw_only=True):
     """A page of tenants, in order of creation."""
 
@@ -68,17 +75,19 @@ async def put_tenant(context: RequestContext) -> Reply:
     """Create a tenant, or change its limits. Without a body, an existing tenant keeps its limits.
 
     While a tenant is being deleted this is 409 `tenant_deleted`; it can be created again once `GET /tenants/{name}` is
-    404.
+    404. An unknown field that sounds like a quota is refused; others are listed in `ignored_fields`.
     """
     [name] = context.path_params
     if _TENANT_NAME_PATTERN.fullmatch(name) is None:
         raise InvalidError(
             f"the tenant is {quote_text(name)}; it takes 1 to 63 of a-z, 0-9 and '-', and cannot begin with '-'"
         )
-    quotas = await context.read_optional_body(_quotas_decoder)
+    data = await context.read_optional_json_bytes()
+    quotas, ignored_fields = decode_with_unknown_fields(data, _quotas_decoder) if data else (None, [])
     if quotas is not None or name != TENANT_DEFAULT:
         await context.tenants.create_or_update(name, None if quotas is None else TenantLimits(**asdict(quotas)))
-    return await get_tenant(context)
+    view = _view_tenant(await context.tenants.find(name))
+    return json_reply(TenantStoredView(**asdict(view), ignored_fields=ignored_fields))
 
 
 async def get_tenant(context: RequestContext) -> Reply:
@@ -118,7 +127,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "PUT", "/tenants/{name}", put_tenant, needs="operator", tag="access", request=[Quotas], body_required=False,
-        response=TenantView, problems=["nodes_too_old", "tenant_deleted", *WRITE_PROBLEMS], example={"messages": 100_000},
+        response=TenantStoredView, problems=["nodes_too_old", "tenant_deleted", *WRITE_PROBLEMS], example={"messages": 100_000},
         path_schemas=_NAME_PATH_SCHEMA,
     ),
     Route(

@@ -16,8 +16,9 @@ from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, R
 from engram.api.schemas.resources import INDEX_MAX, FactList, FactView, NewFact, SessionIfNew
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
 from engram.errors import TimedOutError
+from engram.files.records import FileOwner
 from engram.projections.primary.rows import SessionRow
-from engram.session_ids import is_client_session, parse_namespace_labels
+from engram.session_ids import is_client_session, is_files_session, parse_namespace_labels
 
 LISTED_DELETIONS_MAX: Final = 10_000
 """Sessions, and namespaces, that the response to a deletion names."""
@@ -45,7 +46,7 @@ class ForgetUserQuery(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def list_users(context: QueryContext[PageQuery]) -> Reply:
-    """List the users who have sessions, facts or documents."""
+    """List the users who have sessions, facts, documents or files."""
     list_key, limit, cursor = ("users", context.memory.tenant), context.query.limit, context.query.cursor
     users = await context.memory.users.list_page(None if cursor is None else decode_cursor(cursor, list_key), limit + 1)
     next_cursor = encode_cursor(users[limit - 1].user_hash, list_key) if len(users) > limit else None
@@ -57,11 +58,14 @@ async def list_users(context: QueryContext[PageQuery]) -> Reply:
 async def get_user(context: QueryContext[ReadQuery]) -> Reply:
     """Return how much data is stored for a user."""
     [user_id] = context.path_params
-    return json_reply(_view_user(user_id, await context.memory.users.find_sessions(user_id)))
+    sessions = await context.memory.users.find_sessions(user_id)
+    has_files = any(is_files_session(session.session_id) for session in sessions)
+    files = await context.memory.files.list_all(FileOwner("user", user_id)) if has_files else ()
+    return json_reply(_view_user(user_id, sessions, len(files)))
 
 
 async def delete_user(context: QueryContext[ForgetUserQuery]) -> Reply:
-    """Forget a user: every session, fact and document, at once. The response is sent when the data is erased from disk.
+    """Forget a user: every session, fact, document and file, at once. The response is sent when the data is erased from disk.
 
     An unknown user gets empty lists. With `if_unchanged_since`, a user who has changed since is 412 `user_changed`.
     That form deletes session by session, so a write during the request keeps only its own session.
@@ -129,7 +133,7 @@ async def _wait_erased_with_retries(context: RequestContext, log_index: int) -> 
                 raise
 
 
-def _view_user(user_id: str, sessions: Sequence[SessionRow]) -> UserView:
+def _view_user(user_id: str, sessions: Sequence[SessionRow], file_count: int) -> UserView:
     conversations = [session for session in sessions if is_client_session(session.session_id)]
     return UserView(
         user_id=user_id,
@@ -142,6 +146,7 @@ def _view_user(user_id: str, sessions: Sequence[SessionRow]) -> UserView:
             documents=sum(
                 session.record_count for session in sessions if parse_namespace_labels(session.session_id) is not None
             ),
+            files=file_count,
         ),
     )
 

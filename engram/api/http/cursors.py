@@ -31,6 +31,7 @@ Row = TypeVar("Row")
 _POSITION = struct.Struct(">q")
 _DIGEST_BYTES = 10
 """With the position 18 bytes: in Base64 they have no padding and no unused bits, so each cursor has only one spelling."""
+_CURSOR_CHARACTERS = 24
 
 
 def encode_cursor(position: int, list_key: Sequence[object]) -> str:
@@ -58,6 +59,21 @@ def decode_cursor(cursor: str, list_key: Sequence[object]) -> int:
         raise InvalidError("cursor is not valid for this list; start without one", code="invalid_cursor")
     position: int = _POSITION.unpack(packed)[0]
     return position
+
+
+def encode_name_cursor(name: str, list_key: Sequence[object]) -> str:
+    """Return the cursor that continues after `name` in a list that is sorted by names."""
+    return encode_cursor(0, [*list_key, name]) + name.encode().hex()
+
+
+def decode_name_cursor(cursor: str, list_key: Sequence[object]) -> str:
+    """Return the name in such a cursor; raises like `decode_cursor`."""
+    try:
+        name = bytes.fromhex(cursor[_CURSOR_CHARACTERS:]).decode()
+    except ValueError:
+        name = ""  # the digest does not match then
+    decode_cursor(cursor[:_CURSOR_CHARACTERS], [*list_key, name])
+    return name
 
 
 def page_reply(items: Sequence[object], page: Callable[[int], object]) -> Reply:

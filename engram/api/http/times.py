@@ -8,6 +8,7 @@ from engram.recall.context.render import format_timestamp
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
+_MINUTE_MS = 60_000
 
 RFC3339 = r"^\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(\.\d{1,9})?([Zz]|[+-]\d{2}:\d{2})$"
 _RFC3339_PATTERN = re.compile(RFC3339, re.ASCII)
@@ -33,6 +34,11 @@ def parse_time(field: str, text: str) -> int:
     return since_epoch_ms + int(((fraction or ".0")[1:] + "00")[:3])
 
 
+def get_offset_text(text: str) -> str:
+    """Return how an RFC 3339 time that was parsed already writes its offset: `Z`, `+02:00` or `-00:00`, say."""
+    return "Z" if text[-1] in "Zz" else text[-6:]
+
+
 def parse_utc_offset(text: str) -> int | None:
     """Return the offset from UTC, in minutes, of an RFC 3339 time that was parsed already.
 
@@ -55,3 +61,9 @@ def restore_offset_plus(text: str) -> str:
 def format_time(at_ms: int) -> str:
     """Return `at_ms` as RFC 3339 in UTC, to the millisecond."""
     return format_timestamp(at_ms)
+
+
+def format_local_time(at_ms: int, offset_text: str) -> str:
+    """Return `at_ms` as RFC 3339, to the millisecond, with an offset as `get_offset_text` returns it."""
+    local_ms = at_ms + _MINUTE_MS * (parse_utc_offset(offset_text) or 0)
+    return format_timestamp(local_ms).removesuffix("Z") + offset_text

@@ -12,7 +12,7 @@ from engram.events import UserForgotten
 from engram.projections.entries import LogEntry, decode_entry, has_events
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.fold import DecodedEntry
-from engram.session_ids import is_home_session
+from engram.session_ids import is_files_session, is_home_session
 
 BATCH_ENTRIES = 128
 """Entries read at a time: one call of a thread for some 250 events, short enough not to delay other requests."""
@@ -135,9 +135,10 @@ class TenantEvents:
         ]
 
     async def _home_users(self, entries: Sequence[DecodedEntry]) -> Mapping[str, str | None]:
-        """Return the users of the homes that entries are about, by session id."""
-        homes = {entry.events[0].session_id for entry in entries if is_home_session(entry.events[0].session_id)}
-        rows = [await self._services.reads.session(home, self._access.tenant) for home in sorted(homes)]
+        """Return the users of the homes and files that entries are about, by session id."""
+        session_ids = {entry.events[0].session_id for entry in entries}
+        homes = sorted(each for each in session_ids if is_home_session(each) or is_files_session(each))
+        rows = [await self._services.reads.session(home, self._access.tenant) for home in homes]
         return {row.session_id: row.user_id for row in rows if row is not None}
 
     async def _filter_visible(self, entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:

@@ -204,9 +204,21 @@ def _statement_from_draft(
     slot = (log_index << ENTRY_BITS) + position
     created_at_ms = at_ms if existing is None else existing.created_at_ms
     row = RecordRow(
-        0, slot, "", COLLECTION, draft.key, draft.value, None, draft.message_id, None, at_ms, log_index, created_at_ms,
-        slot, at_ms,
-    )  # fmt: skip
+        session_key=0,
+        slot=slot,
+        name="",
+        collection=COLLECTION,
+        key=draft.key,
+        value=draft.value,
+        paths=None,
+        message_id=draft.message_id,
+        expires_at_ms=None,
+        at_ms=at_ms,
+        log_index=log_index,
+        created_at_ms=created_at_ms,
+        changed_slot=slot,
+        changed_at_ms=at_ms,
+    )
     return statement_from_row(row)
 
 

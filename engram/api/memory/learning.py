@@ -9,12 +9,22 @@ from engram.errors import ConflictError
 from engram.events import LEARNING_LEVEL, TENANT_DEFAULT
 from engram.inference.chat import ChatRequest, TokenUsage
 from engram.learning.prompt import MESSAGE_CHARACTERS_MAX, PROMPT_VERSION, estimate_cost
-from engram.learning.state import CheckResult, DailyUsage, TenantSettings, build_state_draft, has_opted_out
+from engram.learning.state import (
+    CheckResult,
+    DailyUsage,
+    Losses,
+    TenantSettings,
+    build_state_draft,
+    compute_share_id,
+    has_opted_out,
+    sum_losses,
+)
 from engram.projections.primary.rows import SessionRow
 from engram.recorder import Receipt
 from engram.session_ids import LEARNING_SESSION_ID
+from engram.workers.learning.budget import Payer
 from engram.workers.learning.state_store import read_state
-from engram.workers.learning.worker import LearningWorker
+from engram.workers.learning.worker import LearningWorker, ReadOptions
 
 MESSAGE_TOKENS_MAX: Final = MESSAGE_CHARACTERS_MAX // 4
 """About what the model reads of a long message."""
@@ -36,6 +46,17 @@ class TenantLearning(MemoryWriter):
     def worker(self) -> LearningWorker | None:
         """The node's worker, for its state; None if the node has no model."""
         return self._services.learning_worker
+
+    @property
+    def payer(self) -> Payer:
+        """Whose tokens the caller spends. A restricted key cannot get further shares by narrowing itself with tokens."""
+        key = self._access.key
+        reach = key.reach if key is not None and key.reach.is_limited else self._access.reach
+        return Payer(self.tenant, compute_share_id(reach))
+
+    async def count_losses(self) -> Losses:
+        """Return the skipped messages and the dropped notes of the sessions that the caller can see."""
+        return sum_losses(await self._services.reads.count_loss_markers(self.tenant, self._access.reach))
 
     async def settings(self) -> TenantSettings:
         """Return what the tenant wants learned."""
@@ -82,9 +103,9 @@ class TenantLearning(MemoryWriter):
             )
         return self.worker
 
-    async def find_unread(self, sessions: Sequence[SessionRow], *, rereads: bool) -> UnreadWork:
+    async def find_unread(self, sessions: Sequence[SessionRow], options: ReadOptions) -> UnreadWork:
         """Return the work that is left in `sessions`; raises like `require_worker`."""
-        selection = (await self.require_worker()).build_filter(await self.settings(), rereads=rereads)
+        selection = (await self.require_worker()).build_filter(await self.settings(), options)
         sessions = [session for session in sessions if session.message_count and not has_opted_out(session)]
         totals = await self._services.reads.count_unread(
             [each.session_key for each in sessions], selection, MESSAGE_TOKENS_MAX
@@ -99,4 +120,4 @@ class TenantLearning(MemoryWriter):
 
     async def ask_model(self, request: ChatRequest, usage: TokenUsage) -> str:
         """Return the model's answer; raises like `require_worker` and `MeteredModel.complete`."""
-        return await (await self.require_worker()).model.complete(self.tenant, request, usage)
+        return await (await self.require_worker()).model.complete(self.payer, request, usage, is_question=True)

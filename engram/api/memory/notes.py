@@ -9,9 +9,9 @@ from engram import commands
 from engram.api.memory.writes import MemoryWriter
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, InvalidError, NotFoundError
-from engram.events import NOTES_COLLECTION
-from engram.learning.notes import NO_NOTES, Note, NoteKind, NoteSet, StoredNote, parse_note_rows
-from engram.learning.state import ReadMarker, build_marker_draft
+from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION, record_name
+from engram.learning.notes import CORE_RELATIONS, NO_NOTES, Note, NoteKind, NoteSet, StoredNote, parse_note_rows
+from engram.learning.state import ReadMarker, build_marker_draft, decode_marker
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome
@@ -40,22 +40,36 @@ class TenantNotes(MemoryWriter):
     async def correct(self, notes: NoteSet, stored: StoredNote, changes: NoteChanges) -> Receipt:
         """Change one of `notes`. A corrected text counts as the client's word, whatever model wrote the note.
 
+        The note is still erased with each of its messages: a correction is made from its words, and the log has the earlier versions.
+
         Raises:
             InvalidError: It is to replace a note that is not from an earlier message.
             ConflictError, NotFoundError: The note was changed or deleted meanwhile, or the one to replace is unknown.
         """
         note = msgspec.structs.replace(stored.note, **changes)
         if "text" in changes:
-            note = msgspec.structs.replace(note, by="client", trusted=True, relation="", object="")
+            note = msgspec.structs.replace(
+                note, by="client", trusted=True, relation="", object="", cues=(), question="", ends=False,
+                core=note.core or note.relation in CORE_RELATIONS,
+            )  # fmt: skip
         if "replaces" in changes:
             _check_link(notes, stored, note.replaces)
+            note = msgspec.structs.replace(note, also_replaces=(), earlier_links=())
             for earlier in notes.notes:  # a message that was read later has the link on its side
-                if earlier.note.replaces == stored.note_id and earlier.order < stored.order:
-                    await self._replace(earlier, msgspec.structs.replace(earlier.note, replaces=None))
+                kept = [each for each in earlier.note.replaced_ids if notes.find_original(each) is not stored]
+                if len(kept) < len(earlier.note.replaced_ids) and earlier.order < stored.order:
+                    await self._replace(
+                        earlier, msgspec.structs.replace(earlier.note, replaces=None, also_replaces=tuple(kept))
+                    )
         return await self._replace(stored, note)
 
     async def forget(self, stored: StoredNote) -> Receipt:
-        """Forget a note, with all its versions; its message stays. The first verdict is that on the note."""
+        """Forget a note, with all its versions and repeats; its message stays. The first verdict is that on the note."""
+        notes = await self.around_session(stored.session)
+        original = notes.find_original(stored.note_id)
+        for repeat in notes.with_repeats:
+            if repeat.note_id != stored.note_id and notes.find_original(repeat.note_id) is original:
+                await self._record_edit(repeat, [], [repeat.record.name])
         return await self._record_edit(stored, [], [stored.record.name])
 
     async def _load(self, owner: NoteOwner) -> NoteSet:
@@ -66,6 +80,7 @@ class TenantNotes(MemoryWriter):
         draft = RecordDraft(
             stored.note_id, msgspec.json.encode(note).decode(), NOTES_COLLECTION, paths=(), message_id=stored.message.message_id,
             source_index=stored.message.log_index, expected_index=stored.record.log_index,
+            other_message_ids=stored.record.other_message_ids,
         )  # fmt: skip
         receipt = await self._record_edit(stored, [draft], [])
         if receipt.verdicts[0].outcome is Outcome.UNKNOWN:
@@ -78,7 +93,10 @@ class TenantNotes(MemoryWriter):
         self, stored: StoredNote, drafts: Sequence[RecordDraft], deleted_names: Sequence[str]
     ) -> Receipt:
         tenant, session_id = self.tenant, stored.session.session_id
-        drafts = [*drafts, build_marker_draft(stored.message, ReadMarker(edited=True), None)]
+        marker_name = record_name(LEARNED_COLLECTION, stored.message.message_id)
+        row = await self._reads.record_row(stored.session.session_key, marker_name)
+        previous = (None if row is None else decode_marker(row.value)) or ReadMarker()
+        drafts = [*drafts, build_marker_draft(stored.message, ReadMarker(edited=True, dropped=previous.dropped), None)]
         return await self._write(
             lambda at_ms: [
                 *commands.delete_records(

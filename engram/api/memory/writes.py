@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from engram import commands
+from engram.api.default_sessions import check_default_owner, is_owned_id
 from engram.api.memory.reads import MemoryReader
 from engram.api.owner_check import format_owner
 from engram.api.schemas.resources import SessionIfNew
@@ -54,6 +55,8 @@ class MemoryWriter(MemoryReader):
         recorder = self._services.recorder
         if if_new is None:
             self._access.check_session_prefix(session_id)
+            if is_owned_id(session_id) and await self.session(session_id) is None:
+                check_default_owner(session_id, None, None)
             events = build_events(recorder.next_timestamp_ms())
             return await self._record(events), events
         self._build_creation_events(session_id, if_new, 0)  # invalid values are refused even if the session exists
@@ -70,7 +73,7 @@ class MemoryWriter(MemoryReader):
                     user_id=session.user_id, agent_id=session.agent_id, metadata=dict(session.metadata)
                 )
             else:
-                await self._check_session_id_usable(session_id)
+                await self._check_session_id_usable(session_id, if_new)
             receipt = await self._record([*self._build_creation_events(session_id, attributes, at_ms), *events])
             creation_verdict, *verdicts = receipt.verdicts
             if creation_verdict.outcome is not Outcome.CONFLICT:
@@ -126,13 +129,19 @@ class MemoryWriter(MemoryReader):
         if self._access.is_limited and await self.session(session_id) is None:
             raise NotFoundError("session", session_id)
 
-    async def _check_session_id_usable(self, session_id: str) -> None:
-        """Raise NotFoundError where the key does not see the session that has this name already."""
+    async def _check_session_id_usable(self, session_id: str, owner: SessionIfNew) -> None:
+        """Check that a session can be created for `owner` under this id.
+
+        Raises:
+            NotFoundError: The key does not see the session that has this id already.
+            ConflictError: The id is reserved for the default session of another owner.
+        """
         self._access.check_session_prefix(session_id)
         if self._access.is_limited:
             existing = await self._services.reads.session(session_id, self.tenant)
             if existing is not None and not self._is_visible(existing):
                 raise NotFoundError("session", session_id)
+        check_default_owner(session_id, owner.user_id, owner.agent_id)
 
     def _build_creation_events(self, session_id: str, if_new: SessionIfNew, at_ms: int) -> Sequence[Event]:
         return commands.create_session(

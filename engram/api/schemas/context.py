@@ -1,4 +1,4 @@
-"""The body of `POST /context`. `null` means the same as leaving a field out."""
+"""The bodies of requests for a context. `null` means the same as leaving a field out."""
 
 from typing import Annotated, Final
 
@@ -7,9 +7,11 @@ from msgspec import Meta, Struct
 from engram.api.http.common_schemas import Id
 from engram.api.schemas.filters import Rfc3339Time
 from engram.api.schemas.resources import NonBlankText
+from engram.recall.context.request import FilesMode, Scope
 from engram.recall.context.response import ContextFormat
 
 WITHOUT_IDS_MAX: Final = 1_000
+OTHER_AGENTS_MAX: Final = 20
 TURNS_MAX: Final = 20
 DEFAULT_TURNS: Final = 2
 
@@ -47,11 +49,9 @@ class ContextTurns(Struct, kw_only=True, forbid_unknown_fields=True):
     strict: Annotated[bool, Meta(description="true: only turns that are clearly related")] | None = False
 
 
-class ContextBody(Struct, kw_only=True, forbid_unknown_fields=True):
-    """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
+class BaseContextBody(Struct, kw_only=True, forbid_unknown_fields=True):
+    """The parameters that all contexts have."""
 
-    user_id: Annotated[Id, Meta(description="only sessions of this user")] | None = None
-    agent_id: Annotated[Id, Meta(description="only sessions of this agent")] | None = None
     query: Annotated[NonBlankText, Meta(description="what memories are searched for")] | None = None
     max_tokens: (
         Annotated[int, Meta(ge=0, le=1_000_000, description="the budget in cl100k_base tokens; default 8000")] | None
@@ -73,7 +73,12 @@ class ContextBody(Struct, kw_only=True, forbid_unknown_fields=True):
         | None
     ) = None
     today: (
-        Annotated[bool, Meta(description="adds the weekday and date; default: true if `now` is given without `as_of`")]
+        Annotated[
+            bool,
+            Meta(
+                description="adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or `+00:00`"
+            ),
+        ]
         | None
     ) = None
     explain: Annotated[bool, Meta(description="true: explains how the memories were chosen")] | None = None
@@ -85,6 +90,31 @@ class ContextBody(Struct, kw_only=True, forbid_unknown_fields=True):
     ) = None
     rerank: Annotated[bool, Meta(description="false: skips the node's reranker")] | None = None
     profile: Annotated[bool, Meta(description="false: omits a model's notes about the user")] | None = None
+    files: Annotated[FilesMode, Meta(description="when to show passages of files; default `relevant`")] | None = None
+
+
+class SessionContextBody(BaseContextBody, kw_only=True):
+    """The parameters of `GET /sessions/{session_id}/context`."""
+
+    scope: Annotated[Scope, Meta(description="whose sessions memories come from; default `session`")] | None = None
+    summaries: Annotated[bool, Meta(description="false: omits the summaries of the session")] | None = None
+
+
+class ContextBody(BaseContextBody, kw_only=True):
+    """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
+
+    user_id: Annotated[Id, Meta(description="only sessions of this user")] | None = None
+    agent_id: Annotated[Id, Meta(description="only sessions of this agent")] | None = None
+    other_agent_ids: (
+        Annotated[
+            list[Id],
+            Meta(
+                max_length=OTHER_AGENTS_MAX,
+                description="also the user's sessions with these agents, such as former names of this one; needs `user_id` and `agent_id`",
+            ),
+        ]
+        | None
+    ) = None
     without: Annotated[ContextWithout | None, Meta(description="what the caller has already")] = None
     turns: Annotated[
         ContextTurns | None, Meta(description="memories are whole turns; cannot be combined with `long_term_top_k`")

@@ -151,6 +151,19 @@ class DocumentsQuery(Struct, kw_only=True):
     filter: Annotated[DocumentFilter | None, Meta(description="conditions on the value")] = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX, description="the most results")] = 10
     offset: Annotated[int, Meta(ge=0, le=OFFSET_MAX, description="how many results to skip")] = 0
+    min_score: (
+        Annotated[float, Meta(ge=0.0, le=1.0, description="with `query`: omits documents with a lower score")] | None
+    ) = None
+    questions_last: (
+        Annotated[
+            bool,
+            Meta(
+                description="with `query`: documents whose text only asks something come after those that state something, and get "
+                "no higher score than these. `min_score` applies before that"
+            ),
+        ]
+        | None
+    ) = None
     user_id: OwnerFilterId | None = None
     agent_id: OwnerFilterId | None = None
 

@@ -1,6 +1,6 @@
 """Notes, the state of learning, and answers, as they go over the wire."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Literal, get_args
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
@@ -8,10 +8,15 @@ from engram.api.http.common_schemas import NOT_BLANK, Id, NextCursor
 from engram.api.schemas.filters import Rfc3339Time
 from engram.api.schemas.resources import Count, LogIndex
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind
-from engram.learning.state import INSTRUCTIONS_CHARACTERS_MAX
+from engram.learning.state import INSTRUCTIONS_CHARACTERS_MAX, SkipReason
+from engram.learning.validation import DropReason
 from engram.recall.context.sections import SectionName
 
 QUESTION_CHARACTERS_MAX = 4000
+
+
+def _list_reasons(reasons: object) -> str:
+    return ", ".join(f"`{reason}`" for reason in get_args(reasons))
 
 
 class ReplacedNote(Struct, kw_only=True):
@@ -28,6 +33,9 @@ class NoteView(Struct, kw_only=True):
     text: Annotated[str, Meta(description="what the model noted")]
     kind: Annotated[NoteKind, Meta(description="the category of the note")]
     quote: Annotated[str, Meta(description="the words of the message that say it")]
+    cues: Annotated[
+        list[str], Meta(description="model-written requests that need the note; they lead a search to its message")
+    ] = []
     session_id: Id
     message_id: Id
     timestamp: Annotated[str, Meta(description="when the message was said")]
@@ -79,6 +87,9 @@ class LearningProgress(Struct, kw_only=True):
     estimated_calls: Annotated[int, Meta(ge=0, description="model calls needed for the pending messages")]
     estimated_tokens: Annotated[Count, Meta(description="tokens needed for the pending messages")]
     waiting_for: Annotated[str, Meta(description="why nothing can be read at the moment")] | None
+    until: (
+        Annotated[int, Meta(ge=0, description="with `skipped`: the value of `until` for repeating the request")] | None
+    ) = None
 
 
 class LearningSettingsChange(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -98,6 +109,7 @@ class LearningSettingsChange(Struct, kw_only=True, forbid_unknown_fields=True):
     excluded_kinds: Annotated[list[NoteKind], Meta(description="notes of these kinds are not recorded")] | UnsetType = (
         UNSET
     )
+    events: Annotated[bool, Meta(description="whether events and plans get notes")] | UnsetType = UNSET
 
 
 class ModelCheckView(Struct, kw_only=True):
@@ -119,12 +131,23 @@ class LearningStatus(Struct, kw_only=True):
     enabled: Annotated[bool, Meta(description="whether the model reads the tenant's messages")]
     instructions: Annotated[str, Meta(description="the tenant's extra instructions for the model")]
     excluded_kinds: Annotated[list[NoteKind], Meta(description="notes of these kinds are not recorded")]
+    events: Annotated[bool, Meta(description="whether events and plans get notes")] = True
     tokens_today: Annotated[Count, Meta(description="the model's tokens that the tenant has used today")]
     tokens_per_day: Annotated[Count, Meta(description="the daily budget; null: there is none")] | None
     pending_messages: (
         Annotated[int, Meta(ge=0, description="new messages that wait to be read; only the leader knows")] | None
     )
     waiting_for: Annotated[str, Meta(description="why nothing can be read at the moment; only the leader knows")] | None
+    skipped_messages: Annotated[
+        int, Meta(ge=0, description="messages that the model kept failing on, in the sessions that the caller can read")
+    ] = 0
+    skipped_by_reason: Annotated[
+        dict[str, int], Meta(description=f"these messages by reason: {_list_reasons(SkipReason)}")
+    ] = {}
+    dropped_notes: Annotated[int, Meta(ge=0, description="notes that the checks dropped, in the same sessions")] = 0
+    dropped_by_reason: Annotated[
+        dict[str, int], Meta(description=f"these notes by reason: {_list_reasons(DropReason)}")
+    ] = {}
 
 
 class Question(Struct, kw_only=True, forbid_unknown_fields=True):

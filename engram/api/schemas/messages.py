@@ -9,9 +9,7 @@ from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, LogIndex
 from engram.events import MetadataValue, Role
 from engram.projections.primary.rows import EmbeddingStatus
-
-CONTENT_DESCRIPTION = "a text, or the API's list of parts; null: the message only calls tools"
-"""Shared with the messages of a context: for equal schemas, client generators make a single type."""
+from engram.recall.context.chat_messages import CONTENT_DESCRIPTION
 
 
 class ChatMessage(Struct, kw_only=True):

@@ -46,6 +46,7 @@ class UserCounts(Struct, kw_only=True):
     messages: Annotated[Count, Meta(description="the messages in all sessions")]
     facts: Annotated[int, Meta(ge=0, description="the facts of the user and of the user's sessions")]
     documents: Annotated[int, Meta(ge=0, description="the documents in the user's namespaces")]
+    files: Annotated[int, Meta(ge=0, description="the user's files; older nodes send no count")] = 0
 
 
 class UserView(Struct, kw_only=True):

@@ -12,7 +12,7 @@ import msgspec
 from engram import __version__
 from engram.cli.commands.cluster import local_node_url
 from engram.cli.files import STDIO_NAME, open_output, validate_stream
-from engram.cli.node_client import stream_get
+from engram.cli.node_client import open_client
 from engram.cli.offline import open_log_after_erasure
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
@@ -76,7 +76,10 @@ async def _open_backup_stream(
     url = local_node_url(config) if options.is_running else options.url
     if url is not None:
         progress.report(f"backing up the node at {url}")
-        async with stream_get(url, "/backup?stale=true" if options.is_stale else "/backup") as parts:
+        async with (
+            open_client(url) as node,
+            node.stream("/backup?stale=true" if options.is_stale else "/backup") as parts,
+        ):
             yield parts
         return
     async with open_log_after_erasure(config, progress) as (log, offline_log, _):

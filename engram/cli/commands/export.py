@@ -9,7 +9,7 @@ import msgspec
 
 from engram import __version__
 from engram.cli.files import open_output, validate_stream
-from engram.cli.node_client import stream_get
+from engram.cli.node_client import open_client
 from engram.cli.offline import open_log_after_erasure
 from engram.cli.progress import ProgressReporter
 from engram.events import TENANT_DEFAULT
@@ -71,7 +71,7 @@ async def _open_export_stream(
     config: Config, options: ExportOptions, progress: ProgressReporter
 ) -> AsyncIterator[AsyncGenerator[bytes]]:
     if options.url is not None:
-        async with stream_get(options.url, f"/export?{options.to_query_string()}") as parts:
+        async with open_client(options.url) as node, node.stream(f"/export?{options.to_query_string()}") as parts:
             yield parts
         return
     async with open_log_after_erasure(config, progress) as (log, offline_log, store):

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from engram.cli.files import read_file_chunks
-from engram.cli.import_online import ImportPolicy, import_into_node
+from engram.cli.import_online import ImportPolicy, format_not_taken_over, import_into_node
 from engram.cli.offline import check_data_dir_empty, prepare_data_dir
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError
@@ -53,7 +53,7 @@ async def run(config: Config, options: ImportOptions, progress: ProgressReporter
         state = await create_log_file(config.log_path, entries, node_id=node_id)
     progress.report(
         f"{config.log_path} has {importer.events} events, up to entry {state.last_index}, as store {state.store_id} of "
-        f"node {node_id}, in no cluster; the next start builds the read models"
+        f"node {node_id}, in no cluster; the next start builds the read models{format_not_taken_over(importer.not_taken_over)}"
     )
     return 0
 
@@ -90,3 +90,4 @@ async def _read_entries(
             raise CorruptionError(f"{file}: {error}") from None
         except InvalidError as error:
             raise ConfigError(f"{file}: {error}") from None
+    yield importer.close()

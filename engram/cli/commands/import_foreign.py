@@ -4,12 +4,14 @@ So a damaged file is found before anything of it is recorded.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
+from datetime import UTC
 from itertools import chain, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, get_args
+from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -21,8 +23,11 @@ from engram.cli.node_client import RemoteError
 from engram.cli.offline import check_data_dir_empty
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
+from engram.events import Role
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
-from engram.import_export.importers.formats import FORMATS, detect_format
+from engram.import_export.importers.csv_messages import SKIP, CsvOptions, looks_like_chat_log, read_chat_log
+from engram.import_export.importers.csv_times import DateOrder
+from engram.import_export.importers.formats import CSV_FORMAT, FORMAT_NAMES, detect_format
 from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
 from engram.import_export.importers.session_resolver import TargetNode
 from engram.import_export.line_reader import describe_file_type
@@ -40,6 +45,10 @@ REASONS_MAX: Final = 20
 _FORMAT_BYTES: Final = 64
 """An export of engram names its format this early."""
 
+_CSV_SUFFIXES: Final = (".csv", ".tsv", ".csv.gz", ".tsv.gz")
+
+_CSV_OPTIONS_HINT: Final = "--role, --date-order, --time-zone and --encoding apply only to CSV files"
+
 _PLAIN_MESSAGES_HINT: Final = (
     'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
 )
@@ -54,6 +63,16 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     is_dry_run: bool
     renamed_users: Sequence[tuple[str, str]] = ()
     """Pairs of a user's id in the files, and the id here."""
+    roles: Sequence[tuple[str, str]] = ()
+    """Pairs of a speaker in a CSV file, and a role."""
+    date_order: DateOrder | None = None
+    time_zone: str | None = None
+    encoding: str | None = None
+
+    @property
+    def has_csv_options(self) -> bool:
+        """Whether an option is given that only applies to CSV."""
+        return any((self.roles, self.date_order, self.time_zone, self.encoding))
 
 
 class _ConvertedChunk(NamedTuple):
@@ -70,17 +89,14 @@ async def run(config: Config, options: ForeignImportOptions, progress: ProgressR
         CorruptionError: A file is damaged; nothing of it is imported.
         StorageError, RemoteError: As `import_.run`.
     """
-    if options.kind is None and not await asyncio.to_thread(_has_foreign_export, options.files):
+    if not (options.kind or options.has_csv_options or await asyncio.to_thread(_has_foreign_export, options.files)):
         if options.user_id is not None or options.renamed_users or options.is_dry_run:
             raise ConfigError(
                 f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(options.files)} "
-                f"is none of {', '.join(FORMATS)}; use --from to see why"
+                f"is none of {', '.join(FORMAT_NAMES)}; use --from to see why"
             )
         return await import_.run(config, options, progress)
-    if options.user_id is not None:
-        _check_user_id("--user", options.user_id)
-    for _, user_id in options.renamed_users:
-        _check_user_id("--rename-user", user_id)
+    _check_options(options)
     if options.url is None and not options.is_dry_run:
         await asyncio.to_thread(check_data_dir_empty, config, import_.RUNNING_NODE_HINT)
     async with (
@@ -97,6 +113,16 @@ async def run(config: Config, options: ForeignImportOptions, progress: ProgressR
             )
         except (RemoteError, CorruptionError) as error:
             raise type(error)(str(error).replace(str(file), name)) from None
+
+
+def _check_options(options: ForeignImportOptions) -> None:
+    if options.user_id is not None:
+        _check_user_id("--user", options.user_id)
+    for _, user_id in options.renamed_users:
+        _check_user_id("--rename-user", user_id)
+    for speaker, role in options.roles:
+        if role not in {*get_args(Role), SKIP}:
+            raise ConfigError(f"--role {speaker!r} is {role!r}; it takes {', '.join(get_args(Role))} or {SKIP}")
 
 
 def _check_user_id(option: str, user_id: str) -> None:
@@ -123,14 +149,38 @@ def _has_foreign_export(names: Sequence[str]) -> bool:
 
     Files that cannot be read are left to the import of engram's own exports, which reports the error.
     """
-    if any(_is_foreign_json(standard_input().peek()) if name == STDIO_NAME else Path(name).is_dir() for name in names):
+    if any(_is_foreign_input(standard_input().peek()) if name == STDIO_NAME else Path(name).is_dir() for name in names):
         return True
+    return _has_file(names, _is_foreign_file)
+
+
+def _has_file(names: Sequence[str], matches: Callable[[InputFile, ByteLimit], bool]) -> bool:
+    """Return whether a file matches, among those that can be read twice."""
     byte_limit = ByteLimit()
+    paths = [name for name in names if name != STDIO_NAME and (Path(name).is_file() or Path(name).is_dir())]
     try:
-        files = iter_input_files([name for name in names if name != STDIO_NAME and Path(name).is_file()], byte_limit)
-        return any(looks_like_json_array(file.first_bytes) or _is_foreign_export(file, byte_limit) for file in files)
+        return any(matches(file, byte_limit) for file in iter_input_files(paths, byte_limit))
     except (ConfigError, CorruptionError):
         return False
+
+
+def _is_json(file: InputFile) -> bool:
+    """Return whether a file is to be read as JSON. The title of a chat log may begin with a bracket, too."""
+    return looks_like_json(file.first_bytes) and not (_has_csv_suffix(file) and looks_like_chat_log(file.first_bytes))
+
+
+def _has_csv_suffix(file: InputFile) -> bool:
+    return file.name.lower().endswith(_CSV_SUFFIXES)
+
+
+def _is_foreign_input(first_bytes: bytes) -> bool:
+    return _is_foreign_json(first_bytes) if looks_like_json(first_bytes) else looks_like_chat_log(first_bytes)
+
+
+def _is_foreign_file(file: InputFile, byte_limit: ByteLimit) -> bool:
+    if _is_json(file):
+        return looks_like_json_array(file.first_bytes) or _is_foreign_export(file, byte_limit)
+    return _open_chat_log(file, byte_limit, None) is not None
 
 
 def _is_foreign_export(file: InputFile, byte_limit: ByteLimit) -> bool:
@@ -210,20 +260,19 @@ def _convert_files(
 ) -> Iterator[bytes]:
     skipped_names: list[str] = []
     has_any = False
-    for file in iter_input_files(options.files, byte_limit):
-        try:
-            opened = _detect_and_open(file, byte_limit, options.kind)
-            if opened is None:
-                if file.is_named:
-                    raise _unknown_format_error(file, options.kind)
-                skipped_names.append(file.name)
-                continue
-            kind, content = opened
-            progress.report(f"{file.name} is an export of {kind}")
+    for name in options.files:
+        # Beside an export in JSON, a CSV file is an attachment of a chat.
+        reads_csv = options.kind == CSV_FORMAT or (options.kind is None and not _has_file([name], _is_foreign_export))
+        for file in iter_input_files([name], byte_limit):
+            try:
+                lines = _convert_file(file, options, conversion, byte_limit, progress, reads_csv=reads_csv)
+                if lines is None:
+                    skipped_names.append(file.name)
+                    continue
+                yield from lines
+            except CorruptionError as error:
+                raise CorruptionError(f"{file.name}: {str(error).removeprefix(f'{file.name}: ')}") from None
             has_any = True
-            yield from conversion.convert_records(kind, content, file.modified_ms, file.name)
-        except CorruptionError as error:
-            raise CorruptionError(f"{file.name}: {str(error).removeprefix(f'{file.name}: ')}") from None
     if not has_any:
         raise ConfigError(
             f"{', '.join(options.files)}: no file in it is an export of {_format_expected_formats(options.kind)}"
@@ -234,11 +283,51 @@ def _convert_files(
         )
 
 
+def _convert_file(
+    file: InputFile,
+    options: ForeignImportOptions,
+    conversion: ExportConverter,
+    byte_limit: ByteLimit,
+    progress: ProgressReporter,
+    *,
+    reads_csv: bool,
+) -> Iterator[bytes] | None:
+    """Return the lines of the export that a file becomes; None for another file in a folder or archive."""
+    if reads_csv and (chunks := _open_chat_log(file, byte_limit, options.kind)) is not None:
+        conversations = read_chat_log(chunks, file.name, _build_csv_options(options), progress.report)
+        return conversion.convert_conversations(CSV_FORMAT, conversations, file.modified_ms, file.name)
+    if (opened := _detect_and_open(file, byte_limit, options.kind)) is not None:
+        kind, content = opened
+        progress.report(f"{file.name} is an export of {kind}")
+        if options.has_csv_options:
+            conversion.hints[_CSV_OPTIONS_HINT] = None
+        return conversion.convert_records(kind, content, file.modified_ms, file.name)
+    if file.is_named:
+        raise _unknown_format_error(file, options.kind)
+    return None
+
+
+def _open_chat_log(file: InputFile, byte_limit: ByteLimit, expected_format: str | None) -> Iterator[bytes] | None:
+    """Return the content of a file that has the header of a chat log, or that the user means to be one; else None."""
+    is_forced = file.is_named and expected_format == CSV_FORMAT
+    if not file.first_bytes or (_is_json(file) and not is_forced):
+        return None
+    chunks = byte_limit.read_chunks(file)
+    first = next(chunks)
+    is_meant = is_forced or (file.is_named and _has_csv_suffix(file))
+    return chain([first], chunks) if is_meant or looks_like_chat_log(first) else None
+
+
+def _build_csv_options(options: ForeignImportOptions) -> CsvOptions:
+    zone = ZoneInfo(options.time_zone) if options.time_zone else UTC
+    return CsvOptions(options.encoding, options.date_order, zone, dict(options.roles))
+
+
 def _detect_and_open(
     file: InputFile, byte_limit: ByteLimit, expected_format: str | None
 ) -> tuple[str, Iterator[Record]] | None:
     """Return the format of a file and its records; None if it is not an export, or not of the expected format."""
-    if not looks_like_json(file.first_bytes):
+    if not _is_json(file):
         return None
     content = iter_records(byte_limit.read_chunks(file))
     tried: list[Record] = []
@@ -258,7 +347,7 @@ def _unknown_format_error(file: InputFile, expected_format: str | None) -> Corru
 
 
 def _format_expected_formats(expected_format: str | None) -> str:
-    return expected_format or f"engram, {', '.join(FORMATS)}"
+    return expected_format or f"engram, {', '.join(FORMAT_NAMES)}"
 
 
 def _pluralize(number: int, noun: str) -> str:

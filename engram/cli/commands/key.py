@@ -5,25 +5,23 @@ from pathlib import Path
 from typing import TextIO
 from urllib.parse import quote
 
-import aiohttp
 import msgspec
 from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from engram.api.auth.authenticator import DAY_MS
 from engram.api.auth.key_format import parse_key
 from engram.api.auth.tokens import TokenClaims, sign_token
 from engram.api.handlers.keys import KeyList, KeyMadeView, KeyView
 from engram.api.http.times import format_time
-from engram.cli.commands.cluster import NON_TTY_WIDTH, RESPONSE_TIMEOUT_S, ClusterClient, local_node_url
+from engram.cli.commands.cluster import NON_TTY_WIDTH, RESPONSE_TIMEOUT_S, local_node_url
 from engram.cli.files import create_atomically
-from engram.cli.node_client import CONNECT_TIMEOUT_S, current_api_key, open_client
+from engram.cli.node_client import current_api_key, open_client
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
 from engram.import_export.encryption import generate_key_pair
 from engram.settings.config import Config
-from engram.util.clock import SystemClock
+from engram.util.clock import DAY_MS, SystemClock
 
 
 class KeyOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,14 +45,13 @@ async def run(config: Config, options: KeyOptions, out: TextIO, progress: Progre
 
     Raises:
         ConfigError: The settings do not give the node's address, or there is no key to sign a token with.
-        ClusterError: The node is unreachable, or rejects the request.
+        RemoteError: The node is unreachable, or rejects the request.
     """
     if options.action == "token":
         _print_token(options, out, progress)
         return 0
     url = options.url or local_node_url(config)
-    async with open_client(url, aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)) as client:
-        cluster = ClusterClient(client, url)
+    async with open_client(url, RESPONSE_TIMEOUT_S) as cluster:
         path = f"/keys/{quote(options.key_id, safe='')}"
         match options.action:
             case "make":

@@ -2,11 +2,10 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TextIO, TypeVar
 
-import aiohttp
 import msgspec
 
 from engram.api.http.times import parse_time
@@ -14,9 +13,10 @@ from engram.api.schemas.learning import LearningProgress, LearningStatus
 from engram.api.schemas.resources import SessionView
 from engram.cli.commands.cluster import local_node_url
 from engram.cli.learning_client import LearningClient
-from engram.cli.node_client import CONNECT_TIMEOUT_S, READ_TIMEOUT_S, RemoteError, open_client
+from engram.cli.node_client import RemoteError, open_client
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, InvalidError
+from engram.inference.chat import BUSY_REASON_PREFIX
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
@@ -30,6 +30,9 @@ PAUSE_S: Final = 1.0
 STATUS_INTERVAL_S: Final = 5.0
 PATIENCE_S: Final = 60.0
 """For a node that is unreachable, or says why it cannot read."""
+
+BUSY_PATIENCE_FACTOR: Final = 10
+"""For a server that asks for a pause: a limit per minute alone can take longer than PATIENCE_S."""
 
 UNEXPLAINED_PATIENCE_S: Final = 1800.0
 """For a node that reads nothing and gives no reason: one call of a slow model may take 16 minutes."""
@@ -47,6 +50,7 @@ class LearnOptions(msgspec.Struct, frozen=True, kw_only=True):
     user_id: str | None = None
     since: str | None = None
     rereads: bool = False
+    only_skipped: bool = False
     is_dry_run: bool = False
 
 
@@ -76,7 +80,8 @@ class StallDetector:
             return f"the node has read no message for {UNEXPLAINED_PATIENCE_S / 60:g} minutes" if is_stalled else None
         if self._blocked_since_s is None:
             self._blocked_since_s = now_s
-        return waiting_for if now_s - self._blocked_since_s >= self._patience_s else None
+        factor = BUSY_PATIENCE_FACTOR if waiting_for.startswith(BUSY_REASON_PREFIX) else 1
+        return waiting_for if now_s - self._blocked_since_s >= factor * self._patience_s else None
 
 
 class _BacklogReader:
@@ -88,18 +93,16 @@ class _BacklogReader:
         status: LearningStatus,
         progress: ProgressReporter,
         *,
-        rereads: bool,
         patience_s: float,
     ) -> None:
         self.messages = self.notes = self.tokens = 0
         self._clock = SystemClock()
         self._node = node
-        self._status = status
+        self.status = status
         self._status_at_s = self._clock.monotonic_s()
         self._status_lock = asyncio.Lock()
         """Responses out of order would look like the reset of the tokens at midnight."""
         self._progress = progress
-        self._rereads = rereads
         self._stalls = StallDetector(self._clock.monotonic_s(), patience_s)
         self._reported_reason: str | None = None
 
@@ -121,7 +124,7 @@ class _BacklogReader:
         pending, after = backlog.unread.pending_messages, backlog.session.index
         while pending:
             result = await self._node.learn(
-                backlog.session.session_id, wait_s=WAIT_S, rereads=self._rereads, after=after
+                backlog.session.session_id, wait_s=WAIT_S, after=after, until=backlog.unread.until
             )
             if result is None:
                 advance(pending)
@@ -148,11 +151,11 @@ class _BacklogReader:
     async def _refresh_status(self) -> None:
         self._status_at_s = self._clock.monotonic_s()
         async with self._status_lock:
-            previous, self._status = self._status, await self._node.fetch_status()
-        today = self._status.tokens_today
+            previous, self.status = self.status, await self._node.fetch_status()
+        today = self.status.tokens_today
         self.tokens += today - previous.tokens_today if today >= previous.tokens_today else today
-        if self._status.check != previous.check:
-            _warn_if_check_failed(self._status, self._progress)
+        if self.status.check != previous.check:
+            _warn_if_check_failed(self.status, self._progress)
 
 
 async def run(
@@ -169,16 +172,16 @@ async def run(
     except InvalidError as error:
         raise ConfigError(str(error)) from None
     url = options.url or local_node_url(config)
-    async with open_client(url, aiohttp.ClientTimeout(total=READ_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)) as client:
-        node = LearningClient(client, url, retry_s=patience_s)
+    async with open_client(url, names_path=False) as client:
+        node = LearningClient(client, retry_s=patience_s, rereads=options.rereads, only_skipped=options.only_skipped)
         backlogs = await _find_backlogs(node, options, since_ms, progress)
         status = await node.fetch_status()
         _check_can_learn(status)
         _warn_if_check_failed(status, progress)
         if options.is_dry_run:
-            out.write(_format_estimate([backlog.unread for backlog in backlogs], status))
+            out.write(_format_estimate([backlog.unread for backlog in backlogs], status) + _format_losses(status))
             return 0
-        reader = _BacklogReader(node, status, progress, rereads=options.rereads, patience_s=patience_s)
+        reader = _BacklogReader(node, status, progress, patience_s=patience_s)
         try:
             await reader.read(backlogs)
         except asyncio.CancelledError:
@@ -187,6 +190,7 @@ async def run(
         finally:
             out.write(
                 f"messages read: {reader.messages}\nnotes recorded: {reader.notes}\ntokens used: {reader.tokens}\n"
+                + _format_losses(reader.status)
             )
     return 0
 
@@ -207,7 +211,7 @@ async def _find_backlogs(
         if session.session_id in {".", ".."}:
             progress.report(f"session {session.session_id!r} is skipped: a URL cannot have this id")
             return
-        result = await node.learn(session.session_id, wait_s=0, rereads=options.rereads, after=session.index)
+        result = await node.learn(session.session_id, wait_s=0, after=session.index)
         if result is not None and result.pending_messages:
             unread[session.session_id] = result
 
@@ -249,6 +253,20 @@ def _warn_if_check_failed(status: LearningStatus, progress: ProgressReporter) ->
         progress.report(
             f"warning: {status.model} has failed its check, so its notes stay out of contexts: see `engram learn --check`"
         )
+
+
+def _format_losses(status: LearningStatus) -> str:
+    """Return lines for the totals of all sessions that the key can read; none for what is 0."""
+
+    def list_reasons(counts: Mapping[str, int]) -> str:
+        return ", ".join(f"{reason} {count}" for reason, count in counts.items())
+
+    skipped = (
+        f"messages skipped so far: {status.skipped_messages} ({list_reasons(status.skipped_by_reason)}); "
+        "`engram learn --skipped` reads them again\n"
+    )
+    dropped = f"notes dropped so far: {status.dropped_notes} ({list_reasons(status.dropped_by_reason)})\n"
+    return (skipped if status.skipped_messages else "") + (dropped if status.dropped_notes else "")
 
 
 def _format_estimate(unread: Sequence[LearningProgress], status: LearningStatus) -> str:

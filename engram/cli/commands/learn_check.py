@@ -55,7 +55,7 @@ def _format_result(result: CaseResult) -> str:
         lines.append(f"assistant: {case.assistant}")
     lines.append(f"message: {case.user}")
     for valid in result.notes:
-        replaced = "" if valid.known_index is None else f" (replaces: {case.known[valid.known_index]})"
+        replaced = "".join(f" (replaces: {case.known[index]})" for index in valid.known_indexes)
         lines.append(f"note: {valid.note.text}{replaced}")
     if not result.notes:
         lines.append("no notes")

@@ -3,16 +3,15 @@
 import asyncio
 from typing import Final
 
-import aiohttp
 import msgspec
 
 from engram import __version__
 from engram.api.handlers.admin import REEMBED_PATH, MoveView
 from engram.cli.commands.rebuild import rebuild_lancedb
-from engram.cli.node_client import CONNECT_TIMEOUT_S, error_from_response, open_client, request_json, unreachable_error
+from engram.cli.node_client import NodeClient, RefusedError, RetryPolicy, UnreachableError, open_client
 from engram.cli.offline import open_log
 from engram.cli.progress import ProgressReporter
-from engram.cli.remote_jobs import POLL_S, watch_job
+from engram.cli.remote_jobs import watch_job
 from engram.errors import ConfigError
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import IN_PROCESS_MODELS, spec_from_stored_vectors
@@ -30,8 +29,8 @@ COUNT_BATCH_SIZE = 20_000
 RESPONSE_TIMEOUT_S: Final = 60.0
 """The node tests the embedder before it answers."""
 
-RESTART_WAIT_S: Final = 30.0
-"""How long to wait for a node that restarts: it resumes the migration."""
+WAIT_FOR_RESTART: Final = RetryPolicy(is_retryable=lambda error: isinstance(error, UnreachableError), duration_s=30.0)
+"""A node that restarts resumes the migration."""
 
 
 class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,21 +116,19 @@ async def _embed_messages(
 
 async def _reembed_online(options: ReembedOptions, url: str, progress: ProgressReporter) -> int:
     """Start migrating a node to another embedder, unless that has begun, and show the progress. It continues if the command is stopped."""
-    timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)
-    async with open_client(url, timeout) as client:
-        try:
-            if options.embedder is not None:
-                url = await _start_migration(client, options, progress)
-            migration = await request_json(client, "GET", url, REEMBED_PATH, MoveView)
-        except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise unreachable_error(url + REEMBED_PATH, error) from None
+    async with open_client(url, RESPONSE_TIMEOUT_S) as client:
+        node = client if options.embedder is None else await _start_migration(client, options, progress)
+        migration = await node.request_json("GET", REEMBED_PATH, MoveView)
         if migration.state == "none" and options.embedder is None:
             progress.report(f"nothing is being moved: {migration.model} is in use")
             return 0
         if migration.state == "running":
             title = f"moving to {migration.model}"
             migration = await watch_job(
-                migration, lambda: _fetch_status_with_retry(client, url), lambda _: title, progress
+                migration,
+                lambda: node.request_json("GET", REEMBED_PATH, MoveView, retry=WAIT_FOR_RESTART),
+                lambda _: title,
+                progress,
             )
     progress.report(
         f"{migration.done} of {migration.total} messages have vectors of {migration.model}, {migration.refused} were refused"
@@ -139,30 +136,14 @@ async def _reembed_online(options: ReembedOptions, url: str, progress: ProgressR
     return 1 if migration.refused else 0
 
 
-async def _start_migration(client: aiohttp.ClientSession, options: ReembedOptions, progress: ProgressReporter) -> str:
-    """Start the migration, and return the URL of the leader, which runs it."""
-    async with client.post(f"{options.url}{REEMBED_PATH}", json=options.to_request_body()) as response:
-        data = await response.read()
-        leader = str(response.url.origin())
-        if response.ok:
-            return leader
-        error = error_from_response(leader, response.status, data)
-    if "(reembedding_running)" not in str(error):
-        raise error
-    migration = await request_json(client, "GET", leader, REEMBED_PATH, MoveView)
-    if not options.matches_migration(migration):
-        raise error
-    progress.report("that move is under way")
-    return leader
-
-
-async def _fetch_status_with_retry(client: aiohttp.ClientSession, url: str) -> MoveView:
-    loop = asyncio.get_running_loop()
-    deadline_s = loop.time() + RESTART_WAIT_S
-    while True:
-        try:
-            return await request_json(client, "GET", url, REEMBED_PATH, MoveView)
-        except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            if loop.time() >= deadline_s:
-                raise unreachable_error(url + REEMBED_PATH, error) from None
-        await asyncio.sleep(POLL_S)
+async def _start_migration(node: NodeClient, options: ReembedOptions, progress: ProgressReporter) -> NodeClient:
+    """Start the migration, and return a client for the leader, which runs it."""
+    try:
+        await node.request_bytes("POST", REEMBED_PATH, options.to_request_body())
+    except RefusedError as error:
+        if error.problem_code != "reembedding_running":
+            raise
+        if not options.matches_migration(await node.at(node.leader_url).request_json("GET", REEMBED_PATH, MoveView)):
+            raise
+        progress.report("that move is under way")
+    return node.at(node.leader_url)

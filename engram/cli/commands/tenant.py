@@ -3,7 +3,6 @@
 from typing import TextIO
 from urllib.parse import quote
 
-import aiohttp
 import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict
@@ -12,8 +11,8 @@ from rich.console import Console
 from rich.table import Table
 
 from engram.api.handlers.tenants import TenantList, TenantView
-from engram.cli.commands.cluster import NON_TTY_WIDTH, RESPONSE_TIMEOUT_S, ClusterClient, local_node_url
-from engram.cli.node_client import CONNECT_TIMEOUT_S, open_client
+from engram.cli.commands.cluster import NON_TTY_WIDTH, RESPONSE_TIMEOUT_S, local_node_url
+from engram.cli.node_client import NodeClient, open_client
 from engram.cli.progress import ProgressReporter
 from engram.settings.config import Config
 
@@ -39,11 +38,10 @@ async def run(config: Config, options: TenantOptions, out: TextIO, progress: Pro
 
     Raises:
         ConfigError: The settings do not give the node's address.
-        ClusterError: The node is unreachable, or rejects the request.
+        RemoteError: The node is unreachable, or rejects the request.
     """
     url = options.url or local_node_url(config)
-    async with open_client(url, aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)) as client:
-        cluster = ClusterClient(client, url)
+    async with open_client(url, RESPONSE_TIMEOUT_S) as cluster:
         path = f"/tenants/{quote(options.name, safe='')}"
         match options.action:
             case "set":
@@ -74,14 +72,16 @@ def _format_limits(tenant: TenantView) -> str:
     return ", ".join(descriptions) or "as much as it likes"
 
 
-async def _print_tenant_table(cluster: ClusterClient, out: TextIO) -> None:
+async def _print_tenant_table(cluster: NodeClient, out: TextIO) -> None:
     table = Table("tenant", "sessions", "messages", "bytes", "keys", "may have", box=box.SIMPLE_HEAD)
-    path: str | None = "/tenants?limit=200"
-    while path is not None:
-        page = await cluster.request_json("GET", path, TenantList)
+    query = {"limit": "200"}
+    while True:
+        page = await cluster.request_json("GET", "/tenants", TenantList, query=query)
         for tenant in page.tenants:
             numbers = (f"{each:,}" for each in (tenant.sessions, tenant.messages, tenant.bytes, tenant.keys))
             table.add_row(tenant.name, *numbers, "is being deleted" if tenant.deleted else _format_limits(tenant))
-        path = page.next_cursor and f"/tenants?limit=200&cursor={page.next_cursor}"
+        if page.next_cursor is None:
+            break
+        query["cursor"] = page.next_cursor
     console = Console(file=out, highlight=False, markup=False)
     console.print(table, width=console.width if out.isatty() else NON_TTY_WIDTH)

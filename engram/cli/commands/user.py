@@ -18,8 +18,8 @@ from engram.cli.move_client import MoveClient, UserSnapshot
 from engram.cli.node_client import RemoteError
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, InvalidError
-from engram.events import SessionDeleted, UserForgotten, user_digest
-from engram.import_export.export_format import ExportEntry, ExportReader, ExportWriter
+from engram.events import RecordDeleted, SessionDeleted, UserForgotten, user_digest
+from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader, ExportWriter
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
 from engram.import_export.inventory import Inventory, ItemKey
 from engram.limits import check_id
@@ -97,6 +97,7 @@ class _UserMove:
             if problem or not was_moved:
                 if await self._carry_over_session_deletions(original.inventory, copy.inventory):
                     copy = await self._target.read_user(self._user_id)
+                await self._delete_rival_notes(original, copy.inventory)
                 await self._copy(original.inventory, copy.inventory)
                 copy = await self._target.read_user(self._user_id)
             problem = self._compare(original.inventory, copy.inventory)
@@ -158,10 +159,24 @@ class _UserMove:
                             deletions.append(ExportEntry(index=entry.index, events=[event]))
         assert reader.head is not None
         for entry in deletions:
-            writer = ExportWriter()
-            lines = writer.encode_header(reader.head) + writer.encode_entry(entry.index, entry.events)
-            await self._target.import_part(ExportPart(2, 2, lines + writer.encode_trailer(entry.index)))
+            await self._import_entry(reader.head, entry)
         return bool(deletions)
+
+    async def _delete_rival_notes(self, original: UserSnapshot, copy: Inventory) -> None:
+        """Delete the notes that the target took from an earlier copy of messages that the source has read, too."""
+        rivals = original.inventory.find_rival_notes_in(copy)
+        if rivals:
+            self._progress.report(
+                f"both clusters have read some messages: the source's notes replace {len(rivals)} of the target's"
+            )
+        for key in rivals:
+            deletion = RecordDeleted(session_id=key.session_id, at_ms=copy.items[key].at_ms + 1, name=key.name)
+            await self._import_entry(original.head, ExportEntry(index=1, events=[deletion]))
+
+    async def _import_entry(self, head: ExportHeader, entry: ExportEntry) -> None:
+        writer = ExportWriter()
+        lines = writer.encode_header(head) + writer.encode_entry(entry.index, entry.events)
+        await self._target.import_part(ExportPart(2, 2, lines + writer.encode_trailer(entry.index)))
 
     def _compare(self, original: Inventory, copy: Inventory) -> str:
         """Return what the target lacks; empty: nothing."""

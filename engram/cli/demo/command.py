@@ -1,6 +1,7 @@
 """Runs a node with the sample users in a temporary folder, and shows the way through its console."""
 
 import asyncio
+import logging
 import os
 import sys
 import webbrowser
@@ -10,13 +11,16 @@ from threading import Thread
 from typing import Final, NamedTuple, TextIO
 from urllib.parse import quote, urlencode
 
+import aiohttp
 import msgspec
 
 from engram import __version__
 from engram.api.http.times import format_time
-from engram.cli.demo.sample_log import DAY_MS, build_entries, read_samples
+from engram.cli.demo.sample_log import build_entries, read_samples
+from engram.cli.demo.sample_requests import send_sample_requests
 from engram.cli.offline import prepare_data_dir
 from engram.cli.progress import ProgressReporter
+from engram.errors import unwrap_exception_group
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import TextPreparer
@@ -26,7 +30,9 @@ from engram.node import server
 from engram.node.storage import STANDALONE_ID
 from engram.observability.metrics import Metrics
 from engram.settings.config import Config
-from engram.util.clock import SystemClock
+from engram.util.clock import DAY_MS, SystemClock
+
+_log = logging.getLogger(__name__)
 
 
 class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,6 +54,7 @@ TOUR: Final = (
     TourStop("A context, and why each line is in it. Ann corrected herself", "What is Leo allergic to?"),
     TourStop("What is true now: Ann has moved", "Which city are we living in?"),
     TourStop("Time travel: the same question 40 days ago", "Which city are we living in?", days_ago=40),
+    TourStop("A passage of a file: Ann's lease", "Can I keep a cat?"),
 )
 
 
@@ -63,9 +70,16 @@ async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) 
     preparer = TextPreparer(
         embedder=BuiltinEmbedder(), tokens=TokenCounter(), clock=clock, metrics=Metrics(version=__version__)
     )
-    entries = await build_entries(read_samples(), preparer, now_ms)
+    samples = read_samples()
+    entries = await build_entries(samples, preparer, now_ms)
+    address: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
-    def show_tour(url: str) -> None:
+    async def show_tour() -> None:
+        url = await address
+        try:
+            await send_sample_requests(url, samples)
+        except aiohttp.ClientError as error:
+            _log.warning("the sample traces are incomplete", extra={"error": str(error)})
         output.write(_format_tour(url, now_ms))
         output.flush()
         if options.opens_browser and _has_desktop():
@@ -75,7 +89,13 @@ async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) 
     with TemporaryDirectory(prefix="engram-demo-") as folder:
         config = Config.from_env({"ENGRAM_DATA_DIR": folder}, host="127.0.0.1", port=options.port)
         await _write_log(config, entries)
-        await server.serve(config, show_tour)
+        try:
+            async with asyncio.TaskGroup() as group:
+                tour = group.create_task(show_tour())
+                await server.serve(config, address.set_result)
+                tour.cancel()
+        except ExceptionGroup as errors:
+            raise unwrap_exception_group(errors) from None
     return 0
 
 
@@ -90,8 +110,10 @@ async def _write_log(config: Config, entries: Sequence[Entry]) -> None:
 def _format_tour(url: str, now_ms: int) -> str:
     stops = "".join(f"  {stop.title}\n    {_link_to(url, stop, now_ms)}\n" for stop in TOUR)
     return (
-        f"engram {__version__} serves {url}\n\n{stops}  All that is stored about Ann, to correct or forget\n"
-        f'    {url}/#/users/ann\n\nIn Python: Engram("{url}").user("ann").context("{TOUR[0].question}")\n'
+        f"engram {__version__} serves {url}\n\nIts users, their profiles and the first traces are sample data.\n\n"
+        f"{stops}  All that is stored about Ann, to correct or forget\n"
+        f"    {url}/#/users/ann\n  Traces: what was asked for Ann, and what the model got\n    {url}/#/recalls?user=ann\n\n"
+        f'In Python: Engram("{url}").user("ann").context("{TOUR[0].question}")\n'
         "Ctrl-C stops the node and deletes its data.\n"
     )
 

@@ -2,6 +2,7 @@
 
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
+from hashlib import sha256
 from itertools import cycle
 from pathlib import Path
 from typing import Any, Final
@@ -9,17 +10,32 @@ from typing import Any, Final
 import msgspec
 
 from engram import commands
-from engram.events import TENANT_DEFAULT, Event, encode
+from engram.events import NOTES_COLLECTION, TENANT_DEFAULT, Event, encode
+from engram.files.records import FileContent, build_file_drafts
 from engram.import_export.import_offline import TERM
 from engram.ingest import TextPreparer
 from engram.knowledge.statements import COLLECTION, Statement
+from engram.learning.notes import Note, NoteKind
 from engram.log.consensus.types import Entry, EntryKind
-from engram.session_ids import home_session_id, namespace_session_id
+from engram.session_ids import files_session_id, home_session_id, namespace_session_id
+from engram.util.clock import DAY_MS
 
 SAMPLES_FILE: Final = Path(__file__).with_name("sample_users.toml")
 
 MINUTE_MS: Final = 60_000
-DAY_MS: Final = 24 * 60 * MINUTE_MS
+
+SAMPLE_MARK: Final = "engram-demo"
+"""The `model` of the sample notes, and the beginning of the ids of the sample requests. The console labels both as sample data."""
+
+
+class SampleNote(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A note such as a chat model writes. It is derived from the message that has its quote."""
+
+    id: str
+    kind: NoteKind
+    text: str
+    quote: str
+    replaces: str | None = None
 
 
 class SampleSession(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -33,6 +49,12 @@ class SampleSession(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     statements: Sequence[tuple[str, str]] = ()
     """Relation and object; each replaces earlier objects."""
     documents: Mapping[str, Mapping[str, Any]] = {}
+    files: Mapping[str, str] = {}
+    """Markdown by name."""
+    notes: Sequence[SampleNote] = ()
+    questions: Sequence[str] = ()
+    searches: Sequence[str] = ()
+    """Queries of the contexts and the searches that are requested for the user when the node has started."""
 
 
 class _SampleFile(msgspec.Struct, frozen=True):
@@ -70,18 +92,35 @@ async def build_entries(samples: Sequence[SampleSession], preparer: TextPreparer
 
 
 async def _build_batches(sample: SampleSession, preparer: TextPreparer, start_ms: int) -> list[list[Event]]:
-    """Return the events of each write: a message every minute, then facts, statements and documents."""
+    """Return the events of each write: a message every minute, with its notes, then facts, statements, documents and files."""
     prepared = await preparer.prepare(sample.messages, is_only_request=True)
     batches = [
         commands.append_messages(
             tenant=TENANT_DEFAULT,
             session_id=sample.session_id,
-            drafts=[commands.MessageDraft(f"m{position + 1}", role, text, None, None, {}, prepared.tokens[position])],
+            drafts=[
+                commands.MessageDraft(
+                    message_id=f"m{position + 1}",
+                    role=role,
+                    text=text,
+                    name=None,
+                    occurred_at_ms=None,
+                    metadata={},
+                    tokens=prepared.tokens[position],
+                )
+            ],
             vectors=[prepared.vectors[position]],
             at_ms=start_ms + position * MINUTE_MS,
         )
         for position, (text, role) in enumerate(zip(sample.messages, cycle(("user", "assistant"))))
     ]
+    for events, (position, text) in zip(batches, enumerate(sample.messages), strict=True):
+        if drafts := [_draft_note(note, f"m{position + 1}") for note in sample.notes if note.quote in text]:
+            events.extend(
+                commands.put_records(
+                    tenant=TENANT_DEFAULT, session_id=sample.session_id, drafts=drafts, at_ms=events[0].at_ms
+                )
+            )
     end_ms = start_ms + len(batches) * MINUTE_MS
     for position, fact in enumerate(sample.facts):
         pinned = commands.pin_fact(
@@ -94,17 +133,28 @@ async def _build_batches(sample: SampleSession, preparer: TextPreparer, start_ms
         )
         batches.append(pinned)
     return batches + [
-        commands.put_records(tenant=TENANT_DEFAULT, session_id=session_id, drafts=[draft], at_ms=end_ms)
-        for session_id, draft in _draft_records(sample)
+        commands.put_records(tenant=TENANT_DEFAULT, session_id=session_id, drafts=drafts, at_ms=end_ms)
+        for session_id, drafts in _draft_records(sample)
     ]
 
 
-def _draft_records(sample: SampleSession) -> Iterator[tuple[str, commands.RecordDraft]]:
-    """Yield each statement and document, with the session that holds it."""
+def _draft_note(sample: SampleNote, message_id: str) -> commands.RecordDraft:
+    note = Note(text=sample.text, kind=sample.kind, quote=sample.quote, replaces=sample.replaces, model=SAMPLE_MARK)
+    return commands.RecordDraft(
+        sample.id, msgspec.json.encode(note).decode(), NOTES_COLLECTION, paths=(), message_id=message_id
+    )
+
+
+def _draft_records(sample: SampleSession) -> Iterator[tuple[str, list[commands.RecordDraft]]]:
+    """Yield the records of each statement, document and file, with the session that holds them."""
     for relation, value in sample.statements:
         statement = msgspec.json.encode(Statement(relation=relation, object=value, replaces=True)).decode()
         draft = commands.RecordDraft(f"{sample.session_id}-{relation}", statement, COLLECTION)
-        yield home_session_id(sample.user_id), draft
+        yield home_session_id(sample.user_id), [draft]
     for key, document in sample.documents.items():
         draft = commands.RecordDraft(key, msgspec.json.encode(document).decode())
-        yield namespace_session_id(("users", sample.user_id)), draft
+        yield namespace_session_id(("users", sample.user_id)), [draft]
+    for name, text in sample.files.items():
+        data = text.encode()
+        content = FileContent(text=text, format="markdown", size_bytes=len(data), sha256=sha256(data).hexdigest())
+        yield files_session_id("user", sample.user_id), build_file_drafts(name, content)

@@ -101,7 +101,14 @@ class ExportConverter:
 
     def convert_records(self, kind: str, records: Iterable[Record], at_ms: int, file: str) -> Iterator[bytes]:
         """Yield the lines of the records in a file, those of one conversation at a time; `at_ms` is the default time."""
-        for conversation in FORMATS[kind].read(self._filter_records(kind, records, file), file):
+        conversations = FORMATS[kind].read(self._filter_records(kind, records, file), file)
+        return self.convert_conversations(kind, conversations, at_ms, file)
+
+    def convert_conversations(
+        self, kind: str, conversations: Iterable[ForeignConversation], at_ms: int, file: str
+    ) -> Iterator[bytes]:
+        """Yield the lines of the conversations in a file, like `convert_records`."""
+        for conversation in conversations:
             self.left_out.update(conversation.left_out)
             if conversation.hint:
                 self.hints[f"{file}: {conversation.hint}"] = None

@@ -44,7 +44,7 @@ from engram.import_export.importers.times import UNREADABLE_TIME, parse_time_ms
 _MESSAGE_LIST_FIELDS: Final = ("messages", "conversations", "conversation", "contents", "data")
 """Members that hold the messages of a conversation."""
 
-_ROLE_BY_SPEAKER: Final[Mapping[str, str]] = {
+ROLE_BY_SPEAKER: Final[Mapping[str, str]] = {
     "human": "user",
     "gpt": "assistant",
     "ai": "assistant",
@@ -155,7 +155,7 @@ def _convert_message_list(record: Record, default_id: str) -> Iterator[ForeignCo
     """Yield the conversation in a record with a list of messages: several if they name different sessions or owners."""
     previous = msgspec.structs.replace(_legacy_conversation(record, default_id), at_ms=_find_time_ms(record))
     messages = [as_json_object(each) for each in _nested_messages(record)]
-    if _is_newest_first(map(_find_time_ms, messages)):
+    if is_newest_first(map(_find_time_ms, messages)):
         messages.reverse()
     entries = [
         _SourceMessage(each, n, _find_time_ms(each), find_owners(each, record), previous)
@@ -178,10 +178,10 @@ def _convert_session(
     session_id: str, keys: Sequence[int], load: Callable[[int], _SourceMessage], *, is_one_conversation: bool
 ) -> Iterator[ForeignConversation]:
     """Yield the messages of one session, oldest first, apart for each of their owners."""
-    is_reversed = _is_newest_first(load(key).at_ms for key in keys)
+    is_reversed = is_newest_first(load(key).at_ms for key in keys)
     groups = _group_by_owners(keys[::-1] if is_reversed else keys, load, is_one_conversation=is_one_conversation)
     for owners, group in groups.items():
-        is_group_reversed = _is_newest_first(load(key).at_ms for key in group)
+        is_group_reversed = is_newest_first(load(key).at_ms for key in group)
         entries = enumerate(map(load, group[::-1] if is_group_reversed else group))
         for previous, run in groupby(entries, lambda each: each[1].previous):
             while batch := [*islice(run, _BATCH_MESSAGES)]:
@@ -203,7 +203,7 @@ def _group_by_owners(
     agents: defaultdict[RecordOwners, set[str | None]] = defaultdict(set)
     for key in keys:
         entry = load(key)
-        is_reply = _ROLE_BY_SPEAKER.get(_find_speaker(entry.record) or "user") != "user"
+        is_reply = ROLE_BY_SPEAKER.get(_find_speaker(entry.record) or "user") != "user"
         owners = participants.attribute_message(
             entry.owners, is_reply=is_reply, is_one_conversation=is_one_conversation
         )
@@ -254,7 +254,7 @@ def _convert_message(entry: _SourceMessage, position: object, metadata: Mapping[
         if key not in _CONSUMED_FIELDS and to_snake_case(key) not in _CONSUMED_NORMALIZED_FIELDS
     }
     if (speaker := _find_speaker(record)) is not None:
-        plain["role"] = _ROLE_BY_SPEAKER[speaker]
+        plain["role"] = ROLE_BY_SPEAKER[speaker]
         if "role" not in record:
             plain.pop("type", None)
     parsed = parse_message(
@@ -304,7 +304,7 @@ def _find_speaker(record: Record) -> str | None:
     """Return the speaker of a record; None if it is not a message."""
     speaker = _raw_role(record).strip()
     has_text = not record.keys().isdisjoint({*_TEXT_FIELDS, "data", "tool_calls"})
-    return speaker if speaker in _ROLE_BY_SPEAKER and has_text else None
+    return speaker if speaker in ROLE_BY_SPEAKER and has_text else None
 
 
 def _raw_role(record: Record) -> str:
@@ -319,10 +319,10 @@ def _nested_messages(record: Record) -> Sequence[Any]:
 def _matched_in_earlier_versions(record: Record) -> bool:
     """Return whether earlier versions read a record: they looked only at the first message, and did not trim its role."""
     candidates = (record, *map(as_dict, _nested_messages(record)[:1]))
-    return any(_find_speaker(each) is not None and _raw_role(each) in _ROLE_BY_SPEAKER for each in candidates)
+    return any(_find_speaker(each) is not None and _raw_role(each) in ROLE_BY_SPEAKER for each in candidates)
 
 
-def _is_newest_first(times: Iterable[int | None]) -> bool:
+def is_newest_first(times: Iterable[int | None]) -> bool:
     """Return whether all messages have times, and these descend, as some APIs return them."""
     descends = False
     for newer, older in pairwise(times):

@@ -57,9 +57,17 @@ class TensorNames(NamedTuple):
 
 
 _BERT: Final = TensorNames(
-    "bert", "encoder.layer", "attention.self.query", "attention.self.key", "attention.self.value", "attention.output.dense",
-    "attention.output.LayerNorm", "intermediate.dense", "output.dense", "output.LayerNorm",
-)  # fmt: skip
+    model="bert",
+    layers="encoder.layer",
+    queries="attention.self.query",
+    keys="attention.self.key",
+    values="attention.self.value",
+    attended="attention.output.dense",
+    attended_norm="attention.output.LayerNorm",
+    inner="intermediate.dense",
+    output="output.dense",
+    output_norm="output.LayerNorm",
+)
 _ROBERTA: Final = _BERT._replace(model="roberta", first_position=2, separator_count=2)
 
 TENSOR_NAMES: Final[Mapping[ModelType, TensorNames]] = {
@@ -67,8 +75,8 @@ TENSOR_NAMES: Final[Mapping[ModelType, TensorNames]] = {
     "roberta": _ROBERTA,
     "xlm-roberta": _ROBERTA,
     "distilbert": TensorNames(
-        "distilbert", "transformer.layer", "attention.q_lin", "attention.k_lin", "attention.v_lin", "attention.out_lin",
-        "sa_layer_norm", "ffn.lin1", "ffn.lin2", "output_layer_norm",
+        model="distilbert", layers="transformer.layer", queries="attention.q_lin", keys="attention.k_lin", values="attention.v_lin", attended="attention.out_lin",
+        attended_norm="sa_layer_norm", inner="ffn.lin1", output="ffn.lin2", output_norm="output_layer_norm",
     ),
 }  # fmt: skip
 

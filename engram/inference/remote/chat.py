@@ -1,9 +1,9 @@
 """Answers of a chat model on any server that speaks OpenAI's protocol, adapted to what the server accepts."""
 
+import asyncio
 import re
-from collections.abc import Mapping, Sequence
-from itertools import combinations
-from typing import Annotated, Final
+from collections.abc import Sequence
+from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
@@ -28,6 +28,9 @@ TOKEN_LIMITS: Final = (ANSWER_TOKENS, 4 * ANSWER_TOKENS, 16 * ANSWER_TOKENS)
 LIMIT_FIELDS: Final = ("max_tokens", "max_completion_tokens")
 """Names of the limit, in the order in which they are tried. OpenAI's reasoning models refuse the first; older servers ignore the second."""
 
+PROBE_MESSAGES: Final = (ChatMessage(role="user", content="Answer with the shortest possible JSON object."),)
+"""No server objects to this prompt: if a request with it is refused, its other fields are the cause."""
+
 LIMIT_SHARE_MIN: Final = 0.9
 """An answer that was cut off before this part of our limit has met another limit, the server's own."""
 
@@ -43,6 +46,9 @@ TRUNCATED_FINISH_REASON: Final = re.compile("length|token|limit")
 FILTERED_FINISH_REASON: Final = re.compile("filter|safety|refusal|recitation|guardrail")
 """Parts of the finish reasons of an answer that was too long (`length`, `max_tokens`), and of one that a content filter stopped."""
 
+BUSY_FINISH_REASON: Final = "insufficient_system_resource"
+"""DeepSeek ends an answer so when it is overloaded."""
+
 UNCHECKED_PROMPT_TOKENS_MAX: Final = 1000
 """Shorter prompts are not checked: every model reads so many tokens, and some servers do not count those that they have cached."""
 
@@ -53,7 +59,10 @@ _reasoning_block = re.compile(r"\A.*(?:</(?:think|thinking|thought)>|\[/THINK\])
 """Some servers send the model's reasoning before its answer, often without the opening tag."""
 
 _reasoning_start = re.compile(r"\s*(?:<(?:think|thinking|thought)>|\[THINK\])")
-_token = re.compile(r"[^\W\d_]+|\d{1,3}|[^\w\s]+")
+_LETTER: Final = r"[^\s\x00-@\[-`{-\x7f]"
+"""Everything outside ASCII counts as a letter: `\\w` lacks the combining marks and joiners inside the words of many scripts."""
+_token = re.compile(rf"[!-/:-@\[-`{{-~]?{_LETTER}++(?:'{_LETTER}++)?|[0-9]{{1,3}}|[!-/:-@\[-`{{-~]++")
+"""What can be a single token. That includes a mark before a word, and a contraction after it."""
 _dense = re.compile(r"[\u3040-\u30ff\u3400-\u9fff\uac00-\ud7af]")
 """Letters of scripts without spaces: no tokenizer puts more than two of them into a token on average."""
 
@@ -83,6 +92,14 @@ class _Choice(msgspec.Struct):
 class _Usage(msgspec.Struct):
     prompt_tokens: int | None = None
     completion_tokens: int | None = None
+    total_tokens: int | None = None
+
+    @property
+    def output_tokens(self) -> int:
+        """The tokens that are billed as output; 0: unknown. Gemini and Grok count a model's reasoning only in the total."""
+        prompt_tokens = _plausible_count(self.prompt_tokens)
+        beyond_prompt = _plausible_count(self.total_tokens) - prompt_tokens if prompt_tokens else 0
+        return max(_plausible_count(self.completion_tokens), beyond_prompt)
 
 
 class _ChatResponse(msgspec.Struct):
@@ -95,6 +112,18 @@ class _ChatResponse(msgspec.Struct):
 
 
 _response_decoder = msgspec.json.Decoder(_ChatResponse)
+
+
+class _Field(NamedTuple):
+    """A field of a request that a server may refuse."""
+
+    name: str
+    value: object
+    is_fallback: bool = False
+
+    @property
+    def key(self) -> tuple[str, bool]:
+        return self.name, self.is_fallback
 
 
 class RemoteChat:
@@ -115,93 +144,132 @@ class RemoteChat:
         self._service_name = service_name
         self._initial_deadline_s = self._deadline_s = deadline_s
         self._initial_tokens_max = self._tokens_max = tokens_max
-        self._limit_fields: Sequence[str] = LIMIT_FIELDS
-        """Names of the limit that the server may take."""
-        self._refused_options: set[str] = set()
+        self._refused_keys: set[tuple[str, bool]] = set()
+        """Of the fields that the server refuses with any prompt."""
+
+    @property
+    def answer_tokens_max(self) -> int:
+        """The tokens that an answer is expected to take at most."""
+        return self._tokens_max or ANSWER_TOKENS
 
     async def complete(self, request: ChatRequest, usage: TokenUsage | None = None) -> str:
         """Return the model's answer, without its reasoning; never empty. Adds the tokens to `usage`, also if it fails.
 
-        Options that the server refuses are left out from then on.
+        The token limit is raised while it cuts the answer off. Options that the server refuses with any prompt are left out from then on.
 
         Raises:
             ChatError: There is no complete answer, or the model has not read the whole prompt.
         """
-        messages, options = request
-        names = [name for name in options if name not in self._refused_options]
-        for subset in (subset for size in range(len(names), 0, -1) for subset in combinations(names, size)):
+        tokens_max, usage, is_raised = self._tokens_max, usage or TokenUsage(), False
+        while True:
+            response, tokens_sent = await self._send_adapted(request, tokens_max, usage)
             try:
-                answer = await self._complete(messages, {name: options[name] for name in subset}, usage)
+                answer = _extract_answer(response, request.messages, self._service_name)
             except ChatError as error:
-                if error.kind != "refused":
+                if error.kind != "cut":
+                    raise
+                self._tokens_max = self._initial_tokens_max  # a limit that was found must not stop the next attempt
+                if tokens_sent != tokens_max or self._select_limit(ANSWER_TOKENS) is None:
+                    raise
+                tokens_max, is_raised = _next_token_limit(response, tokens_sent), True
+                if tokens_max is None:
                     raise
             else:
-                self._refused_options.update(set(names) - set(subset))
+                if is_raised:
+                    self._tokens_max = tokens_sent
                 return answer
-        answer = await self._complete(messages, {}, usage)
-        self._refused_options.update(names)
-        return answer
 
     async def close(self) -> None:
         """Close the connections; it can be used again."""
         await self._connection.close()
 
-    async def _complete(
-        self, messages: Sequence[ChatMessage], options: Mapping[str, object], usage: TokenUsage | None
-    ) -> str:
-        """Return the answer, raising the token limit while that cuts it off."""
-        tokens_max, usage = self._tokens_max, usage or TokenUsage()
-        while True:
-            response, tokens_sent = await self._send_with_token_limit(messages, options, tokens_max, usage)
-            try:
-                answer = _extract_answer(response, messages, self._service_name)
-            except ChatError as error:
-                if error.kind != "cut":
-                    raise
-                self._tokens_max = self._initial_tokens_max  # a limit that was found must not stop the next attempt
-                if tokens_sent != tokens_max or not self._limit_fields:
-                    raise
-                tokens_max = _next_token_limit(response, tokens_sent)
-                if tokens_max is None:
-                    raise
-            else:
-                self._tokens_max = tokens_sent
-                return answer
-
-    async def _send_with_token_limit(
-        self, messages: Sequence[ChatMessage], options: Mapping[str, object], tokens_max: int | None, usage: TokenUsage
+    async def _send_adapted(
+        self, request: ChatRequest, tokens_max: int | None, usage: TokenUsage
     ) -> tuple[_ChatResponse, int | None]:
         """Return the server's response, and the token limit that was sent: none if the server refuses it."""
-        if tokens_max is None:
-            return await self._send(messages, options, usage), None
-        for field in self._limit_fields:
+        usual_tokens_max = self._initial_tokens_max or ANSWER_TOKENS
+        omitted: set[str] = set()  # for this prompt only
+        while True:
+            fields = [field for field in self._select_fields(request, tokens_max) if field.name not in omitted]
+            tokens_sent = tokens_max if any(field.name in LIMIT_FIELDS for field in fields) else None
             try:
-                response = await self._send(messages, {**options, field: tokens_max}, usage, tokens_max)
+                return await self._send(request.messages, fields, usage, tokens_sent or ANSWER_TOKENS), tokens_sent
             except ChatError as error:
-                if error.kind != "refused":
+                if error.kind != "refused" or not fields:
                     raise
-            else:
-                self._limit_fields = (field,)
-                return response, tokens_max
-        response = await self._send(messages, options, usage)
-        if tokens_max == ANSWER_TOKENS:  # a higher one may only have been too high for the model
-            self._limit_fields = ()
-        return response, None
+                probed = [
+                    field._replace(value=usual_tokens_max) if field.name in LIMIT_FIELDS else field for field in fields
+                ]
+                if not error.blames_prompt and (refused := await self._find_refused_field(probed, usage)):
+                    self._refused_keys.add(refused.key)
+                elif error.field in {field.name for field in fields}:
+                    omitted.add(error.field)
+                elif (tokens_sent or 0) > usual_tokens_max:  # it may be too high for the model
+                    omitted.update(LIMIT_FIELDS)
+                else:
+                    raise
+
+    def _select_fields(self, request: ChatRequest, tokens_max: int | None) -> list[_Field]:
+        """Return the best form of each option, and of the token limit, that the server is not known to refuse."""
+        fields = []
+        for name, value in request.options.items():
+            fallback = [_Field(name, request.fallbacks[name], is_fallback=True)] if name in request.fallbacks else []
+            fields.append(self._select_first([_Field(name, value), *fallback]))
+        fields.append(None if tokens_max is None else self._select_limit(tokens_max))
+        return [field for field in fields if field is not None]
+
+    def _select_limit(self, tokens_max: int) -> _Field | None:
+        return self._select_first([_Field(name, tokens_max) for name in LIMIT_FIELDS])
+
+    def _select_first(self, forms: Sequence[_Field]) -> _Field | None:
+        return next((field for field in forms if field.key not in self._refused_keys), None)
+
+    async def _find_refused_field(self, fields: Sequence[_Field], usage: TokenUsage) -> _Field | None:
+        """Return a field that the server refuses even with a harmless prompt; None if it takes them all.
+
+        Raises:
+            ChatError: It refuses every request, as some do with a wrong key, or it fails.
+        """
+        refusal = await self._probe(fields, usage)
+        if refusal is None:
+            return None
+        if named := next((field for field in fields if field.name == refusal.field), None):
+            return named
+        if await self._probe((), usage) is not None:
+            refusal.kind = "failed"
+            raise refusal
+        for count, field in enumerate(fields[:-1], 1):
+            if await self._probe(fields[:count], usage) is not None:
+                return field
+        return fields[-1]
+
+    async def _probe(self, fields: Sequence[_Field], usage: TokenUsage) -> ChatError | None:
+        """Return the server's refusal of a harmless prompt with these fields; None if it takes them."""
+        try:
+            await self._send(PROBE_MESSAGES, fields, usage)
+        except ChatError as error:
+            if error.kind != "refused":
+                raise
+            return error
+        return None
 
     async def _send(
         self,
         messages: Sequence[ChatMessage],
-        fields: Mapping[str, object],
+        fields: Sequence[_Field],
         usage: TokenUsage,
         tokens_max: int = ANSWER_TOKENS,
     ) -> _ChatResponse:
         client = await self._connection.get_client()
-        deadline_s = self._deadline_s
+        deadline_s, values = self._deadline_s, {field.name: field.value for field in fields}
         estimated_input = sum(len(message["content"]) for message in messages) // CHARACTERS_PER_TOKEN
         try:
             body = await client.chat(
-                messages, model=self.model, deadline_s=deadline_s, fields=fields, service_name=self._service_name
+                messages, model=self.model, deadline_s=deadline_s, fields=values, service_name=self._service_name
             )
+        except asyncio.CancelledError:
+            usage.input += estimated_input  # else a client that hangs up would ask for free
+            raise
         except ChatError as error:
             if error.kind == "late":
                 usage.input += estimated_input  # the server may bill it all the same
@@ -210,8 +278,10 @@ class RemoteChat:
             raise
         response = _decode_response(body, self._service_name)
         reported = response.usage or _Usage()
-        usage.input += _plausible_count(reported.prompt_tokens) or estimated_input
-        usage.output += _plausible_count(reported.completion_tokens) or len(response.text) // CHARACTERS_PER_TOKEN
+        input_tokens = _plausible_count(reported.prompt_tokens) or estimated_input
+        output_tokens = reported.output_tokens or len(response.text) // CHARACTERS_PER_TOKEN
+        usage.input += input_tokens
+        usage.output += max(output_tokens, _plausible_count(reported.total_tokens) - input_tokens)
         return response
 
     def _extend_deadline(self, text: str, deadline_s: float) -> None:
@@ -251,7 +321,7 @@ def _extract_answer(response: _ChatResponse, messages: Sequence[ChatMessage], se
 
 def _next_token_limit(response: _ChatResponse, tokens_sent: int | None) -> int | None:
     """Return the token limit to try after an answer that was cut off; None if no other would help."""
-    written = (response.usage or _Usage()).completion_tokens
+    written = (response.usage or _Usage()).output_tokens
     if written and tokens_sent and written < LIMIT_SHARE_MIN * tokens_sent:
         return None
     return next((limit for limit in TOKEN_LIMITS if limit > (tokens_sent or written or 0)), None)
@@ -261,6 +331,8 @@ def _check_finish_reason(reason: str, service_name: str) -> None:
     """Raise unless an answer with this finish reason is complete."""
     if reason in COMPLETE_FINISH_REASONS:
         return
+    if reason == BUSY_FINISH_REASON:
+        raise ChatError(f"{service_name} is overloaded", permanent=False, kind="busy")
     if FILTERED_FINISH_REASON.search(reason):
         raise ChatError(f"{service_name}'s content filter stopped its answer", permanent=False, kind="useless")
     if TRUNCATED_FINISH_REASON.search(reason):

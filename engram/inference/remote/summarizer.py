@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from engram.inference.chat import ChatError, ChatMessage, ChatRequest
+from engram.inference.chat import ChatError, ChatMessage, ChatRequest, TokenUsage
 from engram.inference.remote import summary_validation
 from engram.inference.remote.chat import DEADLINE_S, RemoteChat
 from engram.inference.remote.lazy_client import LazyOpenAIClient
@@ -53,12 +53,12 @@ class OpenAISummarizer:
         connection = LazyOpenAIClient(base_url=base_url, api_key=api_key, clock=clock, is_foreign=is_foreign)
         self._chat = RemoteChat(connection, model=model, service_name="the summarizer", deadline_s=deadline_s)
 
-    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:
         prompt = [
             ChatMessage(role="system", content=PROMPT),
             ChatMessage(role="user", content=format_transcript(messages)),
         ]
-        return validate_summary(await self._chat.complete(ChatRequest(prompt)), messages)
+        return validate_summary(await self._chat.complete(ChatRequest(prompt), usage), messages)
 
     async def close(self) -> None:
         await self._chat.close()

@@ -249,13 +249,13 @@ def _iter_frames(wal: ReadableFile, byte_order: str, page_bytes: int) -> Iterato
             number += 1
             contribution = int(contributions[position, 0]), int(contributions[position, 1])
             yield _WalFrame(
-                number,
-                page,
-                pages,
-                int(words[position, _PAGES_WORD]),
-                (rest[0], rest[1]),
-                (rest[2], rest[3]),
-                contribution,
+                number=number,
+                page=page,
+                database_pages=pages,
+                pages_word=int(words[position, _PAGES_WORD]),
+                salts=(rest[0], rest[1]),
+                checksum=(rest[2], rest[3]),
+                contribution=contribution,
             )
 
 

@@ -31,6 +31,7 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         get_context,
         get_context_of_owner,
         search.search,
+        search.search_files,
         search.search_of_owner,
         sessions.get_session,
         sessions.list_sessions,

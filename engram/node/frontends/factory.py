@@ -48,9 +48,16 @@ def create_frontend_pool(
     aggregated_metrics = AggregatedMetrics(metrics.registry)
     handlers = MainHandlers(services, storage.recorder, feeds)
     pool = FrontendPool(
-        count, lambda number: replace(frontend_config, number=number), embedding, handlers, aggregated_metrics, storage.replica, SystemClock(),
-        on_demand=config.fronts is None, on_start=lambda: services.searcher.indexes.set_size_limit(cache_bytes_max),
-    )  # fmt: skip
+        count=count,
+        make_config=lambda number: replace(frontend_config, number=number),
+        embedding_state=embedding,
+        handlers=handlers,
+        aggregated_metrics=aggregated_metrics,
+        leadership=storage.replica,
+        clock=SystemClock(),
+        on_demand=config.fronts is None,
+        on_start=lambda: services.searcher.indexes.set_size_limit(cache_bytes_max),
+    )
     store.set_commit_listener(pool.publish_applied_index)
     store.file_swap_context = pool.replacing_store_file
     eraser.wait_for_other_processes = pool.wait_forgotten

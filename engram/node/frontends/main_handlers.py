@@ -39,7 +39,7 @@ class MainHandlers:
             rpc_methods.EMBED_QUERY.bind_handler(self._embed_query),
             rpc_methods.RERANK.bind_handler(self._rerank),
             rpc_methods.SAVE_INDEX.bind_handler(self._save_index),
-            rpc_methods.REPORT_RECALL.bind_handler(self._services.recall_history.add),
+            rpc_methods.REPORT_RECALL.bind_handler(self._services.add_recall),
             rpc_methods.REPORT_KEY_USAGE.bind_handler(self._services.authenticator.mark_keys_used),
             rpc_methods.GET_ISSUER_KEYS.bind_handler(self._get_issuer_keys),
             rpc_methods.REDIRECT.bind_handler(self._redirect_to_leader),

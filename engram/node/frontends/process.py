@@ -127,7 +127,7 @@ class _Frontend:
         self._neighbours = NeighboursStub(channel)
         self._searcher = Searcher(
             reads, None, self._neighbours,
-            cache_bytes_max=config.recall_cache_bytes_max, metrics=self.metrics, clock=clock,
+            cache_bytes_max=config.recall_cache_bytes_max, metrics=self.metrics, clock=clock, tokens=tokens,
         )  # fmt: skip
         self._searcher.query_embedder, self._searcher.reranker = create_model_stubs(
             channel, has_reranker=config.reads_again

@@ -15,12 +15,12 @@ from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import DocumentRow
-from engram.util.clock import Clock
+from engram.util.clock import DAY_MS, Clock
 
 STABLE_AFTER_MS: Final = 60 * 60 * 1000
 """A conversation is over by then: what an agent notes, and corrects with each message, is copied once and not with each change."""
 
-REFRESH_AFTER_MS: Final = 24 * 60 * 60 * 1000
+REFRESH_AFTER_MS: Final = DAY_MS
 """A row older than this is updated even if its document is still changing."""
 
 POLL_S: Final = 60.0

@@ -4,6 +4,7 @@ LanceDB's own `delete` only marks rows, and its `optimize` merges fragments up t
 library below it, is told which fragments to write and which to drop. Searches go through LanceDB.
 """
 
+import logging
 import math
 import shutil
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -35,6 +36,8 @@ SCAN_ROWS: Final = 4096
 METADATA_CACHE_BYTES: Final = 16 * 1024 * 1024
 INDEX_CACHE_BYTES: Final = 64 * 1024 * 1024
 """Lance's two caches, which would take gigabytes if there were enough rows. Only searches fill the second."""
+
+_log = logging.getLogger(__name__)
 
 
 class Fragment(NamedTuple):
@@ -220,6 +223,9 @@ class LanceTable:
         """Delete every file that the current version does not need, leftovers of a crash included, if one may have a removed row."""
         if self._is_swept:
             return
+        for tag in self.dataset.tags.list():  # a tag would keep its version, and every row in it
+            _log.warning("a tag of the long-term store is dropped, so that rows can be erased", extra={"tag": tag})
+            self.dataset.tags.delete(tag)
         self.dataset.cleanup_old_versions(retain_versions=1, delete_unverified=True)
         self._is_swept = True
         trim_memory()

@@ -1,6 +1,6 @@
 """A cache of recently read messages: the next context of a session has mostly the same messages as the last one.
 
-The content of a message never changes, so a cached one is valid until it is deleted. Deleted ones are not looked up, because locations
+The content of a message never changes, so a cached one is valid until it is deleted. Deleted ones are not looked up, because keys
 come from indexes that have dropped them. Not thread-safe: used on the event loop only.
 """
 
@@ -9,7 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.rows import MessageRow, RecordRow
+from engram.projections.primary.rows import MessageKey, MessageRow, RecordRow, message_key
 from engram.util.lru import LRU
 
 BYTES_MAX: Final = 8 * 1024 * 1024
@@ -19,9 +19,6 @@ MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
 
 DerivedT = TypeVar("DerivedT")
-
-MessageLocation = tuple[int, int]
-"""A session's key and the ordinal of a message in it."""
 
 
 class ConversationCacheKey(NamedTuple):
@@ -44,7 +41,7 @@ class ReadCache:
     """Caches of messages and of conversations, each with a maximum size."""
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
-        self._messages: LRU[MessageLocation, MessageRow] = LRU(bytes_max)
+        self._messages: LRU[MessageKey, MessageRow] = LRU(bytes_max)
         self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(bytes_max)
         self._derived: LRU[Hashable, tuple[object, Any]] = LRU(bytes_max)
         """Values derived from records, each with the version of these."""
@@ -52,15 +49,15 @@ class ReadCache:
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
-    def get_messages(self, locations: Iterable[MessageLocation]) -> dict[MessageLocation, MessageRow]:
+    def get_messages(self, keys: Iterable[MessageKey]) -> dict[MessageKey, MessageRow]:
         """Return those of the messages that are cached."""
-        return {location: message for location in locations if (message := self._messages.get(location)) is not None}
+        return {key: message for key in keys if (message := self._messages.get(key)) is not None}
 
     def put_messages(self, messages: Iterable[MessageRow]) -> None:
         """Cache messages."""
         for message in messages:
             if message.embedding == "done":  # otherwise its status will still change
-                self._messages.put(message[:2], message, _size_bytes([message]))
+                self._messages.put(message_key(message), message, _size_bytes([message]))
 
     def get_conversation(self, key: ConversationCacheKey) -> Conversation | None:
         """Return the last result for the same arguments."""

@@ -68,6 +68,11 @@ class Keyring(NamedTuple):
         existing = self.tenants.get(tenant)
         return existing is not None and existing.deleted_index > 0
 
+    def created_index(self, tenant: str) -> int:
+        """Return the entry that created a tenant, which tells it from a deleted one of the same name; 0 for the default tenant."""
+        existing = self.tenants.get(tenant)
+        return 0 if existing is None or tenant == TENANT_DEFAULT else existing.made_index
+
     def limits(self, tenant: str) -> TenantLimits:
         """Return the limits of a tenant."""
         existing = self.tenants.get(tenant)

@@ -78,7 +78,15 @@ def _load_tenants(connection: Connection, batch: BatchState, needed: Mapping[tup
 
 
 def _parse_session_row(row: Sequence[Any], tenant: str, session_id: str) -> SessionState:
-    session = SessionState(row[0], tenant, session_id, row[1], row[2], row[3], decode_metadata(row[4]))
+    session = SessionState(
+        key=row[0],
+        tenant=tenant,
+        session_id=session_id,
+        created_at_ms=row[1],
+        agent_id=row[2],
+        user_id=row[3],
+        metadata=decode_metadata(row[4]),
+    )
     (
         session.visibility,
         session.updated_at_ms,

@@ -8,7 +8,7 @@ from engram.disk.bulk import insert_rows, update_or_delete_rows
 from engram.disk.database import Connection
 from engram.projections.primary.tables import ITEM_TABLES, ItemTable
 from engram.projections.state_machine.erasures import Erasure
-from engram.projections.state_machine.rules import SessionNeeds
+from engram.projections.state_machine.rules import ANY_VALUE, SessionNeeds
 from engram.projections.state_machine.state import BatchState, SessionState
 
 
@@ -17,9 +17,10 @@ def load_items(connection: Connection, session: SessionState, needs: SessionNeed
     for (kind, field), values in needs.item_lookups.items():
         item_table, items = ITEM_TABLES[kind], session.items(kind)
         # Conditions that always hold let SQLite use partial indexes.
-        query = f"SELECT {item_table.load_columns} FROM {item_table.table.name} WHERE session_key = ? AND session_key > 0 AND {field} <> '' AND {field} = ?"
+        query = f"SELECT {item_table.load_columns} FROM {item_table.table.name} WHERE session_key = ? AND session_key > 0 AND {field} <> ''"
         for value in sorted(values):
-            for row in connection.execute(query, (session.key, value)):
+            condition, bound = ("", ()) if value == ANY_VALUE else (f" AND {field} = ?", (value,))
+            for row in connection.execute(query + condition, (session.key, *bound)):
                 items[row[1]] = item_table.from_row(*row)
 
 

@@ -6,13 +6,14 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION
+from engram.events import IMPORTED_VERSION, LEARNED_COLLECTION, NOTES_COLLECTION
 from engram.projections.primary import queries, record_queries
 from engram.projections.primary.message_columns import encode_message_id
 from engram.projections.primary.queries import NO_LIMIT, snapshot
-from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow
+from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow, message_key
 from engram.projections.primary.schema import optional_owner_hash
 from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL
+from engram.projections.primary.tables import IS_SKIPPED_SQL
 from engram.projections.state_machine.state import ENTRY_BITS, PRESENT
 
 _IS_NOTE: Final = f"r.collection = '{NOTES_COLLECTION}' AND r.collection <> ''"
@@ -31,18 +32,32 @@ FROM records r INDEXED BY records_by_message
 WHERE r.session_key = messages.session_key AND r.message_id = messages.message_id AND r.session_key > 0 AND r.message_id <> ''
   AND r.collection = '{LEARNED_COLLECTION}'
 """
+_WAS_READ: Final = f"json_extract(r.value, '$.version') IS NOT '{IMPORTED_VERSION}'"
 _UNREAD: Final = f"""
 FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND at_ms >= ?3 AND {HAS_USER_TEXT_SQL} AND NOT EXISTS (
-  SELECT 1 {_MARKER} AND (?4 IS NULL OR json_extract(r.value, '$.version') IS ?4 OR json_extract(r.value, '$.edited'))
-)
+  SELECT 1 {_MARKER} AND ?5 IS NULL AND (?4 IS NULL OR json_extract(r.value, '$.version') IS ?4 OR json_extract(r.value, '$.edited'))
+    AND (?3 > 0 OR {_WAS_READ})
+) AND (?5 IS NULL OR EXISTS (SELECT 1 {_MARKER} AND {IS_SKIPPED_SQL} AND r.slot >> {ENTRY_BITS} <= ?5))
 """
 _UNREAD_ORDINALS: Final = f"""
-SELECT ordinal, coalesce((SELECT r.slot >> {ENTRY_BITS} {_MARKER}), 0) {_UNREAD} ORDER BY ordinal LIMIT ?5
+SELECT ordinal, coalesce((SELECT r.slot >> {ENTRY_BITS} {_MARKER}), 0), EXISTS (SELECT 1 {_MARKER} AND {_WAS_READ})
+{_UNREAD} ORDER BY ordinal LIMIT ?6
 """
-_UNREAD_TOTALS: Final = f"SELECT count(*), coalesce(sum(min(tokens, ?5)), 0) {_UNREAD}"
+_UNREAD_TOTALS: Final = f"SELECT count(*), coalesce(sum(min(tokens, ?6)), 0) {_UNREAD}"
+_IS_PART_OF_TURN: Final = f"((role = 'assistant' AND tokens > 0) OR ({HAS_USER_TEXT_SQL}))"
 _PREVIOUS_ORDINAL: Final = f"""
-SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND ((role = 'assistant' AND tokens > 0) OR ({HAS_USER_TEXT_SQL}))
-ORDER BY ordinal DESC LIMIT 1
+SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND {_IS_PART_OF_TURN} ORDER BY ordinal DESC LIMIT 1
+"""
+_ASSISTANT_ORDINAL: Final = (
+    "SELECT ordinal FROM messages WHERE session_key = ? AND stored_id = ? AND role = 'assistant' AND tokens > 0"
+)
+_NEXT_ORDINAL: Final = f"""
+SELECT ordinal, message_id FROM messages WHERE session_key = ? AND ordinal > ? AND {_IS_PART_OF_TURN} ORDER BY ordinal LIMIT 1
+"""
+_NOTES_OF_MESSAGE: Final = f"""
+SELECT name, value FROM records INDEXED BY records_by_message
+WHERE session_key = ? AND message_id = ? AND session_key > 0 AND message_id <> '' AND collection = '{NOTES_COLLECTION}'
+  AND json_extract(value, '$.prompt_version') = ?
 """
 _SPEAKERS: Final = """
 SELECT count(DISTINCT name) FROM (
@@ -53,7 +68,7 @@ _PAGE_END: Final = (
     "SELECT coalesce(max(slot), ?1), count(*) FROM (SELECT slot FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2)"
 )
 _NEW_UNREAD: Final = f"""
-SELECT tenant, session_id, session_key, user_hash, ordinal FROM messages CROSS JOIN sessions USING (session_key)
+SELECT tenant, session_id, session_key, user_hash, ordinal, at_ms FROM messages CROSS JOIN sessions USING (session_key)
 WHERE slot > ? AND slot <= ? AND at_ms >= ? AND {HAS_USER_TEXT_SQL} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
 """
 
@@ -83,9 +98,11 @@ class UnreadFilter(NamedTuple):
 
     first_ordinal: int = 0
     since_ms: int = 0
-    """Only those that were accepted at this time or later."""
+    """Only those that clients wrote here at this time or later; 0: also imported ones."""
     version: str | None = None
     """Also those that were read under another version than this, unless a client has edited their notes."""
+    skipped_until: int | None = None
+    """Instead only those that were skipped up to this log index."""
 
 
 class UnreadMessage(NamedTuple):
@@ -95,7 +112,17 @@ class UnreadMessage(NamedTuple):
     assistant: MessageRow | None
     """The message that it replies to."""
     marker_index: int
-    """Log index of the record that says that it was read before; 0: there is none."""
+    """Log index of the record that says that it was read before, or imported; 0: there is none."""
+    was_read: bool = False
+
+
+class ReplyNote(NamedTuple):
+    """The record of a note, with the texts of its message and of the assistant's before that."""
+
+    name: str
+    value: str
+    user_text: str
+    assistant_text: str
 
 
 class NewMessage(NamedTuple):
@@ -106,6 +133,7 @@ class NewMessage(NamedTuple):
     session_key: int
     user_hash: int | None
     ordinal: int
+    accepted_at_ms: int
 
 
 class NewMessagePage(NamedTuple):
@@ -165,11 +193,44 @@ def attach_sources(connection: Connection, session: SessionRow, records: Iterabl
         if source is not None:
             ordinal, tokens, occurred_at_ms, at_ms, log_index = source
             message = MessageRow(
-                session.session_key, ordinal, record.message_id or "", "user", None, "", tokens, occurred_at_ms, at_ms,
-                log_index, {}, "done",
-            )  # fmt: skip
+                session_key=session.session_key,
+                ordinal=ordinal,
+                message_id=record.message_id or "",
+                role="user",
+                name=None,
+                text="",
+                tokens=tokens,
+                occurred_at_ms=occurred_at_ms,
+                at_ms=at_ms,
+                log_index=log_index,
+                metadata={},
+                embedding="done",
+            )
             rows.append(NoteRow(record, session, message))
     return rows
+
+
+def notes_of_replies(
+    connection: Connection, tenant: str, session_id: str, message_ids: Iterable[str], prompt_version: str
+) -> list[ReplyNote]:
+    """Return the notes that one prompt gave the replies to those of some messages that are the assistant's."""
+    notes: list[ReplyNote] = []
+    with snapshot(connection):
+        session = queries.session(connection, PRESENT, session_id, tenant)
+        if session is None or not session.record_count:
+            return notes
+        key = session.session_key
+        for message_id in message_ids:
+            asked = connection.execute(_ASSISTANT_ORDINAL, (key, encode_message_id(message_id))).fetchone()
+            reply = asked and connection.execute(_NEXT_ORDINAL, (key, asked[0])).fetchone()
+            records = reply and connection.execute(_NOTES_OF_MESSAGE, (key, reply[1], prompt_version)).fetchall()
+            if records:
+                texts = {
+                    each.ordinal: each.text
+                    for each in queries.messages_at(connection, [(key, asked[0]), (key, reply[0])])
+                }
+                notes += [ReplyNote(name, value, texts[reply[0]], texts[asked[0]]) for name, value in records]
+    return notes
 
 
 def unread_messages(
@@ -177,9 +238,10 @@ def unread_messages(
 ) -> list[UnreadMessage]:
     """Return the first unread messages of a session."""
     with snapshot(connection):
-        markers = dict(connection.execute(_UNREAD_ORDINALS, (session_key, *selection, limit)).fetchall())
+        rows = connection.execute(_UNREAD_ORDINALS, (session_key, *selection, limit))
+        markers = {ordinal: (marker_index, bool(was_read)) for ordinal, marker_index, was_read in rows.fetchall()}
         return [
-            UnreadMessage(message, _previous_assistant_message(connection, message), markers[message.ordinal])
+            UnreadMessage(message, _previous_assistant_message(connection, message), *markers[message.ordinal])
             for message in queries.messages_at(connection, [(session_key, ordinal) for ordinal in markers])
         ]
 
@@ -208,6 +270,6 @@ def scan_new_messages(connection: Connection, *, after_slot: int, since_ms: int,
 
 
 def _previous_assistant_message(connection: Connection, message: MessageRow) -> MessageRow | None:
-    row = connection.execute(_PREVIOUS_ORDINAL, (message.session_key, message.ordinal)).fetchone()
+    row = connection.execute(_PREVIOUS_ORDINAL, message_key(message)).fetchone()
     previous = [] if row is None else queries.messages_at(connection, [(message.session_key, row[0])])
     return next((each for each in previous if each.role == "assistant"), None)

@@ -10,11 +10,12 @@ from engram.disk.database import Connection
 from engram.projections.primary.embeddings import fetch_whole_entries
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordPosition, RecordRow
+from engram.projections.primary.tables import decode_message_ids
 from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
 
 _SELECT_RECORDS: Final = """
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
-  changed_slot, changed_at_ms FROM records
+  changed_slot, changed_at_ms, other_message_ids FROM records
 WHERE session_key = ? AND session_key > 0
 """
 _EXPIRED: Final = """
@@ -24,12 +25,12 @@ WHERE r.session_key > 0 AND expires_at_ms > 0 AND expires_at_ms <= ? ORDER BY ex
 _BY_SLOT: Final = """
 WITH wanted (slot) AS (VALUES (?))
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
-  changed_slot, changed_at_ms
+  changed_slot, changed_at_ms, other_message_ids
 FROM wanted CROSS JOIN records USING (slot) WHERE session_key > 0
 """
 _DOCUMENTS: Final = """
 SELECT slot, tenant, session_id, r.session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms,
-  r.created_at_ms, changed_slot, changed_at_ms
+  r.created_at_ms, changed_slot, changed_at_ms, other_message_ids
 FROM records r CROSS JOIN sessions s USING (session_key)
 WHERE r.session_key > 0 AND collection = '' AND slot >= ? AND slot < ? ORDER BY slot LIMIT ?
 """
@@ -37,6 +38,12 @@ _LATEST: Final = """
 SELECT changed_slot, slot, session_key, name FROM records
 WHERE session_key IN (SELECT value FROM json_each(?)) AND session_key > 0 AND changed_slot < ?
 ORDER BY changed_slot DESC LIMIT ?
+"""
+_STORED_BYTES: Final = """
+SELECT text_bytes, (
+  SELECT coalesce(sum(size_bytes), 0) FROM records
+  WHERE session_key = ?1 AND session_key > 0 AND name IN (SELECT value FROM json_each(?2))
+) FROM sessions WHERE session_key = ?1
 """
 _SLOT_MAX: Final = 2**63 - 1
 
@@ -83,6 +90,12 @@ def record_changes(
             "SELECT name FROM records WHERE session_key = ? AND session_key > 0", (session_key,)
         )
         return RecordChanges(added, set(previous_names) - {name for (name,) in current_names.fetchall()})
+
+
+def stored_bytes(connection: Connection, session_key: int, names: Sequence[str]) -> tuple[int, int]:
+    """Return the bytes that a session counts for in a quota, and those of some of its records."""
+    row = connection.execute(_STORED_BYTES, (session_key, msgspec.json.encode(names).decode())).fetchone()
+    return (0, 0) if row is None else (row[0], row[1])
 
 
 def records_by_slot(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:
@@ -134,7 +147,9 @@ def _parse_record_row(row: Sequence[Any]) -> RecordRow:
         expires_at_ms,
         at_ms,
         created_at_ms,
-        *changed,
+        changed_slot,
+        changed_at_ms,
+        other_message_ids,
     ) = row
     return RecordRow(
         session_key,
@@ -149,7 +164,9 @@ def _parse_record_row(row: Sequence[Any]) -> RecordRow:
         at_ms,
         slot_log_index(slot),
         created_at_ms,
-        *changed,
+        changed_slot,
+        changed_at_ms,
+        decode_message_ids(other_message_ids),
     )
 
 

@@ -126,10 +126,14 @@ READ_MODELS: Final[Collection[ReadModel]] = (
     ),
     ReadModel(
         RECORDS.name,
-        f"(SELECT *, nullif(changed_slot, slot) >> {ENTRY_BITS} AS changed_index, nullif(changed_at_ms, at_ms) AS changed_ms FROM records)",
+        f"(SELECT *, nullif(changed_slot, slot) >> {ENTRY_BITS} AS changed_index, nullif(changed_at_ms, at_ms) AS changed_ms,"
+        " message_id || other_message_ids AS message_ids FROM records)",
         "session_key > 0",
         (SLOT,),
-        ("session_key", *RECORDS.column_names[:-2], "changed_index", "changed_ms"),
+        _split_columns(
+            "session_key name collection key value paths message_ids expires_at_ms at_ms size_bytes begun_index created_at_ms"
+            " changed_index changed_ms"
+        ),
         RECORDS.identity_columns,
         added_column_count=2,
         is_new_table=True,

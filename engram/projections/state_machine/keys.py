@@ -154,8 +154,8 @@ def _create_key(batch: BatchState, event: KeyMade) -> Verdict:
         return Verdict(Outcome.DUPLICATE, existing.made_index) if existing.public_key == event.public_key else _CONFLICT
     batch.keys.put_key(
         ApiKey(
-            event.key_id, event.tenant, event.name, event.public_key, tuple(event.rights),
-            event.user_id, event.agent_id, event.session_prefix, event.expires_at_ms, batch.log_index, event.at_ms,
+            key_id=event.key_id, tenant=event.tenant, name=event.name, public_key=event.public_key, rights=tuple(event.rights),
+            user_id=event.user_id, agent_id=event.agent_id, session_prefix=event.session_prefix, expires_at_ms=event.expires_at_ms, made_index=batch.log_index, made_at_ms=event.at_ms,
         )
     )  # fmt: skip
     return Verdict(Outcome.ACCEPTED, batch.log_index)

@@ -1,9 +1,9 @@
 """Rules for records: JSON values that are updated in place.
 
-A record's lifetime runs from the first put of its key to the deletion of the record, its message or its session. An erasure removes all
-versions of one lifetime, so no remaining version depends on an erased one: `expected_index` and the source message are compared only
-within a lifetime, and values are never compared. A refused entry is erased at once: it may have been refused because something does
-*not* exist, and then no later deletion would erase it.
+A record's lifetime runs from the first put of its key to the deletion of the record, one of its messages or its session. An erasure
+removes all versions of one lifetime, so no remaining version depends on an erased one: `expected_index` and the source messages are
+compared only within a lifetime, and values are never compared. A refused entry is erased at once: it may have been refused because
+something does *not* exist, and then no later deletion would erase it.
 """
 
 from collections.abc import Mapping
@@ -14,6 +14,7 @@ from engram.limits import check_record
 from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject, record_trace_subject
 from engram.projections.state_machine.named_items import ItemKind
 from engram.projections.state_machine.rules import (
+    ANY_VALUE,
     CONFLICT,
     NO_OBJECTION,
     DeletionRules,
@@ -39,6 +40,7 @@ class RecordState(NamedTuple):
     changed_slot: int
     """Slot of the last put that did more than move the expiry."""
     changed_at_ms: int
+    other_message_ids: tuple[str, ...]
     event: RecordPut | None = None
     """Only for a version that this batch put."""
 
@@ -69,20 +71,25 @@ class _RecordPutRules(EventRules[RecordPut]):
     def declare_needs(self, event: RecordPut, needs: SessionNeeds) -> None:
         needs.require_item(RECORD, "name", event.name)
         if event.message_id is not None:
-            needs.message_ids.add(event.message_id)
+            needs.message_ids.update((event.message_id, *event.other_message_ids))
 
     def check_without_session(self, event: RecordPut) -> Verdict:
-        return NO_OBJECTION if _matches_expected_index(None, event) else CONFLICT
+        return NO_OBJECTION if _matches_expected_index(None, event) and not event.other_message_ids else CONFLICT
 
     def check(self, session: SessionState, event: RecordPut) -> Verdict:
         existing = session.items(RECORD).get(event.name)
-        is_of_other_message = existing is not None and existing.message_id != event.message_id
-        return CONFLICT if is_of_other_message or not _matches_expected_index(existing, event) else NO_OBJECTION
+        sources = (event.message_id, event.other_message_ids)
+        has_other_sources = existing is not None and (existing.message_id, existing.other_message_ids) != sources
+        if has_other_sources or _lacks_other_message(session, event):
+            return CONFLICT
+        return NO_OBJECTION if _matches_expected_index(existing, event) else CONFLICT
 
     def check_in_entry(self, staged: StagedEntry, event: RecordPut) -> Verdict:
         session = staged.session
         if event.message_id is None:
             staged.ensure_session(event)
+        if any(message_trace_subject(each) in staged.items_by_subject for each in event.other_message_ids):
+            return CONFLICT  # an earlier event of the entry adds or deletes that message
         return _check_record_in_entry(self, staged, session, event)
 
     def had_effect(self, session: SessionState, event: RecordPut, log_index: int) -> bool | None:
@@ -94,7 +101,7 @@ class _RecordPutRules(EventRules[RecordPut]):
             case ErasureKind.RECORD:
                 return event.name == erasure.subject
             case ErasureKind.MESSAGE:
-                return event.message_id == erasure.subject
+                return erasure.subject in (event.message_id, *event.other_message_ids)
             case ErasureKind.STALE:
                 return (event.message_id, event.source_index) == (erasure.subject, erasure.source_index)
             case _:
@@ -104,6 +111,8 @@ class _RecordPutRules(EventRules[RecordPut]):
         existing = None if session is None else session.items(RECORD).get(event.name)
         if not event.value:
             return Outcome.UNKNOWN  # an old version that retention has emptied
+        if _lacks_other_message(session, event):
+            return Outcome.DELETED
         if existing is None or event.at_ms > existing.at_ms:
             return Outcome.ACCEPTED
         # Two versions can be of one millisecond. The second comes right after the first, which this import has put then.
@@ -133,9 +142,10 @@ class _RecordPutRules(EventRules[RecordPut]):
         session.items(RECORD).add(
             event.name,
             RecordState(
-                slot, event.name, event.message_id, size_bytes, event.at_ms, *first_version, *last_change, event
+                slot, event.name, event.message_id, size_bytes, event.at_ms, *first_version, *last_change,
+                event.other_message_ids, event,
             ),
-        )
+        )  # fmt: skip
         session.text_bytes += size_bytes
         batch.mark_updated(session, event)
         return Verdict(Outcome.ACCEPTED, batch.log_index)
@@ -194,12 +204,18 @@ class _RecordDeletedRules(DeletionRules[RecordDeleted]):
 def require_derived_records(needs: SessionNeeds, message_id: str) -> None:
     """Declare the records that `remove_derived_records` needs."""
     needs.require_item(RECORD, "message_id", message_id)
+    needs.require_item(RECORD, "other_message_ids", ANY_VALUE)
 
 
 def remove_derived_records(batch: BatchState, session: SessionState, message_id: str) -> None:
     """Remove the records that were derived from a deleted message."""
-    for name in [record.name for record in session.items(RECORD).values() if record.message_id == message_id]:
-        _remove_current_version(batch, session, name)
+    for record in list(session.items(RECORD).values()):
+        if record.message_id == message_id or message_id in record.other_message_ids:
+            _remove_current_version(batch, session, record.name)
+
+
+def _lacks_other_message(session: SessionState | None, event: RecordPut) -> bool:
+    return any(session is None or message_id not in session.messages for message_id in event.other_message_ids)
 
 
 def _find_source_session(batch: BatchState, event: RecordPut) -> SessionState | None:
@@ -208,7 +224,8 @@ def _find_source_session(batch: BatchState, event: RecordPut) -> SessionState | 
     message = None if session is None else session.messages.get(event.message_id or "")
     if session is None or message is None or message.log_index != (event.source_index or batch.log_index):
         return None
-    batch.add_trace(session, message_trace_subject(event.message_id or ""))
+    for message_id in (event.message_id or "", *event.other_message_ids):
+        batch.add_trace(session, message_trace_subject(message_id))
     return session
 
 

@@ -15,6 +15,9 @@ DELETED: Final = Verdict(Outcome.DELETED, 0)
 NO_OBJECTION: Final = Verdict(Outcome.ACCEPTED, 0)
 """No objection: in an entry of its own, the event would be accepted."""
 
+ANY_VALUE: Final = ""
+"""In a lookup of items: all whose field is not empty."""
+
 
 def replacement_fields(event: Event) -> dict[str, Any]:
     """Return the common fields for an event that replaces `event`: the same session and time."""

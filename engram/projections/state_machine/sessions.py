@@ -53,7 +53,13 @@ class _SessionCreatedRules(EventRules[SessionCreated]):
         if session is not None:
             return Verdict(Outcome.DUPLICATE, session.key)
         session = SessionState(
-            batch.log_index, event.tenant, event.session_id, event.at_ms, event.agent_id, event.user_id, event.labels
+            key=batch.log_index,
+            tenant=event.tenant,
+            session_id=event.session_id,
+            created_at_ms=event.at_ms,
+            agent_id=event.agent_id,
+            user_id=event.user_id,
+            metadata=event.labels,
         )
         batch.sessions[event.tenant, event.session_id] = session
         batch.mark_updated(session, event)

@@ -369,7 +369,17 @@ class BatchState:
     ) -> None:
         """Request an erasure because of `event`."""
         key = 0 if session is None else session.key
-        self.erasures.append(Erasure(self.log_index, kind, subject, key, event.tenant, event.session_id, source_index))
+        self.erasures.append(
+            Erasure(
+                log_index=self.log_index,
+                kind=kind,
+                subject=subject,
+                session_key=key,
+                tenant=event.tenant,
+                session_id=event.session_id,
+                source_index=source_index,
+            )
+        )
 
     def request_writer_user_erasure(self, event: Event) -> None:
         """Request that the user to whom the writer was restricted is erased from `event`, a deletion that stays in the log."""

@@ -43,13 +43,13 @@ class _UserForgottenRules(EventRules[UserForgotten]):
             # The key of the session distinguishes the erasures of this entry.
             batch.erasures.append(
                 Erasure(
-                    batch.log_index,
-                    ErasureKind.SESSION,
-                    "",
-                    session.key,
-                    session.tenant,
-                    session.session_id,
-                    session.key,
+                    log_index=batch.log_index,
+                    kind=ErasureKind.SESSION,
+                    subject="",
+                    session_key=session.key,
+                    tenant=session.tenant,
+                    session_id=session.session_id,
+                    source_index=session.key,
                 )
             )
             if session.loaded_counters is not None:
@@ -97,7 +97,15 @@ def _revoke_user_keys(batch: BatchState, event: UserForgotten) -> bool:
         user_id = forgotten_user_id(event.user_digest)
         batch.keys.put_key(key._replace(user_id=user_id, name=ANONYMIZED_KEY_NAME, revoked_index=revoked_index))
         batch.erasures.append(
-            Erasure(batch.log_index, ErasureKind.KEY, key.key_id, 0, event.tenant, "", key.made_index)
+            Erasure(
+                log_index=batch.log_index,
+                kind=ErasureKind.KEY,
+                subject=key.key_id,
+                session_key=0,
+                tenant=event.tenant,
+                session_id="",
+                source_index=key.made_index,
+            )
         )
     return bool(keys)
 

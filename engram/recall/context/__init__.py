@@ -1,12 +1,15 @@
-"""Builds a prompt context within a token budget. `reader` does all I/O and runs these steps; the rest is pure.
+"""Builds a prompt context within a token budget. `reader` runs these steps; from step 4 on they are pure.
 
-1. `recent_messages` takes the conversation, and `query` derives the search query from it (`find_question` locates a question in pasted text).
-2. During the search, from the indexes alone, `relevance` filters the hits and `memory_selection` adds related messages.
-3. Once the texts are read, `memories` drops uninformative ones and cuts long ones to a passage (`passage_extraction`).
-   On request, `turns` does these two steps with whole turns. `exclusions` leaves out what the caller has already.
-4. `facts`, `knowledge`, `profile`, `instructions` and `sections` build the list sections, and `tool_calls` pairs calls with their results. Together
-   with the hits and the conversation these are the candidates (`candidates`).
-5. `budget_fill` allocates the budget (`allocation`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
+1. `inputs` looks up the sessions that the `request` covers and the key may see. `recent_messages` takes the conversation, and `query`
+   derives the search query from it (`find_question` locates a question in pasted text).
+2. `facts`, `knowledge` and `summaries` each read a list section (`sections` says how to add one), and `profile` reads the notes.
+3. `message_recall` searches. From the indexes alone, `relevance` filters the hits and `memory_selection` adds related messages.
+4. Once the texts are read, `memories` drops uninformative ones and cuts long ones to a passage (`passage_extraction`).
+   On request, `turns` does this and step 3 with whole turns. `exclusions` leaves out what the caller has already, and
+   `noted_messages` marks what is outdated or unclear.
+5. `instructions` and `profile` build their sections from the hits, and `tool_calls` pairs calls with their results. The sections, the hits
+   and the conversation are the candidates (`candidates`).
+6. `budget_fill` allocates the budget (`allocation`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
    the text (`render`), and starts over if it is too long.
-6. `response` adds the source of each piece (`response_items`) and, on request, the messages for a model's API (`chat_messages`).
+7. `response` adds the source of each piece (`response_items`) and, on request, the messages for a model's API (`chat_messages`).
 """

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from engram.projections.primary.rows import MessageRow
-from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.render import (
     CONVERSATION_HEADING,
     MEMORIES_HEADING,
@@ -37,12 +37,12 @@ class BudgetAllocation:
     spent: int = 0
     section_costs: dict[SectionName, dict[int, int]] = field(default_factory=dict)
     """For each list section, the cost of each included piece, by the `id()` of its row."""
-    turns: set[tuple[int, int]] = field(default_factory=set)
-    shortened: dict[tuple[int, int], TokenAllowance] = field(default_factory=dict)
+    turns: set[MessageKey] = field(default_factory=set)
+    shortened: dict[MessageKey, TokenAllowance] = field(default_factory=dict)
     """Those of `turns` that do not fit whole, the most important first."""
-    shortened_neighbours: dict[tuple[int, int], TokenAllowance] = field(default_factory=dict)
+    shortened_neighbours: dict[MessageKey, TokenAllowance] = field(default_factory=dict)
     """The same for messages that are included next to a hit in the conversation."""
-    memories: dict[tuple[int, int], MessageRow] = field(default_factory=dict)
+    memories: dict[MessageKey, MessageRow] = field(default_factory=dict)
     included_texts: set[str] = field(default_factory=set)
     """Texts of the messages already included, and of the question."""
 

@@ -7,9 +7,9 @@ do not fit, they are shortened.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.allocation import BudgetAllocation, TokenAllowance
-from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.render import GAP_MARKER
 from engram.recall.context.sections import SectionName
 from engram.recall.context.token_costs import TokenCosts
@@ -34,23 +34,8 @@ INSTRUCTIONS_SHARE: Final = 1 / 8
 TODAY_SHARE: Final = 1 / 4
 """Share of the budget for the date, which takes 14 tokens."""
 
-KNOWLEDGE_SHARE: Final = 1 / 10
-"""Share of the budget for the knowledge section, ..."""
-
-KNOWLEDGE_TOKENS_MIN: Final = 60
-"""... the minimum, where half of the budget allows it: two or three lines, ..."""
-
-KNOWLEDGE_TOKENS_MAX: Final = 400
-"""... and the maximum, about twenty lines: each costs time in every context, and the first ones match the question best."""
-
-PROFILE_SHARE: Final = 0.15
-"""Share of the budget for the profile, which later also gets what memories and conversation leave, ..."""
-
-PROFILE_TOKENS_MIN: Final = 60
-"""... the minimum, where a third of the budget allows it: three lines, ..."""
-
 PROFILE_TOKENS_MAX: Final = 600
-"""... and the maximum of both together: about thirty lines."""
+"""What the profile gets in all: its share of the budget, and later what memories and conversation leave. About thirty lines."""
 
 TASK_SHARE: Final = 1 / 4
 """Share of the budget that is reserved for the user's last message before facts are added, ..."""
@@ -78,7 +63,7 @@ PRIORITY_HITS: Final = 10
 SHORT_MESSAGE_TOKENS: Final = 50
 """A message of up to this many tokens is added right after its anchor hit."""
 
-NO_CONVERSATION_PARTS: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
+NO_CONVERSATION_PARTS: Final[Mapping[MessageKey, Sequence[MessageRow]]] = {}
 
 LINE_OVERHEAD_TOKENS: Final = 20
 """Estimated cost of a memory in addition to its text, for weighing rank against cost."""
@@ -125,12 +110,16 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     _fill_section(allocation, "today", allocation.remaining_tokens)
     _extend_shortened_messages(allocation, max_tokens)
     _fill_section(allocation, "profile", PROFILE_TOKENS_MAX - sum(allocation.section_costs.get("profile", {}).values()))
+    for section in candidates.sections:
+        if section.tokens_max:
+            spent = sum(allocation.section_costs.get(section.name, {}).values())
+            _fill_section(allocation, section.name, section.tokens_max - spent)
     _drop_incomplete_tool_groups(allocation)
     return allocation
 
 
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:
-    """Add instructions, the date, facts, knowledge and the profile, and leave tokens for the current task."""
+    """Add instructions, the date, facts and the sections that have a budget of their own, and leave tokens for the current task."""
     _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
     task_cost = _task_cost(allocation, candidates.task)
     reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
@@ -139,9 +128,9 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
     _fill_section(
         allocation, "core", int((allocation.remaining_tokens - reserved_tokens) * facts_share), reserved_tokens
     )
-    _fill_section(allocation, "knowledge", knowledge_token_budget(max_tokens), reserved_tokens)
-    profile_tokens = max(int(max_tokens * PROFILE_SHARE), min(PROFILE_TOKENS_MIN, max_tokens // 3))
-    _fill_section(allocation, "profile", min(profile_tokens, PROFILE_TOKENS_MAX), reserved_tokens)
+    for section in candidates.sections:
+        if section.token_budget is not None:
+            _fill_section(allocation, section.name, section.token_budget(max_tokens), reserved_tokens)
 
 
 def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:
@@ -152,11 +141,6 @@ def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCa
     task_tokens_max = TASK_TOKENS_MIN if newest_cost else max(remaining // 2, TASK_TOKENS_MIN)
     reserved_tokens = min(_task_cost(allocation, candidates.task[-1:]), task_tokens_max) + newest_cost
     return min(int(remaining * QUERY_MEMORIES_SHARE), remaining - reserved_tokens)
-
-
-def knowledge_token_budget(max_tokens: int) -> int:
-    """Return how many tokens of a budget go to the knowledge section."""
-    return min(max(int(max_tokens * KNOWLEDGE_SHARE), min(KNOWLEDGE_TOKENS_MIN, max_tokens // 2)), KNOWLEDGE_TOKENS_MAX)
 
 
 def split_fairly(total_tokens: int, full_costs: Sequence[int]) -> list[int]:
@@ -188,7 +172,7 @@ def _sort_by_rank_and_cost(hits: Sequence[SearchHit]) -> list[SearchHit]:
     correction; a long one after the priority hits.
     """
     keys = {message_key(hit.message) for hit in hits if hit.anchor is None}
-    order: dict[tuple[int, int], tuple[bool, bool, int, int, bool]] = {}
+    order: dict[MessageKey, tuple[bool, bool, int, int, bool]] = {}
     for rank, hit in enumerate((hit for hit in hits if hit.anchor not in keys), start=1):
         value = rank * rank * (hit.message.tokens + LINE_OVERHEAD_TOKENS)
         order[message_key(hit.message)] = rank > PRIORITY_HITS, False, value, rank, False
@@ -354,7 +338,7 @@ def _add_memories(
     hits: Iterable[SearchHit],
     memories_max: int,
     remaining_tokens: int,
-    parts_by_key: Mapping[tuple[int, int], Sequence[MessageRow]] = NO_CONVERSATION_PARTS,
+    parts_by_key: Mapping[MessageKey, Sequence[MessageRow]] = NO_CONVERSATION_PARTS,
 ) -> None:
     """Add the memories that are not included yet and fit into `remaining_tokens`, in their order.
 

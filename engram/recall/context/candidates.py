@@ -1,12 +1,10 @@
 """The candidates that a context is packed from, and helpers for messages and exchanges."""
 
-from collections.abc import Callable, Mapping, Sequence
-from operator import attrgetter
-from typing import Final
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.sections import ListSection
 from engram.recall.search_types import SearchHit
@@ -41,10 +39,12 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Messages that cannot be shown, as their calls or results are missing."""
     utc_offset_min: int = 0
     """Offset of the user's clock from UTC in minutes: days are counted by it."""
-    repeat_counts: Mapping[tuple[int, int], int] = {}
+    now_ms: int | None = None
+    """Messages of the conversation that are of an earlier day get their date."""
+    repeat_counts: Mapping[MessageKey, int] = {}
     """How often the text of a hit was repeated, by message key; 1 if it is missing here."""
 
-    def find_hit(self, key: tuple[int, int]) -> SearchHit | None:
+    def find_hit(self, key: MessageKey) -> SearchHit | None:
         """Return the hit of a message, among `hits` or in the `reserve`."""
         return next((hit for hit in (*self.hits, *self.reserve) if message_key(hit.message) == key), None)
 
@@ -74,10 +74,6 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
         """The first of `recent`, if messages between the user's last one and this are missing here; else None."""
         has_gap = self.recent and self.task and self.task[-1].ordinal < self.recent[0].ordinal - 1
         return self.recent[0] if has_gap else None
-
-
-message_key: Final[Callable[[MessageRow], tuple[int, int]]] = attrgetter("session_key", "ordinal")
-"""Returns the unique key of a message. It is called some hundred times per context."""
 
 
 def take_top_hits(hits: Sequence[SearchHit], recent: Sequence[MessageRow], count: int) -> Sequence[SearchHit]:

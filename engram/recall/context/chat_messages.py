@@ -4,9 +4,10 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import count, groupby
 from operator import itemgetter
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
+from msgspec import Meta
 
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.render import (
@@ -39,22 +40,26 @@ NO_LEFT_OUT_TOKENS: Final[Mapping[int, int]] = {}
 Block = dict[str, Any]
 Content = str | list[Block]
 
+CONTENT_DESCRIPTION: Final = "a text, or the API's list of parts; null: the message only calls tools"
+"""Shared with the messages that clients write: for equal schemas, client generators make a single type."""
+
+_REASONING_DESCRIPTION: Final = "the model's reasoning, for servers that expect it back under this name"
+
 
 class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One message in the form that a model's API takes."""
 
-    role: str
-    content: str | list[dict[str, Any]] | None
-    """Parts where the message was sent so; null: it only calls tools."""
-    name: str | None = None
-    tool_calls: list[dict[str, Any]] | None = None
-    tool_call_id: str | None = None
-    function_call: dict[str, Any] | None = None
-    refusal: str | None = None
-    audio: dict[str, Any] | None = None
-    reasoning_content: str | None = None
-    reasoning: str | None = None
-    reasoning_details: list[dict[str, Any]] | None = None
+    role: Annotated[str, Meta(description="who wrote the message")]
+    content: Annotated[str | list[dict[str, Any]] | None, Meta(description=CONTENT_DESCRIPTION)]
+    name: Annotated[str, Meta(description="the speaker")] | None = None
+    tool_calls: Annotated[list[dict[str, Any]], Meta(description="the tools that the assistant calls")] | None = None
+    tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
+    function_call: Annotated[dict[str, Any], Meta(description="a tool call in OpenAI's older form")] | None = None
+    refusal: Annotated[str, Meta(description="the model's refusal")] | None = None
+    audio: Annotated[dict[str, Any], Meta(description="the reference to an audio response")] | None = None
+    reasoning_content: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
+    reasoning: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
+    reasoning_details: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
 
 
 def build_openai_messages(
@@ -73,20 +78,27 @@ def build_openai_messages(
     turns = [Turn(role="system", content=system)] if system else []
     names = _participant_names(conversation)
     for message in conversation:
-        if message.ordinal in notes:
-            turns.append(Turn(role="user", content=notes[message.ordinal]))
-        if message.original is not None:
-            api_forms = to_api_messages(message, "openai", left_out_tokens.get(message.ordinal, 0))
-            turns += [
-                _drop_invalid_name(msgspec.convert({"content": None, **api_form}, Turn)) for api_form in api_forms
-            ]
-        elif message.role == "tool":
-            turns.append(Turn(role="user", content=format_turn_prefix(message) + message.text))
-        else:
-            has_name = message.name is None or _openai_name.fullmatch(message.name) is not None
-            content = _format_message_text(message, () if has_name else names)
-            turns.append(Turn(role=message.role, content=content, name=message.name if has_name else None))
+        own_turns = _build_openai_turns(message, names, left_out_tokens.get(message.ordinal, 0))
+        turns += _prepend_note(notes[message.ordinal], own_turns) if message.ordinal in notes else own_turns
     return list(_move_results_after_calls(turns))
+
+
+def _build_openai_turns(message: MessageRow, names: Collection[str], left_out_tokens: int) -> list[Turn]:
+    if message.original is not None:
+        api_forms = to_api_messages(message, "openai", left_out_tokens)
+        return [_drop_invalid_name(msgspec.convert({"content": None, **api_form}, Turn)) for api_form in api_forms]
+    if message.role == "tool":
+        return [Turn(role="user", content=format_turn_prefix(message) + message.text)]
+    has_name = message.name is None or _openai_name.fullmatch(message.name) is not None
+    content = _format_message_text(message, () if has_name else names)
+    return [Turn(role=message.role, content=content, name=message.name if has_name else None)]
+
+
+def _prepend_note(note: str, turns: Sequence[Turn]) -> list[Turn]:
+    """Return a message's turns after a marker. A date goes into the user's own turn: many chat templates refuse two in a row."""
+    if turns and turns[0].role == "user" and turns[0].content and not note.startswith(GAP_MARKER):
+        return [msgspec.structs.replace(turns[0], content=_join_contents([note, turns[0].content])), *turns[1:]]
+    return [Turn(role="user", content=note), *turns]
 
 
 def _move_results_after_calls(turns: Sequence[Turn]) -> Iterator[Turn]:

@@ -4,34 +4,38 @@ The lines are not stored: they are derived from the statements, and cached until
 """
 
 import math
-from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cached_property
 from operator import attrgetter
-from typing import Final, NamedTuple, Protocol, TypeVar
-
-import numpy as np
-from numpy.typing import NDArray
+from typing import Final, NamedTuple
 
 from engram.knowledge.normalization import normalize_relation
 from engram.knowledge.statements import (
     COLLECTION,
     SourcedStatement,
+    Topic,
     ValidityPeriod,
     compute_validity_periods,
+    group_by_topic,
     statement_from_row,
     topic_key,
 )
 from engram.projections.primary.rows import RecordRow, SessionRow
+from engram.recall.context.inputs import ContextInputs, ContextReads
+from engram.recall.context.line_ranking import LineRanker
 from engram.recall.context.render import KNOWLEDGE_HEADING, format_date, format_timestamp
 from engram.recall.context.response_items import Item
 from engram.recall.context.sections import ListSection
-from engram.recall.text.terms import extract_query_terms, hash_terms, split_words
-from engram.session_ids import is_home_session
+from engram.util.clock import DAY_MS
 
-T = TypeVar("T")
+KNOWLEDGE_SHARE: Final = 1 / 10
+"""Share of the budget for the knowledge section, ..."""
 
-WORDS_MAX: Final = 64
-"""Distinct words of a statement, and of a question, that are compared."""
+KNOWLEDGE_TOKENS_MIN: Final = 60
+"""... the minimum, where half of the budget allows it: two or three lines, ..."""
+
+KNOWLEDGE_TOKENS_MAX: Final = 400
+"""... and the maximum, about twenty lines: each costs time in every context, and the first ones match the question best."""
 
 OVERFLOW_ROWS_MAX: Final = 5
 """Rows returned beyond those that fit: the response lists them as left out."""
@@ -43,17 +47,6 @@ MERGED_CACHE_MAX: Final = 4
 """Sessions for which the merge of their statements with the user's is cached."""
 
 UNCOUNTED: Final = -1
-
-DAY_MS: Final = 24 * 60 * 60 * 1000
-
-
-class KnowledgeReads(Protocol):
-    """The part of the primary store that statements are read from."""
-
-    async def derive_from_records(
-        self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], T]
-    ) -> T:
-        """Return the result of calling `derive` with a session's records of one collection."""
 
 
 class KnowledgeLine(NamedTuple):
@@ -75,8 +68,7 @@ class KnowledgeSnapshot(NamedTuple):
     utc_offset_min: int
     rows: list[KnowledgeLine]
     """The newest first."""
-    term_weights: Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]
-    """For each term, the rows in which it occurs and its weight in each."""
+    ranker: LineRanker
 
     def select_for_question(
         self, question: str, remaining_tokens: int, count_tokens: Callable[[str], int], without: Collection[str] = ()
@@ -86,9 +78,11 @@ class KnowledgeSnapshot(NamedTuple):
         Rows that share words with the question come first: rare words, short rows and above all changed values score higher. The others
         follow, newest first. `without` has the ids of statements that are skipped.
         """
+        if not self.rows:
+            return ()
         chosen: list[KnowledgeLine] = []
         overflow_left = OVERFLOW_ROWS_MAX
-        for position in self._rank_rows(question)[: remaining_tokens + overflow_left + len(without)].tolist():
+        for position in self.ranker.rank_all(question)[: remaining_tokens + overflow_left + len(without)].tolist():
             if self.rows[position].statement_id in without:
                 continue
             row = self._row_with_token_count(position, count_tokens)
@@ -105,13 +99,6 @@ class KnowledgeSnapshot(NamedTuple):
             row = self.rows[position] = row._replace(tokens=count_tokens(row.text))
         return row
 
-    def _rank_rows(self, question: str) -> NDArray[np.intp]:
-        total = np.zeros(len(self.rows))
-        for term in sorted(self.term_weights.keys() & extract_query_terms(question, words_max=WORDS_MAX).values()):
-            positions, weights = self.term_weights[term]
-            total[positions] -= weights
-        return total.argsort(kind="stable")
-
 
 class StatementSet:
     """The statements of a session or a user's home, or of both."""
@@ -120,12 +107,19 @@ class StatementSet:
         self.statements = statements
         self.session_ids = dict.fromkeys([each.log_index for each in statements], "")
         """An empty session id for each statement's log index; used for statements about a user, which belong to no conversation."""
-        self._periods = compute_validity_periods(statements)
+        self.periods = compute_validity_periods(statements)
         self._snapshot: KnowledgeSnapshot | None = None
         self._merged_by_session: dict[int, tuple[Sequence[SourcedStatement], StatementSet]] = {}
 
+    @cached_property
+    def by_topic(self) -> Mapping[Topic, Sequence[SourcedStatement]]:
+        """The statements that can end one another."""
+        return group_by_topic(self.statements)
+
     def merge_with_session(self, other: "StatementSet", session_key: int) -> "StatementSet":
         """Return these statements merged with those of a session: a statement of either can end one of the other."""
+        if not (self.statements and other.statements):
+            return other if other.statements else self
         cached = self._merged_by_session.pop(session_key, None)
         # Equal is enough: a session's statements are read anew after each of its messages.
         if cached is None or (cached[0] is not other.statements and cached[0] != other.statements):
@@ -143,38 +137,46 @@ class StatementSet:
             or not snapshot.from_ms <= now_ms < snapshot.until_ms
             or snapshot.utc_offset_min != utc_offset_min
         ):
-            snapshot = self._snapshot = _build_snapshot(self._periods, now_ms, utc_offset_min)
+            snapshot = self._snapshot = _build_snapshot(self.periods, now_ms, utc_offset_min)
         return snapshot
 
 
 NO_STATEMENTS: Final = StatementSet(())
 
 
-class ContextStatements(NamedTuple):
-    """The statements that apply to a context."""
-
-    combined: StatementSet = NO_STATEMENTS
-    """Those of the session and those about its user."""
-    about_user: StatementSet = NO_STATEMENTS
-
-
-async def read_statements(
-    reads: KnowledgeReads, homes: Sequence[SessionRow], session: SessionRow | None = None
-) -> ContextStatements:
-    """Return the statements about a user and those of a session. `homes` has the user's home session if it is visible."""
-    home = next((row for row in homes if is_home_session(row.session_id)), None)
-    about_user, in_session = [
-        NO_STATEMENTS
-        if row is None or not row.record_count
-        else await reads.derive_from_records(row, COLLECTION, parse_statement_records)
-        for row in (home, session)
-    ]
-    if session is None or not in_session.statements:
-        return ContextStatements(about_user, about_user)
-    return ContextStatements(
-        about_user.merge_with_session(in_session, session.session_key) if about_user.statements else in_session,
-        about_user,
+async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> ListSection:
+    """Return the current statements about the user and those of the conversation's session, newest first."""
+    request, sources = inputs.request, inputs.sources
+    statements = about_user = await read_statements(reads, sources.home)
+    if sources.session is not None:
+        statements = about_user.merge_with_session(
+            await read_statements(reads, sources.session), sources.session.session_key
+        )
+    by_priority = statements.snapshot_at(inputs.now_ms, sources.utc_offset_min).select_for_question(
+        inputs.question_text, _token_budget(request.max_tokens), inputs.count_tokens, request.without.statements
     )
+    return ListSection(
+        name="knowledge",
+        heading=KNOWLEDGE_HEADING,
+        rows=sorted(by_priority, key=attrgetter("from_ms", "log_index"), reverse=True),
+        by_priority=by_priority,
+        get_id=attrgetter("statement_id"),
+        build_item=_build_knowledge_item,
+        session_ids=about_user.session_ids,
+        token_budget=_token_budget,
+    )
+
+
+async def read_statements(reads: ContextReads, session: SessionRow | None) -> StatementSet:
+    """Return the clients' statements in a session, or in the home of a user."""
+    if session is None or not session.record_count:
+        return NO_STATEMENTS
+    return await reads.derive_from_records(session, COLLECTION, parse_statement_records)
+
+
+def _token_budget(max_tokens: int) -> int:
+    """Return how many tokens of a budget go to the knowledge section."""
+    return min(max(int(max_tokens * KNOWLEDGE_SHARE), min(KNOWLEDGE_TOKENS_MIN, max_tokens // 2)), KNOWLEDGE_TOKENS_MAX)
 
 
 def parse_statement_records(rows: Sequence[RecordRow]) -> StatementSet:
@@ -195,29 +197,12 @@ def _build_snapshot(periods: Sequence[ValidityPeriod], now_ms: int, utc_offset_m
         min((at_ms for at_ms in changes if at_ms > now_ms), default=math.inf),
         utc_offset_min,
         rows,
-        _compute_term_weights(rows, factors),
+        LineRanker((row.text for row in rows), factors),
     )
 
 
 def _period_topic(period: ValidityPeriod) -> tuple[str, str]:
     return topic_key(period.sources[0].statement)
-
-
-def _compute_term_weights(
-    rows: Sequence[KnowledgeLine], factors: Sequence[float]
-) -> Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]:
-    """Return `KnowledgeSnapshot.term_weights`: a term weighs more if it is rare, and if its row has few other terms."""
-    positions_by_term: defaultdict[int, list[int]] = defaultdict(list)
-    weights = np.array(factors)
-    for position, row in enumerate(rows):
-        matches = set(hash_terms(split_words(row.text)[:WORDS_MAX]))
-        weights[position] /= math.sqrt(len(matches) or 1)
-        for term in matches:
-            positions_by_term[term].append(position)
-    arrays = {term: np.array(matches, np.intp) for term, matches in positions_by_term.items()}
-    return {
-        term: (matches, math.log(1 + len(rows) / len(matches)) * weights[matches]) for term, matches in arrays.items()
-    }
 
 
 def _build_line(period: ValidityPeriod, utc_offset_min: int) -> KnowledgeLine:
@@ -227,30 +212,23 @@ def _build_line(period: ValidityPeriod, utc_offset_min: int) -> KnowledgeLine:
     )
 
 
-def _format_period(period: ValidityPeriod, utc_offset_min: int) -> str:
-    """Return `lives in: Porto (since 2026-05-01)`, preceded by the subject unless that is the user."""
+def format_statement(period: ValidityPeriod) -> str:
+    """Return `lives in: Porto`, preceded by the subject unless that is the user."""
     relation = normalize_relation(period.relation) if "_" in period.relation else period.relation
+    return f"{period.subject} {relation}: {period.object}".lstrip()
+
+
+def _format_period(period: ValidityPeriod, utc_offset_min: int) -> str:
+    """Return `lives in: Porto (since 2026-05-01)`."""
     days = f"since {_format_day(period.from_ms, utc_offset_min)}"
     if period.to_ms is not None:
         days += f", until {_format_day(period.to_ms, utc_offset_min)}"
-    return f"{period.subject} {relation}: {period.object} ({days})".lstrip()
+    return f"{format_statement(period)} ({days})"
 
 
 def _format_day(at_ms: int, utc_offset_min: int) -> str:
     # Midnight in UTC is how programs write a day: by the user's clock it could be the day before.
     return format_date(at_ms, 0 if at_ms % DAY_MS == 0 else utc_offset_min)
-
-
-def build_knowledge_section(by_priority: Sequence[KnowledgeLine]) -> ListSection:
-    """Return the knowledge section, newest first."""
-    return ListSection(
-        name="knowledge",
-        heading=KNOWLEDGE_HEADING,
-        rows=sorted(by_priority, key=attrgetter("from_ms", "log_index"), reverse=True),
-        by_priority=by_priority,
-        get_id=attrgetter("statement_id"),
-        build_item=_build_knowledge_item,
-    )
 
 
 def _build_knowledge_item(line: KnowledgeLine, session_id: str) -> Item:

@@ -1,14 +1,14 @@
 """Turns selected messages into memories once their texts are read: drops uninformative ones, and cuts long ones to a passage. Pure."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
-from engram.recall.context.candidates import message_key
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.passage_extraction import PassageFinder
-from engram.recall.ranking.timeline import MessageKey
 from engram.recall.search_types import SearchHit
+from engram.recall.text.corrections import is_separate_statement
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import compute_specificity, is_small_talk, needs_previous_turns
 
@@ -34,6 +34,7 @@ def prepare_memories(
         by_key.keys()
         - map(message_key, (hit.message for hit in uninformative))
         - _find_requests_before_last_subject(hits)
+        - _find_separate_statements(hits, by_key)
     )
     finder = PassageFinder(question)
     memories: list[SearchHit] = []
@@ -72,6 +73,18 @@ def _is_uninformative(hit: SearchHit, previous: SearchHit | None) -> bool:
     if compute_specificity(text) >= ACKNOWLEDGEMENT_SPECIFICITY_MAX or any(map(str.isdigit, text)):
         return False
     return hit.reason != "previous_conversation" and (previous is None or not is_question(previous.message.text))
+
+
+def _find_separate_statements(hits: Sequence[SearchHit], by_key: Mapping[MessageKey, SearchHit]) -> set[MessageKey]:
+    """Return the keys of the messages that only stand near a match, and say something else."""
+    return {
+        message_key(hit.message)
+        for hit in hits
+        if hit.is_mere_neighbour
+        and hit.anchor is not None
+        and hit.anchor in by_key
+        and is_separate_statement(hit.message.text, by_key[hit.anchor].message.text)
+    }
 
 
 def _find_requests_before_last_subject(hits: Sequence[SearchHit]) -> set[MessageKey]:

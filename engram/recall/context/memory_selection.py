@@ -1,6 +1,6 @@
 """Selects the messages that are offered as memories, and records why. From the indexes alone, before any text is read. Pure.
 
-1. A question that names a time and little else gets the user's messages of that time.
+1. A question that names a time and little else gets the user's messages of that time: those on its subject, if it has one.
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
@@ -13,6 +13,8 @@ from itertools import accumulate, chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+import numpy as np
+
 from engram.recall.context.query import ContextQuery
 from engram.recall.context.relevance import (
     PERSONAL_DISCOUNT,
@@ -22,11 +24,11 @@ from engram.recall.context.relevance import (
     find_self_statements,
 )
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
-from engram.recall.ranking.candidates import Candidate, RankedCandidates, SelectedRow
-from engram.recall.ranking.rank import DAY_MS
+from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Exchange, Timeline
 from engram.recall.text.date_parsing import TimeSpan
+from engram.util.clock import DAY_MS
 
 PERIOD_MESSAGES_MIN: Final = 16
 PERIOD_MESSAGE_TOKENS: Final = 125
@@ -34,6 +36,9 @@ PERIOD_MESSAGE_TOKENS: Final = 125
 
 PERIOD_ANSWERS_MAX: Final = 4
 """... and their answers if it has no more messages than this."""
+
+SUBJECT_TERMS_MAX: Final = 8
+"""Any word of a message with no more terms may be its subject."""
 
 PREVIOUS_DAYS: Final = 14
 """An older conversation is not resumed."""
@@ -115,7 +120,9 @@ class MemorySelector(NamedTuple):
         by_time: Sequence[SelectedRow] = ()
         if period := self.question.period:
             within = candidates.timeline.period_mask(period)
-            by_time = self._select_from_period(candidates, is_own_row & within)
+            by_time = self._select_from_period(
+                candidates, self._narrow_to_subject(candidates, matches, is_own_row & within)
+            )
             if by_time and all(span.end_ms <= self.now_ms for span in period):
                 matches = [match for match in matches if within[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
@@ -131,7 +138,8 @@ class MemorySelector(NamedTuple):
             by_time,
             *exchanges[leading:],
         ):
-            if each.row not in selected and (each.reason == "match" or each.row not in candidates.conversation):
+            is_new = each.row not in selected or (selected[each.row].is_mere_neighbour and not each.is_mere_neighbour)
+            if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
         others = [SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected]
         return [
@@ -168,6 +176,31 @@ class MemorySelector(NamedTuple):
             each.fit >= CONFIDENT_FIT and not each.repeats_query and each.row not in candidates.conversation
             for each in candidates.ranked
         )
+
+    def _narrow_to_subject(
+        self, candidates: RankedCandidates, matches: Sequence[RelevantMatch], marked: Booleans
+    ) -> Booleans:
+        """Return those of the marked rows that have the word for the question's subject, if they match well; else all of them.
+
+        "What were we working on?" has no subject, although somebody may have used its verb. So only short statements count, of which
+        the word is a main part, and one of them is not enough unless it is a confident match.
+        """
+        term = candidates.query.terms.get(self.question.period_subject or "")
+        if term is None:
+            return marked
+        postings, on_subject = candidates.scope.postings, np.zeros_like(marked)
+        on_subject[postings.rows[postings.slots == candidates.scope.slot_by_term[term]]] = True
+        on_subject &= marked
+        timeline = candidates.timeline
+        fits = [
+            fit
+            for row, fit, _, _ in matches
+            if on_subject[row]
+            and fit >= SUBJECT_FIT
+            and timeline.term_count(row) <= SUBJECT_TERMS_MAX
+            and not timeline.is_question(row)
+        ]
+        return on_subject if len(fits) > 1 or max(fits, default=0.0) >= CONFIDENT_FIT else marked
 
     def _select_from_period(self, candidates: RankedCandidates, marked: Booleans) -> Sequence[SelectedRow]:
         timeline = candidates.timeline
@@ -211,13 +244,13 @@ class MemorySelector(NamedTuple):
             yield SelectedRow(request, "request", row, SHORT_CHARACTERS)
         surplus = min(match.margin, CONFIDENT_MARGIN) - math.log(match.rank)
         if exchange.follow_up is not None and _needs_follow_up(match, surplus, exchange.follow_up, timeline):
-            yield SelectedRow(exchange.follow_up, "follow_up", row, LONG_CHARACTERS)
+            yield _select_neighbour(exchange.follow_up, "follow_up", row, LONG_CHARACTERS, candidates)
         if is_own_row[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
             yield from _select_similar_later_statements(row, candidates, is_own_row)
         if match.margin - math.log(match.rank) >= ANSWER_MARGIN:
             yield from _select_answer_and_tool_results(match, exchange, answer_characters)
         if is_own_row[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
-            yield from _select_episode_ending(row, timeline, is_own_row)
+            yield from _select_episode_ending(row, candidates, is_own_row)
 
     def _passage_length_limits(self, match: RelevantMatch, candidates: RankedCandidates) -> tuple[int, int]:
         """Return how many characters the request of a match may have, and its answer."""
@@ -241,17 +274,34 @@ def _select_answer_and_tool_results(
         yield SelectedRow(step, "answer", match.row, SHORT_CHARACTERS)
 
 
-def _select_episode_ending(row: int, timeline: Timeline, is_own_row: Booleans) -> Iterator[SelectedRow]:
+def _select_episode_ending(row: int, candidates: RankedCandidates, is_own_row: Booleans) -> Iterator[SelectedRow]:
     """Yield the last exchange of a row's episode, if that is near: it has the outcome, or says what is still to do."""
+    timeline = candidates.timeline
     episodes = timeline.frame.episodes
     later = [
         each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(is_own_row))) if episodes[each] == episodes[row]
     ]
     last = max((each for each in later if is_own_row[each]), default=None)
     if last is not None and len(later) < ENDING_ROWS_MAX - 1:
-        yield SelectedRow(last, "ending", row, SHORT_CHARACTERS)
+        yield _select_neighbour(last, "ending", row, SHORT_CHARACTERS, candidates)
         if (answer := timeline.find_exchange(last).answer) is not None:
             yield SelectedRow(answer, "ending", row, SHORT_CHARACTERS)
+
+
+def _select_neighbour(
+    row: int, reason: RecallReason, anchor: int, characters_max: int, candidates: RankedCandidates
+) -> SelectedRow:
+    """Return a later message of the user. Facts that are added one by one follow each other, too: `memories` tells by their texts."""
+    timeline = candidates.timeline
+    selected = SelectedRow(row, reason, anchor, characters_max)
+    if candidates.baseline is None or timeline.frame.turns.is_reply[row] or not timeline.by_user[anchor:row].all():
+        return selected
+    among = np.zeros_like(timeline.by_user)
+    among[row] = True
+    is_alike = any(
+        similarity >= LATER_SIMILARITY for _, similarity in candidates.baseline.find_most_similar(anchor, among, 1)
+    )
+    return selected._replace(is_mere_neighbour=not is_alike)
 
 
 def _needs_follow_up(match: RelevantMatch, surplus: float, follow_up: int, timeline: Timeline) -> bool:

@@ -24,17 +24,17 @@ import msgspec
 from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.allocation import BudgetAllocation
 from engram.recall.context.budget_fill import allocate_budget
-from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.find_question import find_question_span
 from engram.recall.context.render import (
     GAP_MARKER,
     NO_DATE_LABELS,
     build_conversation_section,
     build_memories_section,
-    format_message_date,
+    format_date,
     format_turn_prefix,
     is_continuation,
     join_sections,
@@ -79,9 +79,7 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     gaps: Collection[int]
     """Ordinals of messages of the conversation before which others are left out."""
     days: Mapping[int, str]
-    """Dates by ordinal, for the messages of the conversation that begin a day. Empty unless another included message is of a later day
-    than the start of the conversation.
-    """
+    """Dates by ordinal, for the messages of the conversation that begin a day. Empty if all are of today, and no memory is later."""
     section_tokens: Sequence[int]
     """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
     omitted: list[OmittedPiece]
@@ -125,9 +123,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     included = _build_conversation(candidates, allocation, costs)
     included_ordinals = {message.ordinal for message in included.messages}
     memories, omitted_hits = _partition_hits(candidates, allocation)
-    days = _choose_date_labels(
-        [*instructions, *(hit.message for hit in memories)], included.messages, candidates.utc_offset_min
-    )
+    days = _choose_date_labels([*instructions, *(hit.message for hit in memories)], included.messages, candidates)
     sections = (
         *(each.text_section for each in list_sections),
         build_memories_section([hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts),
@@ -178,17 +174,16 @@ def _list_omitted_pieces(
 
 
 def _choose_date_labels(
-    others: Sequence[MessageRow], conversation: Sequence[MessageRow], utc_offset_min: int
+    others: Sequence[MessageRow], conversation: Sequence[MessageRow], candidates: ContextCandidates
 ) -> Mapping[int, str]:
-    """Return the dates that messages of the conversation need, so that a reader can tell whether they or the `others` are newer."""
+    """Return the dates that messages of the conversation need: a reader must not take them for today's, or for newer than the `others`."""
     if not conversation:
         return NO_DATE_LABELS
-    first_day = format_message_date(conversation[0], utc_offset_min)
-    return (
-        label_day_changes(conversation, utc_offset_min)
-        if any(format_message_date(message, utc_offset_min) > first_day for message in others)
-        else NO_DATE_LABELS
-    )
+    utc_offset_min = candidates.utc_offset_min
+    latest_ms = max(message.when_ms for message in (*others, *conversation))
+    last_day = format_date(max(latest_ms, candidates.now_ms or latest_ms), utc_offset_min)
+    has_earlier_day = format_date(min(message.when_ms for message in conversation), utc_offset_min) < last_day
+    return label_day_changes(conversation, utc_offset_min) if has_earlier_day else NO_DATE_LABELS
 
 
 def _build_conversation(
@@ -237,7 +232,7 @@ def _partition_hits(
     candidates: ContextCandidates, allocation: BudgetAllocation
 ) -> tuple[list[SearchHit], list[OmittedPiece]]:
     """Return the hits that are shown, in the order of the context, and the others with the reason, best first."""
-    included: dict[tuple[int, int], SearchHit] = {}
+    included: dict[MessageKey, SearchHit] = {}
     omitted: list[OmittedPiece] = []
     for hit in candidates.hits:
         key = message_key(hit.message)
@@ -256,7 +251,7 @@ def _partition_hits(
     return list(_order_chronologically(included, candidates.utc_offset_min)), omitted
 
 
-def _order_chronologically(hits: Mapping[tuple[int, int], SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
+def _order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
     """Yield hits, which are given by message key, oldest first, each followed by its continuations."""
     oldest_first = sorted(
         hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *message_key(hit.message))

@@ -40,9 +40,9 @@ _SENTENCE: Final = re.compile(r"(?:[^.!?ã€‚\n]{1,40}+|[.!?](?!\s)){0,8}+(?:[.!?ã
 class PassageFinder:
     """Cuts texts to what matches one question."""
 
-    def __init__(self, question: str) -> None:
+    def __init__(self, question: str, searched_characters_max: int = SEARCHED_CHARACTERS_MAX) -> None:
         self._question = question
-        self._characters_left = SEARCHED_CHARACTERS_MAX
+        self._characters_left = searched_characters_max
 
     def extract_passage(self, text: str, characters_max: int) -> str:
         """Return the sentences that match best and those around them, with marks for the rest; the beginning if nothing matches."""

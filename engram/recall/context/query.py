@@ -8,10 +8,9 @@ from typing import Final, NamedTuple
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.find_question import find_question_span
-from engram.recall.ranking.rank import DAY_MS
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import TimeSpan
-from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author
+from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author, remove_whole_person
 from engram.recall.text.small_talk import (
     CHARACTERS_MAX,
     compute_specificity,
@@ -21,6 +20,7 @@ from engram.recall.text.small_talk import (
     needs_previous_turns,
 )
 from engram.recall.text.terms import split_words
+from engram.util.clock import DAY_MS
 
 EDGE_CHARACTERS: Final = 4_096
 """A message can be a whole document. Then the query is the question found in it, and this much of its beginning and of its end."""
@@ -74,7 +74,9 @@ class ContextQuery(NamedTuple):
     may_resume: bool = False
     """Whether it may resume the user's previous conversation."""
     is_profile_question: bool = False
-    """Whether it opens a conversation by asking about the user, with no word to search for: "What do you know about me?"."""
+    """Whether it asks about the user, with no word to search for: "What do you know about me?"."""
+    period_subject: str | None = None
+    """With `period`: the rarest of its other words, if that may name a subject."""
 
 
 def build_context_query(
@@ -90,18 +92,17 @@ def build_context_query(
         text, question_message = messages[-1].text, messages[-1]
     else:
         return None
-    if is_small_talk(text):
+    if is_small_talk(text) or _is_opening_pleasantry(question_message):
         return None
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
     is_about_writer = is_about_author(text)
-    sentences = _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ()
-    is_query = question_message is None
-    periods = (_find_queried_period(sentence, now_ms, utc_offset_min, is_query=is_query) for sentence in sentences)
-    period = next(filter(None, periods), ())
+    period, period_subject = _find_queried_period(text, now_ms, utc_offset_min, is_query=question_message is None)
     conversation = (*messages, *before)
     turns = () if question_message is None or period else _collect_previous_turns(question_message, conversation)
     is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
+    if profile_query := _build_profile_query(text, question_message, is_opening=is_opening and not turns):
+        return profile_query
     specificity_score = compute_specificity(text) if is_early else math.inf
     if is_opening:
         may_resume = (
@@ -111,22 +112,51 @@ def build_context_query(
         )
     else:
         may_resume = is_about_writer and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
-    is_profile_question = (
-        is_opening
-        and not turns
-        and is_about_writer
-        and specificity_score < WORDLESS_SPECIFICITY_MAX
-        and query_cues.is_question(text)
-    )
-    is_personal = (
-        is_keywords
-        or is_about_writer
-        or any(is_about_author(turn.text) if has_user_text(turn) else is_about_addressee(turn.text) for turn in turns)
-    )
-    search_text = "\n".join([*(turn.text[-TURN_CHARACTERS:] for turn in turns), _abridge_long_text(text)])
     return ContextQuery(
-        search_text, question_message, is_personal, bool(turns), period, may_resume, is_profile_question
+        text="\n".join([*(turn.text[-TURN_CHARACTERS:] for turn in turns), _abridge_long_text(text)]),
+        message=question_message,
+        is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
+        includes_previous_turns=bool(turns),
+        period=period,
+        may_resume=may_resume,
+        period_subject=period_subject,
     )
+
+
+def _build_profile_query(text: str, message: MessageRow | None, *, is_opening: bool) -> ContextQuery | None:
+    """Return the query for a text that asks about the user, with no word to search for; None for any other text.
+
+    "Tell me about myself" means the same anywhere in a conversation. A question of only the commonest words must open
+    the conversation, and may as well resume the previous one.
+    """
+    if len(text) > CHARACTERS_MAX:
+        return None
+    query = ContextQuery(text, message, is_personal=True, is_profile_question=True)
+    rest = remove_whole_person(text)
+    if rest is not None and (compute_specificity(rest) or not has_back_reference(rest)):  # not "Is that about me?"
+        words = split_words(rest)
+        # The rarest word may be the verb for knowing or telling. A second one names who else knows or tells, unless the assistant is meant.
+        others = sum(sorted(map(compute_specificity, words))[:-1])
+        if not others or (others < SUBJECTLESS_SPECIFICITY_MAX and (is_about_addressee(rest) or "me" in words)):
+            return query
+    is_wordless = is_opening and compute_specificity(text) < WORDLESS_SPECIFICITY_MAX
+    if is_wordless and is_about_author(text) and query_cues.is_question(text):
+        return query._replace(may_resume=True)
+    return None
+
+
+def _is_opening_pleasantry(message: MessageRow | None) -> bool:
+    """Return whether a conversation begins with "morning" or the like. Later, "ok" and "fine" answer something."""
+    return (
+        message is not None
+        and message.ordinal == 0
+        and message.text.strip(" .!").isalpha()
+        and is_pleasantry(message.text)
+    )
+
+
+def _is_about_user(turn: MessageRow) -> bool:
+    return is_about_author(turn.text) if has_user_text(turn) else is_about_addressee(turn.text)
 
 
 def _has_subject(message: MessageRow, question: str) -> bool:
@@ -141,26 +171,35 @@ def _is_vague(text: str) -> bool:
     )
 
 
-def _find_queried_period(text: str, now_ms: int, utc_offset_min: int, *, is_query: bool) -> Sequence[TimeSpan]:
-    """Return the times that a sentence names, if it asks about little else."""
-    parsed = date_parsing.parse_times_loosely(text, now_ms, utc_offset_min)
-    if not parsed.spans:
-        return ()
+def _find_queried_period(
+    text: str, now_ms: int, utc_offset_min: int, *, is_query: bool
+) -> tuple[Sequence[TimeSpan], str | None]:
+    """Return the times of the first sentence that asks about little else than a time, and the word for its subject."""
+    for sentence in _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ():
+        parsed = date_parsing.parse_times_loosely(sentence, now_ms, utc_offset_min)
+        if parsed.spans and _is_about_period(sentence, parsed, now_ms, is_query=is_query):
+            word = max(split_words(parsed.rest), key=compute_specificity, default="")
+            # "What did I tell you yesterday?" asks for the whole conversation, whatever its verb is.
+            return parsed.spans, word if compute_specificity(word) and not is_about_addressee(sentence) else None
+    return (), None
+
+
+def _is_about_period(text: str, parsed: date_parsing.ParsedTimes, now_ms: int, *, is_query: bool) -> bool:
     specificity_score, is_question = compute_specificity(parsed.rest), query_cues.is_question(text)
     is_long = any(span.end_ms - span.start_ms > LONG_PERIOD_MS for span in parsed.spans)
     text_words = split_words(text)
     is_answer = not is_query and len(text_words) < PERIOD_WORDS_MIN
     is_statement = not is_question and (is_answer or has_first_person(text_words[:1]))
     if is_statement or specificity_score >= (SUBJECTLESS_SPECIFICITY_MAX if is_long else VAGUE_SPECIFICITY_MAX):
-        return ()
+        return False
     if not specificity_score or is_about_author(text):
-        return parsed.spans
+        return True
     # "On Friday" and "today" are mostly said of plans and of the world: "book a table for Friday", "what is the weather today?".
     if date_parsing.has_ambiguous_weekday(text) and not (
         is_question and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
     ):
-        return ()
-    return parsed.spans if all(span.end_ms <= now_ms for span in parsed.spans) else ()
+        return False
+    return all(span.end_ms <= now_ms for span in parsed.spans)
 
 
 def _collect_previous_turns(last: MessageRow, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:

@@ -6,6 +6,7 @@ from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.candidates import find_exchange_end
+from engram.recall.index.session import EPISODE_GAP_MS
 
 TASK_MESSAGES_MAX = 4
 """A user's request may span several messages; of a longer monologue only the last ones count."""
@@ -24,11 +25,23 @@ def take_last_exchanges(messages: Sequence[MessageRow], count: int) -> Sequence[
     return messages[start:]
 
 
-def select_recent_messages(conversation: Conversation, count: int) -> Sequence[MessageRow]:
-    """Return the conversation: the last messages that are not summarized, and the last exchange in any case."""
-    first_ordinal = conversation.session.conversation_ordinal
+def select_recent_messages(
+    conversation: Conversation, count: int, *, has_summaries: bool = True
+) -> Sequence[MessageRow]:
+    """Return the conversation: the last messages that no summary in the context stands for, and the last exchange in any case."""
+    first_ordinal = conversation.session.conversation_ordinal if has_summaries else 0
     recent = [message for message in conversation.recent if message.ordinal >= first_ordinal]
     return take_last_exchanges(recent, count) if recent else take_last_exchanges(conversation.recent, 1)
+
+
+def take_since_last_pause(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
+    """Return the messages after the last long pause: one session can hold the conversations of years."""
+    starts = (
+        position
+        for position in reversed(range(1, len(messages)))
+        if messages[position].when_ms - messages[position - 1].when_ms > EPISODE_GAP_MS
+    )
+    return messages[next(starts, 0) :]
 
 
 def find_current_task(conversation: Conversation, recent: Sequence[MessageRow]) -> Sequence[MessageRow]:

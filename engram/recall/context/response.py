@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.chat_messages import Turn, build_anthropic_messages, build_openai_messages
 from engram.recall.context.packing import OmissionReason, PackedContext
@@ -32,18 +33,18 @@ EXCERPT_CHARACTERS: Final = 300
 class MessageReference(Struct, frozen=True, kw_only=True):
     """A message of some session."""
 
-    id: str
-    session_id: str
+    id: Annotated[str, Meta(description="the message's id")]
+    session_id: Annotated[str, Meta(description="its session")]
 
 
 class CandidateExplained(Struct, frozen=True, kw_only=True):
     """A message that the search offered as a memory."""
 
-    id: str
-    session_id: str
-    role: Role | None = None
-    timestamp: str | None = None
-    index: int | None = None
+    id: Annotated[str, Meta(description="the message's id")]
+    session_id: Annotated[str, Meta(description="its session")]
+    role: Annotated[Role | None, Meta(description="who wrote it")] = None
+    timestamp: Annotated[str, Meta(description="when it was said")] | None = None
+    index: Annotated[int, Meta(description="the log index at which it was written")] | None = None
     excerpt: Annotated[str, Meta(description="its first 300 characters")] = ""
     outcome: Annotated[
         CandidateOutcome,
@@ -61,10 +62,10 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one"
         ),
     ] = "match"
-    anchor: Annotated[MessageReference, Meta(description="the message that brings it along")] | None = None
+    anchor: Annotated[MessageReference | None, Meta(description="the message that brings it along")] = None
     tokens: Annotated[int, Meta(ge=0, description="what it costs as a memory, its line included")]
     tokens_left: Annotated[int, Meta(ge=0, description="of the budget, when all was packed")]
-    score: float
+    score: Annotated[float, Meta(description="its score in the search")]
     fit: (
         Annotated[
             float,
@@ -75,7 +76,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         ]
         | None
     ) = None
-    search: HitExplained | None
+    search: Annotated[HitExplained | None, Meta(description="the reasons for its rank in the search")]
 
 
 class ContextExplained(Struct, frozen=True, kw_only=True):
@@ -83,11 +84,13 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
 
     query: Annotated[str, Meta(description="the query that memories are searched by; null: there is none")] | None
     candidates: Annotated[list[CandidateExplained], Meta(description="best first")]
-    search: (
-        Annotated[ScopeExplained, Meta(description="null when there was nothing to search for, or no room for it")]
-        | None
-    )
-    took_ms: Annotated[dict[str, float], Meta(description="`read` of the session, `search`, `pack`")]
+    search: Annotated[
+        ScopeExplained | None,
+        Meta(description="what was searched; null if there was no query, or no room for memories"),
+    ]
+    took_ms: Annotated[
+        dict[str, float], Meta(description="milliseconds to `read` the session, to `search` and to `pack`")
+    ]
 
 
 def explain_candidates(
@@ -97,7 +100,7 @@ def explain_candidates(
     costs = TokenCosts(tokens)
     messages = [hit.message for hit in packed.memories]
     prefixes = {
-        (message.session_key, message.ordinal): prefix
+        message_key(message): prefix
         for message, (prefix, _) in zip(
             messages, build_memories_section(messages, candidates.utc_offset_min).lines, strict=True
         )
@@ -116,7 +119,7 @@ def explain_candidates(
             tokens=hit.message.tokens
             + costs.count_prefix(
                 prefixes.get(
-                    (hit.message.session_key, hit.message.ordinal),
+                    message_key(hit.message),
                     format_memory_prefix(hit.message, candidates.utc_offset_min),
                 )
             ),
@@ -129,7 +132,7 @@ def explain_candidates(
     ]
 
 
-def _build_anchor_reference(candidates: ContextCandidates, key: tuple[int, int] | None) -> MessageReference | None:
+def _build_anchor_reference(candidates: ContextCandidates, key: MessageKey | None) -> MessageReference | None:
     hit = None if key is None else candidates.find_hit(key)
     return None if hit is None else MessageReference(id=hit.message.message_id, session_id=hit.session.session_id)
 
@@ -137,16 +140,16 @@ def _build_anchor_reference(candidates: ContextCandidates, key: tuple[int, int] 
 def _classify_hit_outcomes(
     candidates: ContextCandidates, packed: PackedContext
 ) -> Iterator[tuple[SearchHit, CandidateOutcome]]:
-    memories = {(hit.message.session_key, hit.message.ordinal) for hit in packed.memories}
-    conversation_keys = {(message.session_key, message.ordinal) for message in packed.conversation}
+    memories = {message_key(hit.message) for hit in packed.memories}
+    conversation_keys = {message_key(message) for message in packed.conversation}
     included_texts = {hit.message.text.strip() for hit in packed.memories}
     included_texts.update(message.text.strip() for message in packed.conversation)
     question_text = None if candidates.question_message is None else candidates.question_message.text.strip()
-    in_reserve = [hit for hit in candidates.reserve if (hit.message.session_key, hit.message.ordinal) in memories]
+    in_reserve = [hit for hit in candidates.reserve if message_key(hit.message) in memories]
     # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
     is_full = len(packed.memories) >= candidates.memories_max and not in_reserve
     for hit in (*candidates.hits, *in_reserve):
-        key, text = (hit.message.session_key, hit.message.ordinal), hit.message.text.strip()
+        key, text = message_key(hit.message), hit.message.text.strip()
         reasons: tuple[tuple[bool, CandidateOutcome], ...] = (
             (key in memories, "memory"),
             (key in conversation_keys, "conversation"),
@@ -163,37 +166,74 @@ def _classify_hit_outcomes(
 class Part(msgspec.Struct, frozen=True, kw_only=True):
     """A section of the text. `tokens` counts it within the text; all of them add up to the context's."""
 
-    name: SectionName
-    tokens: int
-    items: list[Item]
+    name: Annotated[SectionName, Meta(description="which section it is")]
+    tokens: Annotated[int, Meta(description="its share of the context's tokens")]
+    items: Annotated[list[Item], Meta(description="what it shows")]
 
 
 class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is not shown."""
 
-    id: str
-    section: SectionName
-    tokens: int
-    reason: OmissionReason
+    id: Annotated[str, Meta(description="the id of the message, fact, statement, note, summary or passage")]
+    section: Annotated[SectionName, Meta(description="the section that it would be in")]
+    tokens: Annotated[int, Meta(description="the length of its text in cl100k_base tokens")]
+    reason: Annotated[
+        OmissionReason,
+        Meta(
+            description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
+            "shown already; `unpaired`: a tool call without its results, or the reverse"
+        ),
+    ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
+    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
 
-    context: str
-    tokens: int
-    max_tokens: int
-    sections: list[Part]
-    omitted: list[LeftOut]
-    index: int
-    system: str | None = None
-    """With `format=anthropic`: the system prompt."""
-    messages: list[Turn] | None = None
-    degraded: bool = False
-    """No vectors could be used: words and time alone decided."""
-    explain: ContextExplained | None = None
+    The last user message and the newest message are always included. If one of them does not fit, its beginning and end are
+    shown, and a question in the middle of a pasted log, with `[… 12 345 tokens left out …]` for the rest. A long memory is cut
+    to the passage that matches, with `[…]`. Everything else is included whole, or listed in `omitted`.
+    `[… messages left out …]` marks a gap in the conversation, and `[called book_table({"seats":4})]` a tool call, with the
+    first 200 characters of its arguments.
+
+    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
+    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If a memory is newer than the start of the conversation,
+    the first message of each day in the conversation has a date, too. Further lines of a stored text are indented by four
+    spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message.
+    """
+
+    context: Annotated[str, Meta(description="the text for the prompt")]
+    tokens: Annotated[int, Meta(description="its length in cl100k_base tokens; never more than `max_tokens`")]
+    max_tokens: Annotated[int, Meta(description="the budget of the request")]
+    sections: Annotated[
+        list[Part],
+        Meta(
+            description="the sections of the text, in its order, with the source of each item. Find one by its `name`, "
+            "not by its position, which varies"
+        ),
+    ]
+    omitted: Annotated[
+        list[LeftOut],
+        Meta(
+            description="what was considered but left out; with `explain` also the ten best unrelated messages, as "
+            "`threshold`"
+        ),
+    ]
+    index: Annotated[int, Meta(description="the log index that the context was read at")]
+    system: Annotated[str, Meta(description="with `format=anthropic`: the system prompt")] | None = None
+    messages: (
+        Annotated[list[Turn], Meta(description="with `format=openai` or `anthropic`: the messages, ready to send")]
+        | None
+    ) = None
+    degraded: Annotated[
+        bool,
+        Meta(
+            description="true: matches may be missing, because the embedder was unavailable and only words and times were compared, "
+            "because only the latest sessions of a wide scope could be searched, or because files were not indexed yet"
+        ),
+    ] = False
+    explain: Annotated[ContextExplained | None, Meta(description="with `explain`: how the memories were chosen")] = None
 
 
 def build_context_response(
@@ -204,15 +244,14 @@ def build_context_response(
     *,
     degraded: bool,
     context_format: ContextFormat,
-    session_ids_by_index: Mapping[int, str] = {},
 ) -> Context:
-    """Build the response. `session_ids_by_index` has the session ids of facts and instructions of other sessions, by their log index."""
+    """Build the response; `session_id` is that of the conversation, or empty."""
     system, messages = _build_chat_messages(packed, context_format)
     return Context(
         context=packed.text,
         tokens=packed.tokens,
         max_tokens=max_tokens,
-        sections=_build_response_sections(packed, session_id, session_ids_by_index),
+        sections=_build_response_sections(packed, session_id),
         omitted=_list_left_out(packed),
         index=index,
         system=system,
@@ -221,9 +260,7 @@ def build_context_response(
     )
 
 
-def _build_response_sections(
-    packed: PackedContext, session_id: str, session_ids_by_index: Mapping[int, str]
-) -> list[Part]:
+def _build_response_sections(packed: PackedContext, session_id: str) -> list[Part]:
     """Return the sections with their pieces. A listed section with nothing shown or left out is omitted, except core memory."""
     left_out = packed.left_out_tokens
     conversation_items = [
@@ -237,7 +274,7 @@ def _build_response_sections(
                 name=section.name,
                 tokens=tokens,
                 items=[
-                    section.build_item(row, session_ids_by_index.get(row.log_index, session_id)) for row in section.rows
+                    section.build_item(row, section.session_ids.get(row.log_index, session_id)) for row in section.rows
                 ],
             )
             for section, tokens in zip(packed.sections, section_tokens, strict=True)

@@ -11,7 +11,7 @@ from engram.recall.context.render import format_timestamp
 
 
 class ContextPiece(Protocol):
-    """Anything that a context can show: a message, fact, summary or statement."""
+    """Anything that a context can show: a message, fact, summary, statement or passage of a file."""
 
     @property
     def text(self) -> str:
@@ -29,21 +29,29 @@ class ContextPiece(Protocol):
 class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is shown, and where it comes from. `tokens` counts its text alone."""
 
-    id: str
-    tokens: int
-    session_id: str
-    index: int
-    timestamp: str
-    since: str | None = None
-    """Of a summary: when the first message that it covers was said; `format_timestamp` is when the last one was."""
-    role: Role | None = None
-    name: str | None = None
-    score: float | None = None
-    similarity: float | None = None
-    left_out_tokens: int | None = None
-    """Of a message that is shown shortened, which has `tokens` there; None: it is whole."""
+    id: Annotated[str, Meta(description="the id of the message, fact, statement, note, summary or passage")]
+    tokens: Annotated[int, Meta(description="the length of its text in cl100k_base tokens")]
+    session_id: Annotated[str, Meta(description="empty: the item belongs to the user or the agent, not to a session")]
+    index: Annotated[int, Meta(description="the log index at which it was written; 0 for today's date")]
+    timestamp: Annotated[str, Meta(description="its time; for a summary, that of the last message that it covers")]
+    since: Annotated[str, Meta(description="for a summary: the time of the first message that it covers")] | None = None
+    role: Annotated[Role | None, Meta(description="for a message: who wrote it")] = None
+    name: Annotated[str, Meta(description="for a message: the speaker")] | None = None
+    score: Annotated[float, Meta(description="for a memory, with `explain`: its score in the search")] | None = None
+    similarity: (
+        Annotated[float, Meta(description="for a memory, with `explain`: its cosine similarity to the query")] | None
+    ) = None
+    left_out_tokens: (
+        Annotated[int, Meta(description="for a shortened message: the tokens that are not shown")] | None
+    ) = None
     message_id: Annotated[str, Meta(description="of a note: the message that it comes from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
+    file: Annotated[str, Meta(description="for a passage: the name of its file")] | None = None
+    page: Annotated[int, Meta(description="for a passage of a file with pages: its page, from 1")] | None = None
+    heading: Annotated[str, Meta(description="for a passage: the nearest heading above it")] | None = None
+    text: Annotated[str, Meta(description="for a passage: its text")] | None = None
+    user_id: Annotated[str, Meta(description="for a passage: the user who has the file")] | None = None
+    agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
 
 
 def build_message_item(

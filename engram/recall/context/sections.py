@@ -1,28 +1,28 @@
 """List sections: the parts of a context besides memories and conversation. Each piece is shown whole or not at all. Pure.
 
-Each kind builds its `ListSection` in its own module: `facts`, `knowledge`, `profile`, `instructions`. Those of summaries and of the date are simple and
-are built here. To add a kind, build its section in `reader`, and give it a share of the budget in `budget_fill`.
+To add a kind of memory, write a module with a function that reads its `ListSection`, list that function in `reader.SECTION_READERS`, and
+put its name into `SectionName`.
 """
 
-from collections.abc import Callable, Sequence
-from functools import partial
-from operator import attrgetter
-from typing import Any, Literal, NamedTuple
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
 
-from engram.projections.primary.rows import SummaryRow
 from engram.recall.context.render import (
-    SUMMARY_HEADING,
     TODAY_HEADING,
     TextSection,
-    format_summary_prefix,
     format_timestamp,
     format_weekday_and_date,
 )
 from engram.recall.context.response_items import ContextPiece, Item
 
-SectionName = Literal["today", "core", "knowledge", "profile", "wishes", "summaries", "memories", "conversation"]
+SectionName = Literal[
+    "today", "core", "knowledge", "profile", "wishes", "summaries", "files", "memories", "conversation"
+]
+"""In the order in which sections are shown."""
+
+_DISPLAY_ORDER: Final = {name: position for position, name in enumerate(get_args(SectionName))}
 
 
 class ListSection(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,11 +42,22 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """Builds the response item of a piece, given its session id."""
     has_whole_texts: bool = True
     """Whether the `tokens` of a piece are those of its text, and the response lists it when it is left out."""
+    session_ids: Mapping[int, str] = {}
+    """Of the pieces that are not from the context's session, by their log index; empty for what is about the user, and in no session."""
+    token_budget: Callable[[int], int] | None = None
+    """Returns its share of a context's budget, which it gets after facts and before messages; None: `budget_fill` has a rule for it."""
+    tokens_max: int = 0
+    """After all others, it gets unused tokens until it has so many."""
 
     @property
     def text_section(self) -> TextSection:
         """The heading and the lines of all pieces."""
         return TextSection(self.heading, [(self.format_prefix(row), row.text) for row in self.rows])
+
+
+def sort_for_display(sections: Iterable[ListSection]) -> list[ListSection]:
+    """Return the sections in the order in which a context shows them."""
+    return sorted(sections, key=lambda section: _DISPLAY_ORDER[section.name])
 
 
 class _DateLine(NamedTuple):
@@ -68,28 +79,4 @@ def build_today_section(now_ms: int, utc_offset_min: int, count_tokens: Callable
         by_priority=rows,
         get_id=lambda _: item.id,
         build_item=lambda *_: item,
-    )
-
-
-def build_summaries_section(rows: Sequence[SummaryRow], utc_offset_min: int = 0) -> ListSection:
-    """Return summaries of the conversation before what is shown of it, oldest first."""
-    return ListSection(
-        name="summaries",
-        heading=SUMMARY_HEADING,
-        rows=rows,
-        by_priority=rows[::-1],
-        format_prefix=partial(format_summary_prefix, utc_offset_min=utc_offset_min),
-        get_id=attrgetter("summary_id"),
-        build_item=_build_summary_item,
-    )
-
-
-def _build_summary_item(summary: SummaryRow, session_id: str) -> Item:
-    return Item(
-        id=summary.summary_id,
-        tokens=summary.tokens,
-        session_id=session_id,
-        index=summary.log_index,
-        since=format_timestamp(summary.first_when_ms),
-        timestamp=format_timestamp(summary.last_when_ms),
     )

@@ -10,11 +10,10 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from engram.recall.context.candidates import message_key
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.exclusions import Exclusions
 from engram.recall.context.turns import SUBJECT_TERMS, TurnOptions
 from engram.recall.ranking.rerank import Reranker, request_logits
-from engram.recall.ranking.timeline import MessageKey
 from engram.recall.search_types import SearchHit
 from engram.recall.text.terms import extract_query_terms
 
@@ -28,8 +27,8 @@ LOGIT_FLOOR: Final = -11.6
 LOGIT_STEP: Final = 0.1
 """Logits are rounded to it, as processors differ in the last digits, and all nodes should give the same order."""
 
-STRICT_PENALTY: Final = 1.3
-"""Some turn is always lifted. With this taken from all, as many prompts get a turn that they do not need as without a reranker."""
+STRICT_PENALTY: Final = 0.4
+"""Some turn is always lifted. With this taken from all, about as many prompts get a turn that they do not need as without a reranker."""
 
 PROMPT_CHARACTERS: Final = 120
 ANSWER_CHARACTERS: Final = 500

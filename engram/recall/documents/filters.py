@@ -2,11 +2,11 @@
 
 import operator
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, TypeAlias
 
 from engram.recall.documents.json_paths import Path, select_at_path
 from engram.recall.documents.read_budget import ReadBudget
+from engram.recall.ranking.filters import AllOf, AnyOf, Negation
 
 ComparisonOperator = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
 
@@ -41,28 +41,9 @@ class PathComparison:
         return (isinstance(value, bool), value) in self._scalars
 
 
-@dataclass(frozen=True, slots=True)
-class AllOf:
-    """All of them must hold."""
-
-    conditions: Sequence["DocumentCondition"]
-
-
-@dataclass(frozen=True, slots=True)
-class AnyOf:
-    """At least one of them must hold."""
-
-    conditions: Sequence["DocumentCondition"]
-
-
-@dataclass(frozen=True, slots=True)
-class Negation:
-    """It must not hold."""
-
-    condition: "DocumentCondition"
-
-
-DocumentCondition = PathComparison | AllOf | AnyOf | Negation
+DocumentCondition: TypeAlias = (
+    PathComparison | AllOf["DocumentCondition"] | AnyOf["DocumentCondition"] | Negation["DocumentCondition"]
+)
 
 
 def matches_condition(condition: DocumentCondition, value: Any, budget: ReadBudget) -> bool:

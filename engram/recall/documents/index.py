@@ -3,15 +3,13 @@
 It is kept in memory only. Its rows are numbered as they are added, so a number is never used for two versions.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-import numpy as np
-
-from engram.inference import builtin_embedder
 from engram.inference.embedder import LocalEmbedder
-from engram.projections.primary.rows import MessageRow, RecallDelta, RecordRow, VectorRow
+from engram.projections.primary.rows import MessageRow, RecallDelta, RecordRow
 from engram.recall.documents.texts import extract_document_texts
+from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
 
@@ -70,7 +68,7 @@ class DocumentIndex:
                 name_texts = (*self._labels, row.key) if row.paths is None else ()
                 messages.append(_to_message_row(row, self._next_ordinal, [*name_texts, *row_texts]))
                 self._next_ordinal += 1
-        self.rows.fold(RecallDelta(messages, _embed_texts(texts, embedder)))
+        self.rows.fold(RecallDelta(messages, embed_rows(texts, embedder)))
 
     def _remove_versions(self, versions: Sequence[IndexedVersion]) -> None:
         ordinals = [version.ordinal for version in versions if version.ordinal >= 0]
@@ -80,15 +78,6 @@ class DocumentIndex:
             remaining = remove_rows(self.rows, ordinals)
             assert remaining is not None, "documents have no speakers"
             self.rows = remaining
-
-
-def _embed_texts(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) -> list[VectorRow]:
-    parts = [(ordinal, text) for ordinal, row_texts in texts.items() for text in row_texts]
-    embeddings = embedder.embed([text for _, text in parts]).astype("<f2") if parts else np.empty((0, 0), "<f2")
-    return [
-        VectorRow(ordinal, position, position + 1, vector.tobytes(), builtin_embedder.MODEL)
-        for position, ((ordinal, _), vector) in enumerate(zip(parts, embeddings, strict=True))
-    ]
 
 
 def _to_message_row(row: RecordRow, ordinal: int, texts: Sequence[str]) -> MessageRow:

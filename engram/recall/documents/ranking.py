@@ -48,6 +48,7 @@ def rank_documents(
     now_ms: int,
     vectors_of: Callable[[Mapping[str, float]], VectorsBySpace],
     top_k: int,
+    min_score: float = 0.0,
 ) -> list[RankedDocument]:
     """Return the best matching documents of the namespaces, best first; all statistics are of all namespaces together."""
     positions = [position for position, namespace in enumerate(namespaces) if len(namespace.rows)]
@@ -80,6 +81,8 @@ def rank_documents(
     )  # else an answer in other words has 0.06, which usual thresholds leave out
     documents: list[RankedDocument] = []
     for number, row, score in zip(numbers, chosen.tolist(), reported_scores.tolist(), strict=True):
+        if score < min_score:
+            break
         name, slot = namespaces[positions[number]].document_at(row - starts[number])
         documents.append(RankedDocument(positions[number], name, slot, score))
     return documents

@@ -1,7 +1,7 @@
 """Finds documents: by a question, or those that changed last, in any number of namespaces."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -9,19 +9,19 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from engram.inference.builtin_embedder import BuiltinEmbedder
-from engram.inference.embedder import LocalEmbedder
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, matches_condition
 from engram.recall.documents.index import DocumentIndex
+from engram.recall.documents.questions_last import QUESTIONS_MAX, ScoredText, order_questions_last
 from engram.recall.documents.ranking import RankedDocument, rank_documents
 from engram.recall.documents.read_budget import ReadBudget
-from engram.recall.index.embedding_spaces import VectorsBySpace
+from engram.recall.documents.texts import extract_document_texts
+from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_query
 from engram.recall.index.index_thread import IndexThread
-from engram.recall.ranking.query_vectors import embedder_space
+from engram.recall.text.questions import QUESTION_CHARACTERS_MAX, QuestionDetector
 from engram.session_ids import parse_namespace_labels
 from engram.util.lru import LRU
 
@@ -31,11 +31,17 @@ DOCUMENTS_MAX: Final = 200_000
 PAGE_DOCUMENTS: Final = 256
 """Minimum number of documents that are ranked or listed when the first ones were not enough; then four times as many each time."""
 
+SPARE_DOCUMENTS: Final = 16
+"""Ranked at first beyond the page if questions come last, so that a few of them do not take a second ranking."""
+
 READ_ROWS: Final = 64
 """Documents read at a time, each of up to 256 KiB."""
 
 RANKED_PER_STEP: Final = 8
 """Documents that are ranked in one step of a request's budget."""
+
+QUESTION_CHARACTERS_PER_STEP: Final = 4
+"""Characters that are checked for a question in one step."""
 
 INLINE_CHARACTERS_MAX: Final = 16_384
 """Documents that are longer together are filtered in a thread, so that other requests go on."""
@@ -69,6 +75,14 @@ class DocumentSearchRequest(NamedTuple):
     where: DocumentCondition | None = None
     budget: ReadBudget | None = None
     """That of the request, if it has other reads, too."""
+    min_score: float = 0.0
+    """Only with a query, as is `questions_last`. It applies to the scores from before questions are moved."""
+    questions_last: bool = False
+
+    @property
+    def end(self) -> int:
+        """The number of hits up to the end of the page."""
+        return self.offset + self.limit
 
 
 class DocumentHit(NamedTuple):
@@ -95,9 +109,11 @@ class DocumentSearchResult(NamedTuple):
 class DocumentSearcher:
     """Keeps an index of each namespace that was searched. Vectors are those of the built-in model, whatever messages have."""
 
-    def __init__(self, reads: PrimaryReads, thread: IndexThread, cache_bytes_max: int) -> None:
+    def __init__(
+        self, reads: PrimaryReads, thread: IndexThread, embedder: LazyBuiltinEmbedder, cache_bytes_max: int
+    ) -> None:
         self._reads = reads
-        self._embedder: LocalEmbedder | None = None
+        self._embedder = embedder
         self._thread = thread
         self.indexes: LRU[int, DocumentIndex] = LRU(cache_bytes_max // CACHE_SHARE)
         """By session key."""
@@ -150,25 +166,26 @@ class DocumentSearcher:
         else:
             batches = self._iter_ranked_hits(chosen, request)
         async with aclosing(batches):
-            hits = await _collect_page(batches, request, budget)
+            hits = await (_collect_page_with_questions_last if request.questions_last else _collect_page)(
+                batches, request, budget
+            )
         if request.query is not None:  # afterwards: it only limits the further reads of a batch
             budget.remaining_steps -= sum(session.record_count for session in chosen) // RANKED_PER_STEP
         return DocumentSearchResult(hits, len(scope) - len(chosen))
 
-    async def _build_ranker(self, query: str, now_ms: int) -> RankFunction:
-        if self._embedder is None:
-            self._embedder = await self._thread.run([], BuiltinEmbedder)
+    async def _build_ranker(self, query: str, request: DocumentSearchRequest) -> RankFunction:
+        vectors_of = partial(embed_query, await self._embedder.load(), query)
         return partial(
-            rank_documents, text=query, now_ms=now_ms, vectors_of=partial(_embed_query, self._embedder, query)
+            rank_documents, text=query, now_ms=request.now_ms, vectors_of=vectors_of, min_score=request.min_score
         )
 
     async def _iter_ranked_hits(self, scope: Sequence[SessionRow], request: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, best first; more are ranked only when the first ones were not enough."""
-        rank = await self._build_ranker(request.query or "", request.now_ms)
+        rank = await self._build_ranker(request.query or "", request)
         indexes = [await self._get_current_index(session) for session in scope]
         run = self._thread.run_inline_if_idle if _is_small_search(scope, request) else self._thread.run
         session_keys = [session.session_key for session in scope]
-        top_k = request.offset + request.limit
+        top_k = request.end + (SPARE_DOCUMENTS if request.questions_last else 0)
         seen: set[tuple[int, str]] = set()
         while True:
             ranked_documents = await run(session_keys, rank, indexes, top_k=top_k)
@@ -201,7 +218,7 @@ class DocumentSearcher:
         self, past: PastReads, scope: Sequence[SessionRow], request: DocumentSearchRequest, budget: ReadBudget
     ) -> HitBatches:
         """Yield the documents of an earlier moment; for a query they are ranked by indexes that are made for it."""
-        rank = None if request.query is None else await self._build_ranker(request.query, request.now_ms)
+        rank = None if request.query is None else await self._build_ranker(request.query, request)
         indexes: list[DocumentIndex] = []
         hits: dict[int, DocumentHit] = {}
         for session in scope:
@@ -214,7 +231,8 @@ class DocumentSearcher:
         if rank is None:
             yield sorted(hits.values(), key=lambda hit: hit.row.changed_slot, reverse=True)
         else:
-            best = await self._thread.run([], rank, indexes, top_k=request.offset + request.limit)
+            top_k = request.end + (QUESTIONS_MAX if request.questions_last else 0)
+            best = await self._thread.run([], rank, indexes, top_k=top_k)
             yield [hits[document.slot]._replace(score=document.score) for document in best]
 
     async def _get_current_index(self, session: SessionRow) -> DocumentIndex:
@@ -244,8 +262,7 @@ class DocumentSearcher:
         await self._fold(index, changes.added, [session_key])
 
     async def _fold(self, index: DocumentIndex, rows: Sequence[RecordRow], session_keys: Sequence[int]) -> None:
-        embedder = self._embedder
-        assert embedder is not None, "the search has loaded it"
+        embedder = await self._embedder.load()
         for start in range(0, len(rows), FOLD_SLICE_DOCUMENTS):
             await self._thread.run(session_keys, index.fold, rows[start : start + FOLD_SLICE_DOCUMENTS], embedder)
 
@@ -253,7 +270,7 @@ class DocumentSearcher:
         """Yield the documents, the last changed first."""
         sessions = {session.session_key: session for session in scope}
         before: int | None = None
-        limit = request.offset + request.limit if request.where is None else PAGE_DOCUMENTS
+        limit = request.end if request.where is None else PAGE_DOCUMENTS
         while listed := await self._reads.latest_records(list(sessions), before=before, limit=limit):
             for start in range(0, len(listed), READ_ROWS):
                 rows = await self._reads.records_at_positions(listed[start : start + READ_ROWS])
@@ -264,10 +281,6 @@ class DocumentSearcher:
 def _is_small_search(scope: Sequence[SessionRow], request: DocumentSearchRequest) -> bool:
     is_short = len(request.query or "") <= SMALL_QUERY_CHARACTERS
     return is_short and len(scope) <= SMALL_NAMESPACES and sum(each.record_count for each in scope) <= SMALL_DOCUMENTS
-
-
-def _embed_query(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) -> VectorsBySpace:
-    return {embedder_space(embedder): embedder.embed_query(weights, query)} if weights else {}
 
 
 async def _collect_page(batches: HitBatches, request: DocumentSearchRequest, budget: ReadBudget) -> list[DocumentHit]:
@@ -282,6 +295,36 @@ async def _collect_page(batches: HitBatches, request: DocumentSearchRequest, bud
         to_skip = max(0, to_skip - len(hits))
         if len(page) < request.limit:
             await asyncio.sleep(0)  # small reads do not leave the event loop
+    return page
+
+
+async def _collect_page_with_questions_last(
+    batches: HitBatches, request: DocumentSearchRequest, budget: ReadBudget
+) -> list[DocumentHit]:
+    """Like `_collect_page`, but read on until the hits that state something reach the end of the page."""
+    detector = QuestionDetector(request.query or "")
+    hits: list[DocumentHit] = []
+    scored: list[ScoredText] = []
+    statement_count = 0
+    while statement_count < request.end and len(hits) < request.end + QUESTIONS_MAX:
+        if (batch := await anext(batches, None)) is None:
+            break
+        for hit in await _filter_hits(batch, request, budget):
+            text = "\n".join(extract_document_texts(hit.row))
+            budget.spend_steps(min(len(text), QUESTION_CHARACTERS_MAX) // QUESTION_CHARACTERS_PER_STEP)
+            is_question = detector.is_only_question(text)
+            hits.append(hit)
+            scored.append(ScoredText(hit.score or 0.0, text if is_question else None))
+            statement_count += not is_question
+            if statement_count == request.end:
+                break
+            if len(text) > SMALL_QUERY_CHARACTERS:
+                await asyncio.sleep(0)
+        await asyncio.sleep(0)
+    order = order_questions_last(detector, scored)[request.offset : request.end]
+    page = [hits[position]._replace(score=score) for position, score in order]
+    for hit in page:
+        count_response_size(budget, hit.session.session_id, hit.row)
     return page
 
 

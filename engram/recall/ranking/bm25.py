@@ -108,6 +108,11 @@ def row_bm25(postings: QueryPostings, rows: ScopeFrame, term_idf: Floats, assist
     return scores
 
 
+def compute_query_coverage(postings: QueryPostings, term_idf: Floats, row_count: int) -> Floats:
+    """Return for each row the share of the query's idf that its terms have, from 0 to 1."""
+    return sum_by_position(postings.rows, term_idf[postings.slots] / term_idf.sum(), row_count)
+
+
 def add_reply_score(scores: Floats, rows: ScopeFrame) -> Floats:
     """Step 3: a share of each row's score for the row before it in its episode, since a good reply speaks for its question.
 

@@ -54,6 +54,8 @@ class SelectedRow(NamedTuple):
     """A longer text is cut to the passage that matches."""
     fit: float | None = None
     """The selector's own score, in place of the row's fit."""
+    is_mere_neighbour: bool = False
+    """Nothing but its place links it to its anchor: no assistant spoke between them, and they are not alike."""
 
 
 RowSelector = Callable[[RankedCandidates], Sequence[SelectedRow]]

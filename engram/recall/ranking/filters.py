@@ -7,7 +7,7 @@ rows: so every message that fits can be found, however low its rank would be wit
 import operator
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Literal, NamedTuple
+from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -18,6 +18,9 @@ from engram.recall.index.session import IndexRows
 
 Operator = Literal["eq", "gt", "gte", "lt", "lte", "in", "contains"]
 Booleans = npt.NDArray[np.bool_]
+
+PartT_co = TypeVar("PartT_co", covariant=True)
+"""What `AllOf`, `AnyOf` and `Negation` combine: conditions on messages here, and on JSON values in the filters of documents."""
 
 METADATA_PREFIX: Final = "metadata."
 SESSION_FIELDS: Final = ("agent_id", "user_id", "session_id")
@@ -47,27 +50,27 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
-class AllOf:
+class AllOf(Generic[PartT_co]):
     """Every part must hold."""
 
-    parts: Sequence["Condition"]
+    parts: Sequence[PartT_co]
 
 
 @dataclass(frozen=True, slots=True)
-class AnyOf:
+class AnyOf(Generic[PartT_co]):
     """At least one part must hold."""
 
-    parts: Sequence["Condition"]
+    parts: Sequence[PartT_co]
 
 
 @dataclass(frozen=True, slots=True)
-class Negation:
+class Negation(Generic[PartT_co]):
     """The part must not hold."""
 
-    part: "Condition"
+    part: PartT_co
 
 
-Condition = Comparison | AllOf | AnyOf | Negation
+Condition: TypeAlias = Comparison | AllOf["Condition"] | AnyOf["Condition"] | Negation["Condition"]
 
 
 class MessageLabels(NamedTuple):

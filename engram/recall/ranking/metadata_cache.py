@@ -5,11 +5,11 @@ recently used session first. Only the event loop may use it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, get_args
 
 import numpy as np
 
-from engram.events import MetadataValue
+from engram.events import MetadataValue, Role
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
 from engram.recall.ranking.filters import MessageLabels
@@ -21,11 +21,16 @@ LABELS_BYTES_MAX: Final = 16 * 1024 * 1024
 PAGE_ROWS: Final = 4096
 """Messages that are read at once: some 20 ms in which other reads wait."""
 
+SESSION_BYTES: Final = 768
 ROW_BYTES: Final = 48
 KEY_BYTES: Final = 110
-"""Roughly what a message and each of its keys take."""
+"""Roughly what a session, a message and each of its keys take."""
 
 EMPTY_LABELS: Final = MessageLabels(np.empty(0, np.uint32), (), (), ())
+
+# Shared by all rows: a string and an empty dictionary for each would take three times ROW_BYTES.
+_ROLES: Final[Mapping[Role, Role]] = {role: role for role in get_args(Role)}
+_NO_METADATA: Final[Mapping[str, MetadataValue]] = {}
 
 
 class _CachedLabels(NamedTuple):
@@ -51,7 +56,7 @@ class LabelCache:
         """Return the labels of all messages that the session row covers, and possibly of later ones."""
         cached = self._cache.get(session.session_key)
         if cached is None or cached.deletions < session.deletions:
-            cached = _CachedLabels(EMPTY_LABELS, 0, session.deletions, 0)
+            cached = _CachedLabels(EMPTY_LABELS, 0, session.deletions, SESSION_BYTES)
         if cached.next_ordinal < session.next_ordinal:
             cached = await self._read_new_labels(cached, session)
             self._cache.put(session.session_key, cached, cached.size_bytes)
@@ -86,10 +91,10 @@ class LabelCache:
 
 def _append_labels(labels: MessageLabels, added: Sequence[LabelRow]) -> MessageLabels:
     """Return new labels: a search may still be looking at the old ones, in its own thread."""
-    metadata: Sequence[Mapping[str, MetadataValue]] = [row.metadata for row in added]
+    metadata: Sequence[Mapping[str, MetadataValue]] = [row.metadata or _NO_METADATA for row in added]
     return MessageLabels(
         np.concatenate([labels.ordinals, np.array([row.ordinal for row in added], np.uint32)]),
-        [*labels.roles, *(row.role for row in added)],
+        [*labels.roles, *(_ROLES[row.role] for row in added)],
         [*labels.names, *(row.name for row in added)],
         [*labels.metadata, *metadata],
     )

@@ -146,7 +146,9 @@ def mark_query_repeats(timeline: Timeline, scope: ScoredScope, query: ParsedQuer
     repeats: Booleans = (scope.similarities.cosines[rows] >= REPEAT_COSINE_MIN) | (
         is_as_short & _mark_rows_with_all_terms(scope, query)[rows]
     )
-    return repeats
+    return (
+        repeats if scope.matched_by_key is None else repeats & ~scope.matched_by_key[rows]
+    )  # a cue may well be the query
 
 
 def _mark_rows_with_all_terms(scope: ScoredScope, query: ParsedQuery) -> Booleans:

@@ -130,20 +130,29 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
     """Concatenate the rows of the indexes."""
     if len(indexes) == 1:
         only = indexes[0]
-        rows = only.rows
-        return ScopeFrame(rows.lengths, rows.flags, *only.episodes, only.turns, rows.whens_ms, rows.shapes, [len(only)])
+        rows, (row_episodes, episode_lengths) = only.rows, only.episodes
+        return ScopeFrame(
+            lengths=rows.lengths,
+            flags=rows.flags,
+            episodes=row_episodes,
+            episode_lengths=episode_lengths,
+            turns=only.turns,
+            whens_ms=rows.whens_ms,
+            shapes=rows.shapes,
+            sizes=[len(only)],
+        )
     session_rows = [index.rows for index in indexes]
     episodes = [index.episodes for index in indexes]
     firsts = accumulate((len(lengths) for _, lengths in episodes), initial=0)
     return ScopeFrame(
-        np.concatenate([each.lengths for each in session_rows]),
-        np.concatenate([each.flags for each in session_rows]),
-        np.concatenate([numbers + first for (numbers, _), first in zip(episodes, firsts, strict=False)]),
-        np.concatenate([lengths for _, lengths in episodes]),
-        neighbour_turns.TalkTurns(*map(np.concatenate, zip(*(index.turns for index in indexes), strict=True))),
-        np.concatenate([each.whens_ms for each in session_rows]),
-        np.concatenate([each.shapes for each in session_rows]),
-        [len(index) for index in indexes],
+        lengths=np.concatenate([each.lengths for each in session_rows]),
+        flags=np.concatenate([each.flags for each in session_rows]),
+        episodes=np.concatenate([numbers + first for (numbers, _), first in zip(episodes, firsts, strict=False)]),
+        episode_lengths=np.concatenate([lengths for _, lengths in episodes]),
+        turns=neighbour_turns.TalkTurns(*map(np.concatenate, zip(*(index.turns for index in indexes), strict=True))),
+        whens_ms=np.concatenate([each.whens_ms for each in session_rows]),
+        shapes=np.concatenate([each.shapes for each in session_rows]),
+        sizes=[len(index) for index in indexes],
     )
 
 

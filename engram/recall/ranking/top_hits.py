@@ -8,7 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.projections.as_of.reads import RecallIndexRewind
-from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.rows import MessageKey, SessionRow
 from engram.recall.index.as_of_index import view_index_as_of
 from engram.recall.index.embedding_spaces import VectorsBySpace
 from engram.recall.index.protocol import RecallIndex
@@ -36,12 +36,13 @@ from engram.recall.ranking.relevance_score import (
     query_names_speaker,
 )
 from engram.recall.ranking.scope_rows import ScopeFrame, ScopeFrameCache
-from engram.recall.ranking.timeline import MessageKey, Timeline
+from engram.recall.ranking.search_keys import KeyedRows, KeyIndex
+from engram.recall.ranking.timeline import Timeline
 
 INSTRUCTIONS_MAX: Final = 64
 """Limit of messages with instructions that are read, the latest first; twice as many are read that may revoke one."""
 
-NO_INSTRUCTIONS: Final[Mapping[tuple[int, int], bool]] = {}
+NO_INSTRUCTIONS: Final[Mapping[MessageKey, bool]] = {}
 NO_WEIGHTS: Final[Mapping[int, float]] = {}
 
 
@@ -65,6 +66,9 @@ class RankRequest(NamedTuple):
     """Selects the rows that are returned, in place of the best `top_k`, which it gets."""
     conversation: Collection[MessageKey] = ()
     """Messages that the query is not compared with."""
+    has_many_users: bool = False
+    """Whether rows that have only a part of the query's words count less."""
+    keys: KeyIndex | None = None
 
 
 class ScopeSession(NamedTuple):
@@ -74,6 +78,8 @@ class ScopeSession(NamedTuple):
     session_index: SessionIndex
     cut: RecallIndexRewind | None
     labels: MessageLabels | None
+    has_messages: bool = True
+    """False: its rows are lines. Such parts come after all others."""
 
 
 class RankResult(NamedTuple):
@@ -83,7 +89,7 @@ class RankResult(NamedTuple):
     """In the scope."""
     filter_match_count: int
     """Those of them that match the filter."""
-    instruction_keys: Mapping[tuple[int, int], bool] = NO_INSTRUCTIONS
+    instruction_keys: Mapping[MessageKey, bool] = NO_INSTRUCTIONS
     """By session key and ordinal: True if the message has an instruction, False if it may only revoke one."""
     rows: Sequence[RankedRow] = ()
     explained: Sequence[HitExplained] = ()
@@ -95,6 +101,8 @@ class RankResult(NamedTuple):
     """With a selector: why each of `rows` was selected, ..."""
     fits: Sequence[float | None] = ()
     """... and its fit, if it was among the best."""
+    matched_by_key: npt.NDArray[np.bool_] | None = None
+    """Of all rows of the scope, as in `ScoredScope`."""
 
 
 def rank_scope(
@@ -113,26 +121,23 @@ def rank_scope(
     positions = [position for position, index in enumerate(indexes) if len(index)]
     if not positions or (request.top_k <= 0 and not request.instruction_sessions):
         return RankResult(message_count, filter_match_count)
-    indexes = [indexes[position] for position in positions]
+    indexes, parts = [indexes[position] for position in positions], [parts[position] for position in positions]
     instruction_keys = NO_INSTRUCTIONS
     if request.instruction_sessions and (frame := frames(indexes)).has_instructions:
-        instruction_keys = _find_instruction_messages(
-            [parts[position].session.session_key for position in positions],
-            indexes,
-            frame,
-            request.instruction_sessions,
-        )
+        session_keys = [part.session.session_key for part in parts]
+        instruction_keys = _find_instruction_messages(session_keys, indexes, frame, request.instruction_sessions)
     if request.top_k <= 0:
         return RankResult(message_count, filter_match_count, instruction_keys)
     now_ms = request.now_ms
     if now_ms is None:
         now_ms = max(int(index.rows.whens_ms.max()) for index in indexes)
     query = request.parsed_query or parse_query(request.query, now_ms, request.utc_offset_min)
-    scope = score_scope(indexes, query, vectors_of, frames)
-    best = RankResult(message_count, filter_match_count, instruction_keys)
+    keyed = _locate_keys(request.keys, parts, indexes) if request.keys else None
+    scope = score_scope(indexes, query, vectors_of, frames, has_many_users=request.has_many_users, keyed=keyed)
+    best = RankResult(message_count, filter_match_count, instruction_keys, matched_by_key=scope.matched_by_key)
     if request.include_term_weights:
         best = best._replace(weights=dict(zip(scope.slot_by_term, scope.term_idf.tolist(), strict=True)))
-    sessions = [parts[position].session for position in positions]
+    sessions = [part.session for part in parts]
     if request.selector is not None:
         search = _ScoredSearch(indexes, positions, Timeline(sessions, indexes, scope.rows), scope, query)
         return _apply_selector(best, search, request, request.selector)
@@ -145,6 +150,13 @@ def rank_scope(
     return best._replace(
         rows=rows, ranked_count=ranked_count, explained=explain_hits(rows, scope) if request.explain else ()
     )
+
+
+def _locate_keys(keys: KeyIndex, parts: Sequence[ScopeSession], indexes: Sequence[RecallIndex]) -> KeyedRows | None:
+    if not parts[0].has_messages:
+        return None
+    session_keys = [part.session.session_key for part in parts if part.has_messages]
+    return KeyedRows(keys, session_keys, indexes[: len(session_keys)], sum(map(len, indexes)))
 
 
 class _ScoredSearch(NamedTuple):
@@ -181,15 +193,15 @@ def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankReques
     ranked = list(map(Candidate, *(column[order].tolist() for column in columns)))
     selected = selector(
         RankedCandidates(
-            ranked,
-            timeline,
-            set(conversation),
-            by_user,
-            baseline,
-            query_names_speaker(indexes, query),
-            query.is_about_assistant,
-            scope,
-            query,
+            ranked=ranked,
+            timeline=timeline,
+            conversation=set(conversation),
+            by_user=by_user,
+            baseline=baseline,
+            names_speaker=query_names_speaker(indexes, query),
+            is_about_assistant=query.is_about_assistant,
+            scope=scope,
+            query=query,
         )
     )
     repeats_by_row = dict(zip(rows.tolist(), repeat_counts.tolist(), strict=True))
@@ -207,7 +219,7 @@ def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankReques
 
 def _find_instruction_messages(
     session_keys: Sequence[int], indexes: Sequence[RecallIndex], rows: ScopeFrame, own_sessions: Collection[int]
-) -> Mapping[tuple[int, int], bool]:
+) -> Mapping[MessageKey, bool]:
     """Return the latest messages with instructions, and the latest of those after the first of them that may revoke one."""
     positions = np.flatnonzero(rows.flags & (HAS_INSTRUCTION | MAY_REVOKE_INSTRUCTION))
     is_answered = np.append(rows.by_assistant[1:] & rows.continues_episode, False)

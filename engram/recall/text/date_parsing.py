@@ -17,6 +17,7 @@ from engram.recall.text import date_words
 from engram.recall.text.date_translation import translate_time_words
 from engram.recall.text.date_words import MONTH_NUMBERS
 from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.util.clock import DAY_MS
 
 MINUTE_MS = 60_000
 
@@ -46,7 +47,6 @@ _digit = re.compile(r"\d")
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_DAY = _EPOCH.date()
-_DAY_MS = 86_400_000
 
 
 class TimeSpan(NamedTuple):
@@ -172,7 +172,7 @@ def _try_parse_match(
 
 def _to_time_span(days: _DayRange, utc_offset_ms: int) -> TimeSpan:
     first, last = (days.first - _EPOCH_DAY).days, (days.last - _EPOCH_DAY).days
-    return TimeSpan(first * _DAY_MS - utc_offset_ms, (last + 1) * _DAY_MS - utc_offset_ms)
+    return TimeSpan(first * DAY_MS - utc_offset_ms, (last + 1) * DAY_MS - utc_offset_ms)
 
 
 def _parse_month_number(match: re.Match[str]) -> int:

@@ -10,23 +10,9 @@ from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
-_ENGLISH_MONTHS = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-]
-_ENGLISH_DAYS = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"]
+from engram.recall.text.terms import MONTHS, WEEKDAYS
 
-_MONTHS = (
+_FOREIGN_MONTHS = (
     "januar februar marts april maj juni juli august september oktober november december",
     "januar februar mars april mai juni juli august september oktober november desember",
     "tammikuun helmikuun maaliskuun huhtikuun toukokuun kesäkuun heinäkuun elokuun syyskuun lokakuun marraskuun joulukuun",
@@ -61,7 +47,7 @@ _MONTHS = (
 )
 """Also in the forms of dates, and of "in January"."""
 
-_WEEKDAYS = (
+_FOREIGN_WEEKDAYS = (
     "mandag tirsdag onsdag torsdag fredag lørdag søndag",
     "maanantaina tiistaina keskiviikkona torstaina perjantaina lauantaina sunnuntaina",
     "hétfőn kedden szerdán csütörtökön pénteken szombaton vasárnap",
@@ -110,8 +96,8 @@ _AMBIGUOUS_WORDS = frozenset(
 _ENGLISH_BY_WORD: Final[Mapping[str, str]] = {
     word: english
     for lines, meant in (
-        (_MONTHS, _ENGLISH_MONTHS),
-        (_WEEKDAYS, [f"last {day}" for day in _ENGLISH_DAYS]),
+        (_FOREIGN_MONTHS, MONTHS),
+        (_FOREIGN_WEEKDAYS, [f"last {day}" for day in WEEKDAYS]),
         (_TODAY.split(), ["today"]),
         (_YESTERDAY.split(), ["yesterday"]),
     )
@@ -130,7 +116,7 @@ _DAY_SIGNS: Final = ("一月", "二火", "三水", "四木", "五金", "六土",
 
 def _month_name(number: str) -> str:
     """Return a month by its number; 13 and more are none."""
-    return _ENGLISH_MONTHS[int(number) - 1] if 1 <= int(number) <= len(_ENGLISH_MONTHS) else ""
+    return MONTHS[int(number) - 1] if 1 <= int(number) <= len(MONTHS) else ""
 
 
 def _numeral_to_digits(numeral: str) -> str:
@@ -138,7 +124,7 @@ def _numeral_to_digits(numeral: str) -> str:
 
 
 def _weekday_name(sign: str) -> str:
-    return next(day for day, signs in zip(_ENGLISH_DAYS, _DAY_SIGNS, strict=True) if sign in signs)
+    return next(day for day, signs in zip(WEEKDAYS, _DAY_SIGNS, strict=True) if sign in signs)
 
 
 _Phrase = tuple[str, Callable[[re.Match[str]], str]]
@@ -227,4 +213,4 @@ def _translate_word(match: re.Match[str]) -> str:
     """Return the English word; "in" before a month that has no day and no year, wherever a language says that."""
     english = _ENGLISH_BY_WORD[match[0]]
     around = match.string[max(0, match.start() - 4) : match.end() + 8]
-    return f"in {english}" if english in _ENGLISH_MONTHS and not _digit.search(around) else english
+    return f"in {english}" if english in MONTHS and not _digit.search(around) else english

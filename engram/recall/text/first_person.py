@@ -40,6 +40,11 @@ _ABOUT_ME = (
     "|förra gången|j'ai|j'avais|私|僕|俺|うち|我|咱"
 )
 _PHRASES = tuple(_ABOUT_ME.split("|"))
+_WHOLE_PERSON = re.compile(
+    r"\b(?:(?:about|describe|summari[sz]e|introduce) (?:me|myself)|who (?:am i|i am)(?! (?!to you))|über mich|wer (?:bin ich|ich bin)|(?:sur|de) moi"
+    r"|qui (?:suis-je|je suis)|(?:sobre|de) (?:mí|mim)|quién soy|quem (?:sou|eu sou)|di me|chi sono|over (?:mij|mezelf)|wie ben ik"
+    r"|om mig|vem är jag|обо мне|кто я|o mnie|kim jestem)\b(?: (?:selbst|mism[oa]|mesm[oa]|stess[oa]|själv))?"  # noqa: RUF001
+)
 _SECOND_PERSON = re.compile(
     r"\b(?:you|your|yours|du|dich|dir|dein\w*|ihr\w*|sie|tu|te|toi|ton|ta|tes|vous|votre|vos|tú|ti|usted|su|sus|você|seu|sua|voi|vi|tuo|tua|jij|"
     r"je|jouw|dig|din|ditt|ты|вы|ваш\w*|твой|твоя)\b|あなた|你|您"
@@ -56,6 +61,12 @@ def is_about_author(text: str) -> bool:
         return True
     plain = _HOW_TO.sub(" ", plain)
     return _has_self_reference(plain, _WORD.findall(plain))
+
+
+def remove_whole_person(text: str) -> str | None:
+    """Return a text without its "about me" or "who am I"; None if it has neither."""
+    rest, count = _WHOLE_PERSON.subn("", text[:CHARACTERS_MAX].lower())
+    return rest if count else None
 
 
 def has_first_person(text_words: Iterable[str]) -> bool:

@@ -22,6 +22,10 @@ class InstructionPhrases(NamedTuple):
     """Phrases that are a standing instruction by themselves."""
     revocations: str
     """That something holds no longer, or again."""
+    cessation: str
+    """The imperative "stop", with what joins it to another verb."""
+    negation: str
+    """What makes an instruction a prohibition."""
     fillers: str
     """What may stand before all of this."""
     instruction_keywords: str
@@ -49,9 +53,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         r"keep (?:your|all|every) (?:answers?|replies|responses)\b",
         revocations=r"again|any ?more|no longer|back to|after all|instead|forget (?:what|that|about)|never mind|ignore what|no need to|you (?:can|may)|"
         r"(?:is|are) (?:fine|ok(?:ay)?)",
+        cessation=r"stop (?:\w+ing|with)",
+        negation=r"never|not|don't|no|stop|avoid|skip|without",
         fillers=r"and|but|also|please|ok(?:ay)?|so|hey|hi|oh|by the way|btw|one more thing|another thing|just|thanks|well|then|now|yes|no|to",
         instruction_keywords="now today future henceforth forward always never default call keep don't stop",
-        revocation_keywords="again any anymore longer back all instead forget ignore need can may fine okay ok",
+        revocation_keywords="again any anymore longer back all instead forget ignore need can may fine okay ok stop",
     ),
     InstructionPhrases(
         from_now_on=r"ab (?:jetzt|sofort|heute)|von (?:nun|jetzt|heute) an|in zukunft|zukünftig|künftig|fortan",
@@ -66,9 +72,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         r"hör(?:e)? (?:bitte )?auf (?:mit|zu)\b|"
         r"(?:bitte )?keine (?:emojis?|abkürzungen|aufzählungen)(?: mehr)?\b",
         revocations=r"wieder|du (?:darfst|kannst)|nicht mehr|doch (?:wieder|lieber)|stattdessen|vergiss|zurück zu",
+        cessation=r"hör(?:e|en sie)? (?:bitte )?(?:damit )?auf",
+        negation=r"nie|niemals|nicht|kein\w*|ohne|vermeide\w*|hör\w*",
         fillers=r"und|aber|auch|bitte|ok(?:ay)?|also|hey|hallo|ach|übrigens|noch was|danke|gut|dann|jetzt|ja|nein|mir|mich",
         instruction_keywords="jetzt sofort heute nun zukunft zukünftig künftig fortan immer nie niemals jedes jedesmal stets grundsätzlich duze duz sieze siez duzen siezen nenn nenne nennen antworten hör höre keine mehr",
-        revocation_keywords="wieder mehr doch stattdessen vergiss zurück darfst kannst",
+        revocation_keywords="wieder mehr doch stattdessen vergiss zurück darfst kannst hör höre hören",
     ),
     InstructionPhrases(
         from_now_on=r"à partir (?:de maintenant|d'aujourd'hui)|désormais|dorénavant|à l'avenir",
@@ -81,9 +89,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         standalone=r"(?:tutoie|vouvoie|tutoyez|vouvoyez)(?:-moi| moi)|appelle[sz]?(?:-| )moi \w+|appelez(?:-| )moi \w+|"
         r"(?:s'il te plaît |stp )?(?:pas|plus) d'(?:emojis?|abréviations)\b",
         revocations=r"de nouveau|tu peux|vous pouvez|à nouveau|ne \w+ plus|plus besoin|oublie|reviens|finalement|plutôt",
+        cessation=r"(?:arrête|cesse)z? (?:de|d'\w+)",
+        negation=r"jamais|ne|n'\w+|pas|plus|sans|évite\w*|arrête\w*|cesse\w*",
         fillers=r"et|mais|aussi|s'il te plaît|s'il vous plaît|stp|svp|ok|alors|donc|ah|au fait|merci|bon|oui|non|me|moi",
         instruction_keywords="maintenant aujourd'hui désormais dorénavant avenir toujours jamais plus fois systématiquement tutoie tutoyez vouvoie vouvoyez appelle appelles appelez moi réponses pas",
-        revocation_keywords="nouveau plus oublie reviens finalement plutôt peux pouvez",
+        revocation_keywords="nouveau plus oublie reviens finalement plutôt peux pouvez arrête arrêtez cesse cessez",
     ),
     InstructionPhrases(
         from_now_on=r"a partir de (?:ahora|hoy)|de (?:ahora|hoy) en adelante|en el futuro",
@@ -94,9 +104,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         polite_requests=r"(?:puedes|podrías|quieres)|(?:debes|tienes que|deberías)|quiero que|quisiera que|me gustaría que|prefiero que",
         standalone=r"llámame \w+|tutéame|trátame de (?:tú|usted)|no me trates de (?:tú|usted)|(?:por favor )?(?:sin|no más) (?:emojis?|abreviaturas)\b",
         revocations=r"otra vez|de nuevo|puedes|volver a|vuelve a|ya no|olvida|mejor",
+        cessation=r"dej[ae] de",
+        negation=r"nunca|jamás|no|sin|evita|deja",
         fillers=r"y|pero|también|por favor|ok|vale|bueno|oye|ah|por cierto|gracias|entonces|sí|no",
         instruction_keywords="ahora hoy adelante futuro siempre nunca jamás vez más llámame tutéame trátame trates respuestas sin",
-        revocation_keywords="vez nuevo volver vuelve ya olvida mejor puedes",
+        revocation_keywords="vez nuevo volver vuelve ya olvida mejor puedes deja deje",
     ),
     InstructionPhrases(
         from_now_on=r"a partir (?:de (?:agora|hoje)|daqui)|de agora em diante|daqui em diante|daqui para a frente|no futuro",
@@ -107,9 +119,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         polite_requests=r"(?:você )?(?:pode|poderia|deve|podes|poderias|deves)|quero que|gostaria que|prefiro que",
         standalone=r"(?:me )?cham[ea](?:-me| me)? de \w+|me chame \w+|chama-me \w+|(?:por favor )?sem (?:emojis?|abreviações)\b",
         revocations=r"de novo|pode|podes|novamente|outra vez|voltar a|volte a|não \w+ mais|esqueça|esquece",
+        cessation=r"par[ae] de",
+        negation=r"nunca|jamais|não|sem|evit[ae]|pare",
         fillers=r"e|mas|também|por favor|ok|bom|então|ah|aliás|obrigado|obrigada|sim|não",
         instruction_keywords="agora hoje daqui diante frente futuro sempre nunca jamais vez mais chame chama respostas sem",
-        revocation_keywords="novo novamente vez voltar volte mais esqueça esquece pode podes",
+        revocation_keywords="novo novamente vez voltar volte mais esqueça esquece pode podes para pare",
     ),
     InstructionPhrases(
         from_now_on=r"d'ora in (?:poi|avanti)|da (?:ora|adesso|oggi) in (?:poi|avanti)|in futuro",
@@ -120,9 +134,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         polite_requests=r"(?:puoi|potresti|vuoi|può|potrebbe)|(?:devi|dovresti)|vorrei che|voglio che|preferisco che",
         standalone=r"chiamami \w+|dammi del (?:tu|lei)|(?:per favore )?(?:niente|senza) (?:emoji|abbreviazioni)\b",
         revocations=r"di nuovo|puoi|ancora|non \w+ più|torna a|tornare a|dimentica|invece",
+        cessation=r"smetti(?:la)? di",
+        negation=r"mai|non|niente|senza|evita|smetti\w*",
         fillers=r"e|ma|anche|per favore|ti prego|ok|bene|allora|ah|a proposito|grazie|sì|no",
         instruction_keywords="poi avanti futuro sempre mai volta più chiamami dammi risposte niente senza",
-        revocation_keywords="nuovo ancora più torna tornare dimentica invece puoi",
+        revocation_keywords="nuovo ancora più torna tornare dimentica invece puoi smetti smettila",
     ),
     InstructionPhrases(
         from_now_on=r"vanaf (?:nu|vandaag)|voortaan|in het vervolg|in de toekomst",
@@ -132,9 +148,11 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         polite_requests=r"(?:kun|kan|kunt|wil|zou) (?:je|jij|u)|je (?:moet|mag|kunt|zou)|ik wil(?: graag)? dat (?:je|u)|ik heb liever dat (?:je|u)",
         standalone=r"noem me(?: maar)? \w+|zeg maar (?:je|jij)|(?:alsjeblieft )?geen (?:emoji'?s?|afkortingen)(?: meer)?\b|stop met\b",
         revocations=r"weer|je mag|opnieuw|niet meer|terug naar|toch|vergeet",
+        cessation=r"stop met",
+        negation=r"nooit|niet|geen|zonder|vermijd|stop",
         fillers=r"en|maar|ook|alsjeblieft|alstublieft|graag|ok(?:é)?|dus|hé|oh|trouwens|bedankt|goed|dan|ja|nee|me|mij",
         instruction_keywords="nu vandaag voortaan vervolg toekomst altijd nooit meer keer steeds noem zeg antwoorden geen stop",
-        revocation_keywords="weer opnieuw meer terug toch vergeet mag",
+        revocation_keywords="weer opnieuw meer terug toch vergeet mag stop",
     ),
     InstructionPhrases(
         from_now_on=r"från och med (?:nu|idag|i dag)|från (?:nu|idag) (?:och framåt|av)|hädanefter|i fortsättningen|framöver|i framtiden",
@@ -143,8 +161,10 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         polite_requests=r"(?:kan|kunde|vill|skulle) du|du (?:ska|måste|får|kan|borde)|jag vill att du|jag skulle vilja att du",
         standalone=r"kalla mig \w+|(?:snälla )?(?:inga|utan) (?:emojis?|förkortningar)(?: mer)?\b|sluta (?:använda|skriva|kalla)\b",
         revocations=r"igen|du får|inte \w+ längre|tillbaka till|glöm|ändå",
+        cessation=r"sluta (?:att |med )?\w+a",
+        negation=r"aldrig|inte|inga|utan|undvik|sluta",
         fillers=r"och|men|också|snälla|tack|ok(?:ej)?|så|hej|förresten|bra|då|ja|nej|mig",
         instruction_keywords="nu idag dag hädanefter fortsättningen framöver framtiden alltid aldrig längre gång jämt kalla svar inga utan sluta",
-        revocation_keywords="igen längre tillbaka glöm ändå får",
+        revocation_keywords="igen längre tillbaka glöm ändå får sluta",
     ),
 )

@@ -27,6 +27,8 @@ REVOCATION_WORDS_MAX: Final = 12
 REPLACEMENT_OVERLAP_MIN: Final = 0.75
 """A later instruction replaces an earlier one if they share at least this part of the terms of the shorter one."""
 
+STEM_LETTERS: Final = 4
+
 CONJUNCTION_RARITY_MAX: Final = 1.0
 """By `word_rarity.informativeness`: "before" has 0.5, "proofread" several times that."""
 
@@ -84,6 +86,9 @@ class InstructionPatterns(NamedTuple):
     always: re.Pattern[str]
     standalone: re.Pattern[str]
     revocation: re.Pattern[str]
+    cessation: re.Pattern[str]
+    """A request to stop doing something, at the beginning of a sentence."""
+    negation: re.Pattern[str]
     words_after_verb: int
     """How far after the verb "always" may stand. English has it before: "translate never again" is about these words."""
 
@@ -126,6 +131,8 @@ def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
         always=re.compile(rf"\b(?:{phrases.always})\b"),
         standalone=re.compile(rf"^{opening}(?:{phrases.standalone})"),
         revocation=re.compile(rf"\b(?:{phrases.revocations})\b"),
+        cessation=re.compile(rf"^{opening}(?:(?:{phrases.polite_requests}) {opening})?(?:{phrases.cessation})\b"),
+        negation=re.compile(rf"\b(?:{phrases.negation})\b"),
         words_after_verb=0 if is_english else 2,
     )
 
@@ -166,29 +173,44 @@ def detect_instructions(text: str, text_words: Collection[str]) -> InstructionFl
         return NO_FLAGS
     has_instruction = not _instruction_keywords.isdisjoint(text_words) and bool(_find_instruction_sentences(text))
     is_short = len(text_words) <= REVOCATION_WORDS_MAX and not _revocation_keywords.isdisjoint(text_words)
+    sentences = _split_sentences(text) if is_short else ()
     return InstructionFlags(
-        has_instruction, is_short and any(_may_revoke(sentence.plain) for sentence in _split_sentences(text))
+        has_instruction, any(_may_revoke(each.plain) or _is_cessation(each.plain) for each in sentences)
     )
 
 
 def resolve_standing_instructions(messages: Iterable[NumberedMessage]) -> Sequence[StandingInstruction]:
     """Return the instructions that are in force after all `messages`, oldest first."""
-    active: list[tuple[StandingInstruction, frozenset[str]]] = []
+    active: list[tuple[StandingInstruction, _ParsedSentence]] = []
     for message in messages:
-        for start, end, is_instruction, topics in _parse_instructions_and_revocations(message.text):
-            active = [each for each in active if not _supersedes(topics, each[1], is_instruction=is_instruction)]
-            if is_instruction:
-                active.append((StandingInstruction(message.text[start:end], message.position), topics))
+        for sentence in _parse_instructions_and_revocations(message.text):
+            remaining = [each for each in active if not _withdraws(sentence, each[1])]
+            if len(remaining) == len(active) and (sentence.is_instruction or sentence.may_revoke):
+                remaining = [
+                    each
+                    for each in active
+                    if not _supersedes(sentence.topics, each[1].topics, is_instruction=sentence.is_instruction)
+                ]
+                if sentence.is_instruction:
+                    remaining.append(
+                        (StandingInstruction(message.text[sentence.start : sentence.end], message.position), sentence)
+                    )
+            active = remaining
     return [instruction for instruction, _ in active]
 
 
 class _ParsedSentence(NamedTuple):
-    """A sentence that gives an instruction, or may revoke one. None of its text is kept."""
+    """A sentence that gives an instruction, or may end one. None of its text is kept."""
 
     start: int
     end: int
-    is_instruction: bool
     topics: frozenset[str]
+    stems: frozenset[int]
+    """Hashed beginnings of its own words. Unlike topics they do not depend on which language a short sentence is taken for."""
+    is_instruction: bool
+    is_prohibition: bool
+    may_revoke: bool
+    is_cessation: bool
 
 
 CACHE_ENTRIES_MAX: Final = 1024
@@ -204,13 +226,8 @@ def _parse_instructions_and_revocations(text: str) -> Sequence[_ParsedSentence]:
         if len(_parse_cache) >= CACHE_ENTRIES_MAX:
             _parse_cache.clear()
         instructions = _find_instruction_sentences(text)
-        parsed = _parse_cache[key] = [
-            _ParsedSentence(
-                sentence.start, sentence.start + len(sentence.text), is_instruction, _extract_topics(sentence.text)
-            )
-            for sentence in _split_sentences(text)
-            if (is_instruction := sentence in instructions) or _may_revoke(sentence.plain)
-        ]
+        sentences = (_parse_sentence(each, is_instruction=each in instructions) for each in _split_sentences(text))
+        parsed = _parse_cache[key] = [sentence for sentence in sentences if sentence is not None]
     return parsed
 
 
@@ -220,6 +237,31 @@ class _Sentence(NamedTuple):
     plain: str
     """Lower-case, with a `*` for each character that it quotes."""
     line: int
+
+
+def _parse_sentence(sentence: _Sentence, *, is_instruction: bool) -> _ParsedSentence | None:
+    may_revoke, is_cessation = _may_revoke(sentence.plain), _is_cessation(sentence.plain)
+    if not (is_instruction or may_revoke or is_cessation):
+        return None
+    return _ParsedSentence(
+        start=sentence.start,
+        end=sentence.start + len(sentence.text),
+        topics=_extract_topics(sentence.text),
+        stems=frozenset(hash(word[:STEM_LETTERS]) for word in split_words(sentence.text) if word not in _common_words),
+        is_instruction=is_instruction,
+        is_prohibition=is_instruction and _is_prohibition(sentence),
+        may_revoke=may_revoke,
+        is_cessation=is_cessation,
+    )
+
+
+def _is_prohibition(sentence: _Sentence) -> bool:
+    """Return whether an instruction is negated in its own language: "no" is an article in Portuguese."""
+    return any(
+        patterns.negation.search(sentence.plain)
+        for patterns in _iter_candidate_patterns(sentence.plain)
+        if patterns.request.match(sentence.plain) or patterns.standalone.match(sentence.plain) or "," in sentence.plain
+    )
 
 
 def _split_sentences(text: str) -> Iterator[_Sentence]:
@@ -334,15 +376,19 @@ def _is_lasting_request(plain: str, patterns: InstructionPatterns) -> bool:
 
 
 def _may_revoke(plain: str) -> bool:
+    return any(patterns.revocation.search(plain) for patterns in _iter_revocation_patterns(plain))
+
+
+def _is_cessation(plain: str) -> bool:
+    return any(patterns.cessation.match(plain) for patterns in _iter_revocation_patterns(plain))
+
+
+def _iter_revocation_patterns(plain: str) -> Iterator[InstructionPatterns]:
+    """Yield the patterns of the languages in which a sentence may end an instruction."""
     text_words = _split_words(plain)
-    languages = {
-        position
-        for word in _revocation_keywords.intersection(text_words)
-        for position in _languages_by_revocation_keyword[word]
-    }
-    return len(text_words) <= REVOCATION_WORDS_MAX and any(
-        compile_patterns(PHRASES_BY_LANGUAGE[position]).revocation.search(plain) for position in sorted(languages)
-    )
+    keywords = _revocation_keywords.intersection(text_words) if len(text_words) <= REVOCATION_WORDS_MAX else ()
+    languages = {position for word in keywords for position in _languages_by_revocation_keyword[word]}
+    return (compile_patterns(PHRASES_BY_LANGUAGE[position]) for position in sorted(languages))
 
 
 def _extract_topics(sentence: str) -> frozenset[str]:
@@ -363,6 +409,13 @@ def _extract_topics(sentence: str) -> frozenset[str]:
     return frozenset(topics)
 
 
+def _withdraws(new: _ParsedSentence, old: _ParsedSentence) -> bool:
+    """Return whether a sentence asks to stop what an instruction asked for: but for its verb, it has only that one's words."""
+    return (
+        new.is_cessation and not old.is_prohibition and bool(new.stems & old.stems) and len(new.stems - old.stems) <= 1
+    )
+
+
 def _supersedes(new: frozenset[str], old: frozenset[str], *, is_instruction: bool) -> bool:
     """Return whether a later sentence ends an earlier instruction, judging by their topics."""
     both = new & old
@@ -377,7 +430,7 @@ def _supersedes(new: frozenset[str], old: frozenset[str], *, is_instruction: boo
 
 _WORD = re.compile(r"[^\W\d_]+(?:'t)?")
 _PHRASES = " ".join(
-    f"{of.from_now_on} {of.always} {of.verbs} {of.polite_requests} {of.revocations} {of.fillers}"
+    f"{of.from_now_on} {of.always} {of.verbs} {of.polite_requests} {of.revocations} {of.cessation} {of.fillers}"
     for of in PHRASES_BY_LANGUAGE
 )
 _common_words = STOP_WORDS.union(

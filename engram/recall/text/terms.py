@@ -28,6 +28,7 @@ from engram.recall.text.languages import (
     choose_stemmer,
     detect_language,
 )
+from engram.util.clock import DAY_MS
 
 try:
     from Stemmer import Stemmer  # type: ignore[import-not-found]
@@ -112,7 +113,6 @@ _BELARUSIAN_LETTERS = frozenset("\u045e\u044b\u044d\u0451")
 _FOLDED_END = 0x0530
 """Accents are taken off letters below, Latin, Greek and Cyrillic ones; later scripts write vowels that way."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_DAY_MS = 86_400_000
 
 
 class TermCounts(NamedTuple):
@@ -351,7 +351,7 @@ def find_english_forms(text_words: Sequence[str], terms_by_word: Mapping[str, in
 
 def compute_date_terms(when_ms: int) -> list[int]:
     """Return the terms of a time's date in UTC, as in "08 May 2023 Monday"; none for a time no calendar holds."""
-    return _day_terms(when_ms // _DAY_MS)
+    return _day_terms(when_ms // DAY_MS)
 
 
 @lru_cache(maxsize=4096)

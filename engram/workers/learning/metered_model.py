@@ -2,20 +2,27 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import Final
 
-from engram.errors import BudgetSpentError, ConflictError, EngramError
+from engram.errors import ConflictError, EngramError
+from engram.events import LEARNING_LEVEL
 from engram.inference.chat import ChatError, ChatRequest, TokenUsage
 from engram.inference.remote.chat import RemoteChat
-from engram.learning.state import DailyUsage
+from engram.learning.state import DailyUsage, TenantSettings
 from engram.observability.metrics import Metrics
+from engram.observability.usage import UsageHistory
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 from engram.util.clock import Clock
+from engram.workers.learning.budget import Call, Payer, TenantBudget
 from engram.workers.learning.state_store import read_state, write_state
+
+BYTES_PER_TOKEN: Final = 3
+"""For a reservation: on the safe side for prose in any script."""
 
 
 class MeteredModel:
-    """Calls the model for tenants, on the leader. The calls that are under way when a budget runs out can exceed it."""
+    """Calls the model for tenants, on the leader. Followers and frontend processes pass their requests on to it."""
 
     def __init__(
         self,
@@ -24,9 +31,10 @@ class MeteredModel:
         recorder: Recorder,
         *,
         tokens_per_day: int,
-        find_outdated_members: Callable[[], Sequence[int]],
+        find_outdated_members: Callable[[int], Sequence[int]],
         clock: Clock,
         metrics: Metrics,
+        usage: UsageHistory,
     ) -> None:
         self.name = chat.model
         self.tokens_per_day = tokens_per_day
@@ -36,69 +44,82 @@ class MeteredModel:
         self._find_outdated_members = find_outdated_members
         self._clock = clock
         self._metrics = metrics
-        self._usage: dict[str, DailyUsage] = {}
-        self._unsaved: set[str] = set()
-        """Tenants whose usage in the log is behind."""
+        self._usage_history = usage
+        self._budgets: dict[str, TenantBudget] = {}
 
-    def check_cluster_version(self) -> None:
-        """Raise ConflictError, `nodes_too_old`, unless all members can handle the records of learning."""
-        if outdated := self._find_outdated_members():
+    def check_cluster_version(self, level: int = LEARNING_LEVEL) -> None:
+        """Raise ConflictError, `nodes_too_old`, unless all members can handle the records of learning of an event level."""
+        if outdated := self._find_outdated_members(level):
             raise ConflictError(
                 f"node {', '.join(map(str, outdated))} has not confirmed that it can handle notes: learning starts when all "
                 "members run this version, and are connected",
                 code="nodes_too_old",
             )
 
-    async def complete(self, tenant: str, request: ChatRequest, usage: TokenUsage | None = None) -> str:
-        """Return the model's answer, and charge its tokens to a tenant, also if the call fails. `usage`, a new one, gets them too.
+    async def complete(
+        self, payer: Payer, request: ChatRequest, usage: TokenUsage | None = None, *, is_question: bool = False
+    ) -> str:
+        """Return the model's answer, and charge its tokens, also if the call fails. `usage`, a new one, gets them too.
 
         Raises:
-            BudgetSpentError, ConflictError: The model was not called.
+            BudgetSpentError, ConflictError, OverloadedError: The model was not called.
             ChatError: It gave no answer.
             EngramError: The model was not called, because the log takes no writes: nothing that it says could be recorded.
         """
         self.check_cluster_version()
-        await self._check_budget(tenant)
-        if tenant in self._unsaved:
-            await self._save_usage(tenant)
-        usage = usage or TokenUsage()
+        budget, usage = await self._load_budget(payer.tenant), usage or TokenUsage()
+        prompt_bytes = sum(len(message["content"].encode(errors="replace")) for message in request.messages)
+        call = Call(payer.share_id, prompt_bytes // BYTES_PER_TOKEN, self._chat.answer_tokens_max, is_question)
         try:
-            answer = await self._chat.complete(request, usage)
+            answer = await self._call_reserved(payer.tenant, budget, call, request, usage)
         except ChatError:
-            await self._charge(tenant, usage, "failed")
+            await self._try_save_usage(payer.tenant, budget)
             raise
-        await self._charge(tenant, usage, "answered")
+        await self._try_save_usage(payer.tenant, budget)
         return answer
 
     async def close(self) -> None:
         """Close the connections, and forget the usage: another leader may add to it."""
-        self._usage.clear()
-        self._unsaved.clear()
+        self._budgets.clear()
         await self._chat.close()
 
-    async def _check_budget(self, tenant: str) -> None:
-        used = (await self._load_usage(tenant)).tokens_at(self._clock.now_ms())
-        if used >= self.tokens_per_day:
-            raise BudgetSpentError(
-                f"tenant {tenant!r} has used {used} tokens today; KNOWLEDGE_TOKENS_PER_DAY is {self.tokens_per_day}: "
-                "the model is called again after midnight, UTC"
-            )
+    async def _call_reserved(
+        self, tenant: str, budget: TenantBudget, call: Call, request: ChatRequest, usage: TokenUsage
+    ) -> str:
+        await budget.reserve(call)
+        try:
+            await self._save_usage(tenant, budget)
+            if call.is_question and not (await read_state(self._store, tenant, TenantSettings)).enabled:
+                raise ConflictError("the chat model was turned off while the question waited", code="learning_off")
+            return await self._call(request, usage)
+        finally:
+            budget.settle(call, usage.total)
+            self._usage_history.add_tokens(tenant, usage.input, usage.output)
 
-    async def _load_usage(self, tenant: str) -> DailyUsage:
-        if tenant not in self._usage:
-            self._usage.setdefault(tenant, await read_state(self._store, tenant, DailyUsage))
-        return self._usage[tenant]
+    async def _call(self, request: ChatRequest, usage: TokenUsage) -> str:
+        outcome = "failed"
+        try:
+            answer = await self._chat.complete(request, usage)
+            outcome = "answered"
+            return answer
+        finally:
+            self._metrics.learning_calls_total.labels(outcome).inc()
+            self._metrics.learning_tokens_total.labels("input").inc(usage.input)
+            self._metrics.learning_tokens_total.labels("output").inc(usage.output)
 
-    async def _charge(self, tenant: str, usage: TokenUsage, outcome: str) -> None:
-        self._metrics.learning_calls_total.labels(outcome).inc()
-        self._metrics.learning_tokens_total.labels("input").inc(usage.input)
-        self._metrics.learning_tokens_total.labels("output").inc(usage.output)
-        if usage.total:
-            self._usage[tenant] = (await self._load_usage(tenant)).add(usage.total, self._clock.now_ms())
-            self._unsaved.add(tenant)
-            with suppress(EngramError):  # the answer is paid for; the next call tries again
-                await self._save_usage(tenant)
+    async def _load_budget(self, tenant: str) -> TenantBudget:
+        if tenant not in self._budgets:
+            usage = await read_state(self._store, tenant, DailyUsage)
+            self._budgets.setdefault(tenant, TenantBudget(tenant, usage, self.tokens_per_day, self._clock))
+        return self._budgets[tenant]
 
-    async def _save_usage(self, tenant: str) -> None:
-        await write_state(self._recorder, tenant, self._usage[tenant])
-        self._unsaved.discard(tenant)
+    async def _try_save_usage(self, tenant: str, budget: TenantBudget) -> None:
+        with suppress(EngramError):  # the answer is paid for; the next call tries again
+            await self._save_usage(tenant, budget)
+
+    async def _save_usage(self, tenant: str, budget: TenantBudget) -> None:
+        """Record the usage, if the log is behind."""
+        usage = budget.usage
+        if usage is not budget.saved_usage:
+            await write_state(self._recorder, tenant, usage)
+            budget.saved_usage = usage

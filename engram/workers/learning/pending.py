@@ -19,6 +19,7 @@ class PendingSession:
     session_key: int
     owner: OwnerKey
     last_message_s: float = 0.0
+    paused_until_s: float = 0.0
     ordinals: set[int] = field(default_factory=set)
 
 
@@ -39,9 +40,12 @@ class PendingMessages:
         """Return the tenants with messages, the one that has waited longest first."""
         return list(self._by_tenant)
 
-    def add(self, messages: Iterable[NewMessage], now_s: float) -> None:
-        """Queue messages that were not seen before."""
-        for tenant, session_id, session_key, user_hash, ordinal in messages:
+    def add(self, messages: Iterable[NewMessage], now_s: float, now_ms: int) -> None:
+        """Queue messages that were not seen before. `now_s` is the monotonic clock's time, and `now_ms` the wall clock's.
+
+        The delay counts from when a message was accepted, so a node that runs only briefly still reads those of earlier runs.
+        """
+        for tenant, session_id, session_key, user_hash, ordinal, accepted_at_ms in messages:
             sessions = self._by_tenant.setdefault(tenant, {})
             if session_key not in sessions:
                 owner = (tenant, session_key if user_hash is None else user_hash)
@@ -49,13 +53,14 @@ class PendingMessages:
                     tenant=tenant, session_id=session_id, session_key=session_key, owner=owner
                 )
             sessions[session_key].ordinals.add(ordinal)
-            sessions[session_key].last_message_s = now_s
+            sessions[session_key].last_message_s = now_s - max(0, now_ms - accepted_at_ms) / 1000
             self._counts[tenant] = self._counts.get(tenant, 0) + 1
 
     def due_sessions(self, tenant: str, now_s: float) -> Iterator[PendingSession]:
         """Yield a tenant's sessions that are due, oldest first."""
         for session in self._by_tenant.get(tenant, {}).values():
-            if len(session.ordinals) >= BATCH_MESSAGES_MAX or now_s - session.last_message_s >= self._delay_s:
+            is_ready = len(session.ordinals) >= BATCH_MESSAGES_MAX or now_s - session.last_message_s >= self._delay_s
+            if is_ready and now_s >= session.paused_until_s:
                 yield session
 
     def end_turn(self, tenant: str) -> None:

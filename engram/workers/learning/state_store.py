@@ -16,6 +16,7 @@ async def read_state(reads: PrimaryReads, tenant: str, kind: type[StateT]) -> St
 
 
 async def write_state(recorder: Recorder, tenant: str, state: StateRecord) -> None:
-    """Replace a tenant's record; raises like `Recorder.record`."""
+    """Replace a tenant's record, also at its quota; raises like `Recorder.record`."""
     drafts, at_ms = [build_state_draft(state)], recorder.next_timestamp_ms()
-    await recorder.record(put_records(tenant=tenant, session_id=LEARNING_SESSION_ID, drafts=drafts, at_ms=at_ms))
+    events = put_records(tenant=tenant, session_id=LEARNING_SESSION_ID, drafts=drafts, at_ms=at_ms)
+    await recorder.record(events, checks_quota=False)

@@ -11,7 +11,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from engram.errors import BudgetSpentError, EngramError, QuotaError, UnavailableError
-from engram.events import TENANT_DEFAULT, owner_hash
+from engram.events import NOTE_SOURCES_LEVEL, TENANT_DEFAULT, owner_hash
+from engram.inference.chat import BUSY_REASON_PREFIX, ChatError
 from engram.learning.model_check import POINTS_MAX, load_cases
 from engram.learning.prompt import PROMPT_VERSION
 from engram.learning.state import CheckResult, LearningStart, TenantSettings, has_opted_out
@@ -23,6 +24,7 @@ from engram.projections.state_machine.state import first_slot
 from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.learning.batch_reader import BatchReader
+from engram.workers.learning.budget import Payer, ShareSpentError, find_payer
 from engram.workers.learning.checker import ModelChecker
 from engram.workers.learning.metered_model import MeteredModel
 from engram.workers.learning.pending import OwnerKey, PendingMessages, PendingSession
@@ -39,6 +41,9 @@ TENANT_PAUSE_S: Final = 60.0
 QUOTA_PAUSE_S: Final = 600.0
 """Longer after a quota: it shows only when the notes are recorded, and so each attempt costs a call."""
 
+SHARE_PAUSE_S: Final = 600.0
+"""Before a session is tried again whose key has used its share: an agent's key can have thousands."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -52,6 +57,16 @@ class LearningLimits(NamedTuple):
     """False: the model's notes are trusted without a check."""
 
 
+class ReadOptions(NamedTuple):
+    """Which messages a client wants read, and who pays."""
+
+    payer: Payer
+    rereads: bool = False
+    """Also those that were read with another model, prompt or settings."""
+    skipped_until: int | None = None
+    """Only those that were skipped up to this log index."""
+
+
 class _Pause(NamedTuple):
     until_s: float
     reason: str
@@ -63,7 +78,8 @@ class _Request:
 
     owner: OwnerKey
     sessions: deque[SessionRow]
-    rereads: bool
+    options: ReadOptions
+    error: str | None = None
     finished: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -100,6 +116,8 @@ class LearningWorker:
         """None until the model is checked."""
         self._pauses: dict[str | None, _Pause] = {}
         """By tenant; None: all."""
+        self._share_pauses: dict[str, _Pause] = {}
+        """By tenant: the latest pause of a session whose key has used its share."""
         self._requests: list[_Request] = []
         self._busy: set[OwnerKey] = set()
         self._woken = asyncio.Event()
@@ -108,6 +126,11 @@ class LearningWorker:
         """Return why nothing of a tenant is read at the moment, or nothing of any; None: there is no such reason."""
         pause = self._pauses.get(None) or self._pauses.get(tenant)
         return None if pause is None else pause.reason
+
+    def share_error(self, tenant: str) -> str | None:
+        """Return why the new messages of one of a tenant's restricted keys wait, if any do."""
+        pause = self._share_pauses.get(tenant)
+        return pause.reason if pause is not None and pause.until_s > self._clock.monotonic_s() else None
 
     @property
     def paused_tenant_count(self) -> int:
@@ -126,20 +149,20 @@ class LearningWorker:
             return None
         return f"the model is being checked: {len(self._checker.results)} of {len(self._checker.cases)} cases"
 
-    def build_filter(self, settings: TenantSettings, *, rereads: bool) -> UnreadFilter:
-        """Return the filter for messages that are read on request. `rereads`: also those read with another model or other settings."""
-        return UnreadFilter(
-            version=("?" if self._reader is None else self._reader.version(settings)) if rereads else None
-        )
+    def build_filter(self, settings: TenantSettings, options: ReadOptions) -> UnreadFilter:
+        """Return the filter for messages that are read on request."""
+        version = "?" if self._reader is None else self._reader.version(settings)
+        return UnreadFilter(version=version if options.rereads else None, skipped_until=options.skipped_until)
 
-    async def read_now(self, sessions: Sequence[SessionRow], *, rereads: bool, wait_s: float) -> None:
+    async def read_now(self, sessions: Sequence[SessionRow], options: ReadOptions, *, wait_s: float) -> str | None:
         """Have the unread messages of one owner's sessions read, in order; return when they are, after `wait_s`, or on an `error`.
 
+        The result is a reason to stop that concerns only this payer.
         After that no further batch is begun, so a client that goes away spends no more tokens.
         """
         first = sessions[0]
         owner = (first.tenant, first.session_key if first.user_id is None else owner_hash(first.tenant, first.user_id))
-        request = _Request(owner, deque(sessions), rereads)
+        request = _Request(owner, deque(sessions), options)
         self._requests.append(request)
         self._woken.set()
         try:
@@ -148,9 +171,11 @@ class LearningWorker:
                     await request.finished.wait()
         finally:
             self._requests.remove(request)
+        return request.error
 
-    async def run(self) -> None:
-        """Read messages until cancelled."""
+    async def run(self, inherited_index: int = 0) -> None:
+        """Read messages until cancelled. `inherited_index` is the last entry of earlier leaders: if they did not learn, it starts after that."""
+        self._start = LearningStart(at_ms=self._start.at_ms, log_index=max(self._start.log_index, inherited_index))
         self.is_running = True
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -169,6 +194,7 @@ class LearningWorker:
         finally:
             self.is_running, self._reader, self.pending = False, None, PendingMessages(self.limits.delay_s)
             self._pauses.clear()
+            self._share_pauses.clear()
             self._busy.clear()
             self._outages.reset()
             for request in self._requests:
@@ -177,7 +203,7 @@ class LearningWorker:
 
     async def _prepare(self) -> None:
         """Record when learning began, unless an earlier leader has, and check the model."""
-        self.model.check_cluster_version()
+        self.model.check_cluster_version(NOTE_SOURCES_LEVEL)
         recorded = await read_state(self._store, TENANT_DEFAULT, LearningStart)
         if recorded.at_ms:
             self._start = recorded
@@ -195,7 +221,7 @@ class LearningWorker:
             return result.points <= POINTS_MAX
         if self._checker is None:
             self._checker = ModelChecker(
-                await asyncio.to_thread(load_cases), partial(self.model.complete, TENANT_DEFAULT)
+                await asyncio.to_thread(load_cases), partial(self.model.complete, Payer(TENANT_DEFAULT))
             )
         await self._checker.run(self.limits.concurrency_max, stops_at_failure=True)
         result = CheckResult(model=self.model.name, prompt_version=PROMPT_VERSION, points=self._checker.points)
@@ -214,7 +240,7 @@ class LearningWorker:
         page = await self._store.scan_new_messages(
             after_slot=self._scanned_slot, since_ms=self._start.at_ms, limit=SCAN_MESSAGES
         )
-        self.pending.add(page.messages, self._clock.monotonic_s())
+        self.pending.add(page.messages, self._clock.monotonic_s(), self._clock.now_ms())
         self._scanned_slot = page.last_slot
         if page.is_full:
             self._woken.set()
@@ -226,7 +252,7 @@ class LearningWorker:
         slots = 1 if None in self._pauses else self.limits.concurrency_max
 
         def is_ready(owner: OwnerKey, session_key: int) -> bool:
-            return owner not in self._busy and not reader.retries.is_backing_off(session_key)
+            return owner not in self._busy and not reader.failures.is_backing_off(session_key)
 
         def start(owner: OwnerKey, work: Coroutine[Any, Any, None]) -> None:
             self._busy.add(owner)
@@ -255,20 +281,35 @@ class LearningWorker:
         settings = await read_state(self._store, pending.tenant, TenantSettings)
         if session is not None and session.session_key == pending.session_key and self._may_read(session, settings):
             selection = UnreadFilter(first, max(self._start.at_ms, settings.enabled_at_ms))
-            read_until = await reader.read_next(session, selection, settings)
+            payer = find_payer(session, self._store.keyring.keys.values())
+            try:
+                read_until = await reader.read_next(session, selection, settings, payer)
+            except ShareSpentError as error:
+                pending.paused_until_s = self._clock.monotonic_s() + SHARE_PAUSE_S
+                self._share_pauses[pending.tenant] = _Pause(pending.paused_until_s, str(error))
+                return
             end = end if read_until is None else read_until
         self.pending.remove(pending.tenant, pending.session_key, range(end))
 
     async def _read_requested(self, reader: BatchReader, request: _Request) -> None:
         session = request.sessions[0]
         settings = await read_state(self._store, session.tenant, TenantSettings)
-        selection = self.build_filter(settings, rereads=request.rereads)
+        selection = self.build_filter(settings, request.options)
         current = await self._store.session(session.session_id, session.tenant)
         is_readable = (
             current is not None and current.session_key == session.session_key and self._may_read(session, settings)
         )
-        read_until = await reader.read_next(session, selection, settings) if is_readable else None
-        self.pending.remove(session.tenant, session.session_key, range(read_until or 0))
+        try:
+            read_until = (
+                await reader.read_next(session, selection, settings, request.options.payer) if is_readable else None
+            )
+        except ShareSpentError as error:
+            request.error = str(error)
+            request.sessions.clear()
+            request.finished.set()
+            return
+        if selection.skipped_until is None:
+            self.pending.remove(session.tenant, session.session_key, range(read_until or 0))
         if read_until is None or read_until >= session.next_ordinal:
             request.sessions.popleft()
         if not request.sessions:
@@ -288,7 +329,9 @@ class LearningWorker:
             self._outages.begin_pass()
             self._outages.record_outage(error if isinstance(error, UnavailableError) else UnavailableError(str(error)))
             self._outages.end_pass()
-            self._pauses[None] = _Pause(self._clock.monotonic_s() + self._outages.wait_s(), str(error))
+            is_busy = isinstance(error, ChatError) and error.kind == "busy"
+            reason = f"{BUSY_REASON_PREFIX}: {error}" if is_busy else str(error)
+            self._pauses[None] = _Pause(self._clock.monotonic_s() + self._outages.wait_s(), reason)
         else:
             for key in (tenant, None):
                 if key in self._pauses and self._pauses[key].until_s <= self._clock.monotonic_s():

@@ -102,8 +102,7 @@ export function renderCorrectButton(path, note, kindLabels) {
       button.hidden = false;
       button.focus();
     }
-    async function onsubmit(/** @type {SubmitEvent} */ event) {
-      event.preventDefault();
+    async function onsubmit() {
       // An unchanged text is not sent: the node would take it for the client's word, and trust it.
       const body = { text: text.value === note.text ? undefined : text.value, kind: kind.value };
       if (!body.text && body.kind === note.kind) return close();
@@ -141,8 +140,7 @@ export function renderPinForm(owner) {
     "form",
     {
       class: "pin may-write",
-      onsubmit: async (/** @type {SubmitEvent} */ event) => {
-        event.preventDefault();
+      onsubmit: async () => {
         try {
           await request([...owner, "core-memory"], { method: "PUT", body: { fact: fact.value } });
           reloadScreen();
@@ -216,6 +214,7 @@ export function renderForgetUserForm(user, counts) {
     formatCount(counts.sessions, "session"),
     formatCount(counts.facts, "fact"),
     counts.documents ? formatCount(counts.documents, "document") : "",
+    counts.files ? formatCount(counts.files, "file") : "",
   ];
   const status = h(
     "p",
@@ -233,8 +232,7 @@ export function renderForgetUserForm(user, counts) {
     "form",
     {
       class: "forget-all may-forget",
-      onsubmit: async (/** @type {SubmitEvent} */ event) => {
-        event.preventDefault();
+      onsubmit: async () => {
         if (confirmation.value !== user) return;
         button.disabled = true;
         try {

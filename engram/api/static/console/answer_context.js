@@ -23,6 +23,7 @@ export function recallToQuery({ query, index, now, parameters, session_id: sessi
     now,
     today: options.today,
     profile: options.profile,
+    files: options.files,
     budget: options.max_tokens,
     format: options.format,
     top: options.long_term_top_k,

@@ -52,7 +52,7 @@ export interface ChunkView {
 
 export interface CitationView {
   quote: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
   session_id: string | null;
   message_id: string | null;
@@ -124,8 +124,6 @@ export interface Context {
 }
 
 export interface ContextBody {
-  user_id?: string | null;
-  agent_id?: string | null;
   query?: string | null;
   max_tokens?: number | null;
   similarity_threshold?: number | null;
@@ -136,6 +134,10 @@ export interface ContextBody {
   format?: "anthropic" | "openai" | "text" | null;
   rerank?: boolean | null;
   profile?: boolean | null;
+  files?: "always" | "off" | "relevant" | null;
+  user_id?: string | null;
+  agent_id?: string | null;
+  other_agent_ids?: string[] | null;
   without?: ContextWithout | null;
   turns?: ContextTurns | null;
 }
@@ -302,6 +304,8 @@ export interface DocumentsQuery {
   filter?: DocumentFilter | null;
   limit?: number;
   offset?: number;
+  min_score?: number | null;
+  questions_last?: boolean | null;
   user_id?: string | null;
   agent_id?: string | null;
 }
@@ -412,6 +416,67 @@ export interface FactView {
   pinned_at: string;
 }
 
+export interface FileList {
+  files: FileView[];
+  next_cursor: string | null;
+}
+
+export interface FileStored {
+  name: string;
+  user_id: string | null;
+  agent_id: string | null;
+  format: string;
+  size_bytes: number;
+  text_bytes: number;
+  sha256: string;
+  pages: number | null;
+  pages_without_text: number;
+  created_at: string;
+  updated_at: string;
+  index: number;
+  status: "created" | "replaced" | "unchanged";
+}
+
+export interface FileText {
+  name: string;
+  user_id: string | null;
+  agent_id: string | null;
+  format: string;
+  size_bytes: number;
+  text_bytes: number;
+  sha256: string;
+  pages: number | null;
+  pages_without_text: number;
+  created_at: string;
+  updated_at: string;
+  index: number;
+  page: number | null;
+  text: string;
+}
+
+export interface FileView {
+  name: string;
+  user_id: string | null;
+  agent_id: string | null;
+  format: string;
+  size_bytes: number;
+  text_bytes: number;
+  sha256: string;
+  pages: number | null;
+  pages_without_text: number;
+  created_at: string;
+  updated_at: string;
+  index: number;
+}
+
+export interface FilesQuery {
+  query: string;
+  user_id?: string | null;
+  agent_id?: string | null;
+  top_k?: number | null;
+  explain?: boolean | null;
+}
+
 export interface Filter {
   and?: Filter[] | null;
   or?: Filter[] | null;
@@ -489,6 +554,14 @@ export interface HitExplained {
   evidence: Record<string, number>;
   lifts: Record<string, number>;
   total: number;
+  key?: KeyExplained | null;
+}
+
+export interface HitSource {
+  user_id?: string | null;
+  agent_id?: string | null;
+  session_id?: string | null;
+  message_id?: string | null;
 }
 
 export interface HitView {
@@ -499,6 +572,15 @@ export interface HitView {
   role: "assistant" | "system" | "tool" | "user";
   timestamp: string;
   index: number;
+  kind?: "facts" | "files" | "messages" | "notes" | "statements" | null;
+  source?: HitSource | null;
+  metadata?: Record<string, string | number | boolean | unknown[] | null>;
+  passage?: string | null;
+  current?: boolean;
+  valid_to?: string | null;
+  file?: string | null;
+  page?: number | null;
+  heading?: string | null;
   times?: number;
   explain?: HitExplained | null;
 }
@@ -521,6 +603,7 @@ export interface Imported {
   refused: number;
   refusals: ImportRefusal[];
   index: number | null;
+  not_taken_over?: ("learning_check" | "learning_settings" | "learning_usage")[];
 }
 
 export interface Item {
@@ -537,6 +620,12 @@ export interface Item {
   left_out_tokens?: number | null;
   message_id?: string | null;
   excerpt?: string | null;
+  file?: string | null;
+  page?: number | null;
+  heading?: string | null;
+  text?: string | null;
+  user_id?: string | null;
+  agent_id?: string | null;
 }
 
 export interface JobView {
@@ -551,6 +640,11 @@ export interface JobView {
   findings: FindingView[];
   notes: string[];
   error: string | null;
+}
+
+export interface KeyExplained {
+  note_id: string;
+  text: string;
 }
 
 export interface KeyList {
@@ -570,6 +664,7 @@ export interface KeyMadeView {
   revoked: boolean;
   last_used: string | null;
   key: string;
+  ignored_fields?: string[];
 }
 
 export interface KeyView {
@@ -612,12 +707,14 @@ export interface LearningProgress {
   estimated_calls: number;
   estimated_tokens: number;
   waiting_for: string | null;
+  until?: number | null;
 }
 
 export interface LearningSettingsChange {
   enabled?: boolean;
   instructions?: string;
   excluded_kinds?: ("diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work")[];
+  events?: boolean;
 }
 
 export interface LearningStatus {
@@ -626,15 +723,20 @@ export interface LearningStatus {
   enabled: boolean;
   instructions: string;
   excluded_kinds: ("diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work")[];
+  events?: boolean;
   tokens_today: number;
   tokens_per_day: number | null;
   pending_messages: number | null;
   waiting_for: string | null;
+  skipped_messages?: number;
+  skipped_by_reason?: Record<string, number>;
+  dropped_notes?: number;
+  dropped_by_reason?: Record<string, number>;
 }
 
 export interface LeftOut {
   id: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   index?: number | null;
@@ -823,6 +925,7 @@ export interface NoteView {
   text: string;
   kind: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
   quote: string;
+  cues?: string[];
   session_id: string;
   message_id: string;
   timestamp: string;
@@ -878,13 +981,15 @@ export interface OwnersQuery {
   repeats?: boolean | null;
   relevant_only?: boolean | null;
   rerank?: boolean | null;
+  kinds?: ("facts" | "files" | "messages" | "notes" | "statements")[] | null;
+  history?: boolean | null;
   user_id?: string | null;
   agent_id?: string | null;
   everybody?: boolean | null;
 }
 
 export interface Part {
-  name: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  name: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
   items: Item[];
 }
@@ -1014,6 +1119,8 @@ export interface SearchQuery {
   repeats?: boolean | null;
   relevant_only?: boolean | null;
   rerank?: boolean | null;
+  kinds?: ("facts" | "files" | "messages" | "notes" | "statements")[] | null;
+  history?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
 }
 
@@ -1022,6 +1129,22 @@ export interface SearchResults {
   degraded?: boolean;
   sessions_left_out?: number;
   explain?: ScopeExplained | null;
+}
+
+export interface SessionContextBody {
+  query?: string | null;
+  max_tokens?: number | null;
+  similarity_threshold?: number | null;
+  long_term_top_k?: number | null;
+  now?: string | null;
+  today?: boolean | null;
+  explain?: boolean | null;
+  format?: "anthropic" | "openai" | "text" | null;
+  rerank?: boolean | null;
+  profile?: boolean | null;
+  files?: "always" | "off" | "relevant" | null;
+  scope?: "agent" | "session" | "user" | null;
+  summaries?: boolean | null;
 }
 
 export interface SessionIfNew {
@@ -1081,7 +1204,7 @@ export interface SharedKnowledgeView {
 }
 
 export interface Shown {
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
   session_id: string;
   index: number;
@@ -1137,6 +1260,18 @@ export interface TenantList {
   next_cursor: string | null;
 }
 
+export interface TenantStoredView {
+  name: string;
+  made_at: string | null;
+  sessions: number;
+  messages: number;
+  bytes: number;
+  keys: number;
+  limits: Quotas;
+  deleted: boolean;
+  ignored_fields?: string[];
+}
+
 export interface TenantView {
   name: string;
   made_at: string | null;
@@ -1183,11 +1318,27 @@ export interface Turn {
   reasoning_details?: Record<string, unknown>[] | null;
 }
 
+export interface UsageStepView {
+  start: string;
+  writes: number;
+  recalls: number;
+  input_tokens: number;
+  output_tokens: number;
+}
+
+export interface UsageView {
+  node_id: number | null;
+  counted_since: string;
+  step_s: number;
+  steps: UsageStepView[];
+}
+
 export interface UserCounts {
   sessions: number;
   messages: number;
   facts: number;
   documents: number;
+  files?: number;
 }
 
 export interface UserFact {

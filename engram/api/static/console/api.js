@@ -105,7 +105,7 @@ export async function request(path, { parameters, method = "GET", body, signal }
     signal,
     redirect: "manual",
     headers: buildHeaders(),
-    body: body === undefined ? undefined : JSON.stringify(body),
+    body: body instanceof Blob ? body : JSON.stringify(body),
   });
   if (response.type === "opaqueredirect") {
     throw new ApiError(

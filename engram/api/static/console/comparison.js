@@ -1,6 +1,7 @@
 // Compares two contexts in one list: common items are collapsed, and the others are marked.
 
 import { h, userText } from "./dom.js";
+import { renderPlace } from "./files.js";
 import { renderTokenBreakdown } from "./knowledge_panel.js";
 import { createFieldFactory, linkWithChanges, renderCollapsibleForm } from "./router.js";
 import { formatCount, formatDate, formatDateTime, formatNumber, SECTION_LABELS } from "./format.js";
@@ -14,7 +15,7 @@ const SIGNS = { minus: "−", plus: "+", both: "" };
 
 /** @param {Item} item */
 function itemKey(item) {
-  return `${item.session_id} ${item.id}`;
+  return `${item.file ? item.index : item.session_id} ${item.id}`; // passages of other versions and owners have the same ids
 }
 
 /**
@@ -121,7 +122,12 @@ function renderDiff(items, getSide, description) {
       "li",
       { class: side },
       h("span", { class: "sign", role: "img", "aria-label": names[side] }, SIGNS[side]),
-      h("span", {}, item.role ? `${item.role}: ` : "", userText(item.excerpt, "text")),
+      h(
+        "span",
+        {},
+        item.role ? `${item.role}: ` : item.file && [renderPlace(item), ": "],
+        userText(item.excerpt, "text"),
+      ),
       h("small", { title: formatDateTime(item.timestamp) }, formatDate(item.timestamp)),
     );
   };

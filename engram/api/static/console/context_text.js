@@ -3,6 +3,7 @@
 import { buildApiUrl, request } from "./api.js";
 import { copyToClipboard, h, setChildren, userText } from "./dom.js";
 import { findItemLoader } from "./editables.js";
+import { linkToFile, renderForgetFile, renderPlace } from "./files.js";
 import { renderMemoryActions } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
@@ -12,6 +13,7 @@ import { formatCount, formatDate, formatTime } from "./format.js";
 /** @import { Context, Item } from "./answers.d.ts" */
 /** @import { Parameters } from "./api.js" */
 /** @typedef {{ section: string, item: Item, text: string }} Piece */
+/** @typedef {{ user: string | null, at: unknown }} View The user and the moment of a context. */
 /** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
 
 const PREFIX_LENGTH = 120;
@@ -28,7 +30,7 @@ export function splitContextText({ context: text, sections }) {
   let from = 0;
   for (const section of sections) {
     for (const [position, item] of section.items.entries()) {
-      const prefix = (item.excerpt ?? "").split("\n")[0].slice(0, PREFIX_LENGTH);
+      const prefix = item.file && position ? "\n- [" : (item.excerpt ?? "").split("\n")[0].slice(0, PREFIX_LENGTH);
       const at = text.indexOf(prefix, from);
       if (at < 0) return null;
       const start = Math.max(text.lastIndexOf("\n", at) + 1, from);
@@ -67,7 +69,7 @@ export function renderContextText(context, path, parameters, user) {
     setChildren(
       text,
       sections
-        ? sections.map((section) => renderSection(context, section, user))
+        ? sections.map((section) => renderSection(context, section, { user, at: parameters.as_of }))
         : [h("pre", {}, userText(displayedText))],
     );
   }
@@ -123,9 +125,9 @@ function formatModelInput({ system, messages }) {
 /**
  * @param {Context} context
  * @param {Section} section
- * @param {string | null} user
+ * @param {View} view
  */
-function renderSection(context, { name, heading, pieces }, user) {
+function renderSection(context, { name, heading, pieces }, view) {
   let previousReason = "";
   return h(
     "section",
@@ -135,7 +137,7 @@ function renderSection(context, { name, heading, pieces }, user) {
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
       const isSame = short === previousReason; // a repeated reason is shown once
       previousReason = short;
-      return renderPiece(context, piece, isSame ? "" : short, full, user);
+      return renderPiece(context, piece, isSame ? "" : short, full, view);
     }),
   );
 }
@@ -145,9 +147,9 @@ function renderSection(context, { name, heading, pieces }, user) {
  * @param {Piece} piece
  * @param {string} short
  * @param {string} full
- * @param {string | null} user
+ * @param {View} view
  */
-function renderPiece(context, { section, item, text }, short, full, user) {
+function renderPiece(context, { section, item, text }, short, full, { user, at }) {
   const load = findItemLoader(section, item, user);
   const isMessage = ["memories", "conversation", "wishes", "profile"].includes(section);
   const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
@@ -170,7 +172,9 @@ function renderPiece(context, { section, item, text }, short, full, user) {
         { class: "sub" },
         formatCount(item.tokens, "token"),
         section === "today" ? "" : [" · ", item.session_id ? h("a", { href: source }, timeText) : timeText],
+        item.file && [" · ", h("a", { href: linkToFile(item, at) }, renderPlace(item))],
       ),
+      item.file && !at && renderForgetFile(item),
       load && renderMemoryActions(item.excerpt ?? "", load, item.role !== "tool"),
     ),
   );

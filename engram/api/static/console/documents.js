@@ -2,14 +2,14 @@
 
 import { renderError } from "./actions.js";
 import { request } from "./api.js";
-import { h, setChildren, userText } from "./dom.js";
+import { h, renderCount, setChildren, userText } from "./dom.js";
 import { renderMemoryActions } from "./memory_dialog.js";
-import { formatDate, formatNumber, truncate } from "./format.js";
+import { formatDate, truncate } from "./format.js";
 
 /** @import { DocumentHitView, DocumentResults, DocumentsQuery } from "./answers.d.ts" */
 
 const PAGE_SIZE = 10;
-const EXCERPT_LENGTH = 260;
+export const EXCERPT_LENGTH = 260;
 
 /** The fields in which mem0, LangGraph and Anthropic's memory tool keep their text. */
 const TEXT_FIELDS = ["data", "text", "content", "memory"];
@@ -93,7 +93,7 @@ export async function renderUserDocuments(user, count, signal) {
   }
   await loadPage();
   return [
-    h("h2", {}, "Documents ", h("span", { class: "count" }, formatNumber(count))),
+    h("h2", {}, "Documents ", renderCount(count)),
     h("p", { class: "sub" }, "Programs read and search them. They are not part of a context."),
     list,
     footer,

@@ -169,7 +169,7 @@ export async function loadStatement(owner, id) {
  * @param {string} id
  * @returns {Promise<Editable>}
  */
-async function loadNote(owner, id) {
+export async function loadNote(owner, id) {
   const path = [...owner, "notes"];
   for await (const { notes } of /** @type {AsyncGenerator<NoteList>} */ (requestPages(path, { history: true }))) {
     const note = notes.find((candidate) => candidate.id === id);

@@ -11,6 +11,17 @@ const STOP_WORDS = new Set(
     .split(" "),
 );
 
+/**
+ * Return why a response is `degraded`.
+ *
+ * @param {import("./answers.d.ts").ScopeExplained | null | undefined} scope
+ */
+export function describeDegradation(scope) {
+  return scope?.chosen_by === "latest"
+    ? "only the latest sessions were searched"
+    : "without vectors, or without files that are still being indexed";
+}
+
 /** @param {string} text */
 function extractKeywords(text) {
   return (text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? []).filter((word) => word.length > 2 && !STOP_WORDS.has(word));
@@ -95,6 +106,16 @@ export function explainItem(context, section, item, position, count) {
           formatDate(item.timestamp)
         }.`,
       };
+    case "files": {
+      const words = quoteWords(
+        findSharedWords(getQuestion(context), `${item.file} ${item.heading ?? ""} ${item.text}`),
+      );
+      const short = words ? `shares ${words}` : "near the question";
+      return {
+        short,
+        full: `It is among the passages of files that fit the question best${words && `, and ${short} with it`}.`,
+      };
+    }
     case "conversation":
       return {
         short: isLast ? "the latest message" : "this conversation",

@@ -2,6 +2,9 @@
 
 export const DAY_MS = 86_400_000;
 
+/** The `model` of the notes of `engram demo`, and the beginning of its request ids. */
+export const SAMPLE_MARK = "engram-demo";
+
 /** @type {Record<string, string>} */
 export const SECTION_LABELS = {
   today: "date",
@@ -10,6 +13,7 @@ export const SECTION_LABELS = {
   profile: "profile",
   wishes: "standing instructions",
   summaries: "summaries",
+  files: "files",
   memories: "memories",
   conversation: "conversation",
 };
@@ -90,7 +94,8 @@ export function formatRelativeTime(time, now = Date.now()) {
   return new Intl.RelativeTimeFormat("en", { numeric: "auto" }).format(Math.trunc(seconds / size), unit);
 }
 
-const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+const FULL_MONTHS = "January February March April May June July August September October November December".split(" ");
+const MONTHS = FULL_MONTHS.map((month) => month.slice(0, 3));
 
 const WEEKDAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
@@ -125,8 +130,6 @@ export function formatDate(time, now = new Date()) {
   }`;
 }
 
-const FULL_MONTHS = "January February March April May June July August September October November December".split(" ");
-
 /**
  * Return the list heading for a time: the older it is, the longer the period.
  *
@@ -145,6 +148,11 @@ export function formatPeriod(time, now = new Date()) {
 export function formatTime(time) {
   const date = new Date(time);
   return `${`${date.getHours()}`.padStart(2, "0")}:${`${date.getMinutes()}`.padStart(2, "0")}`;
+}
+
+/** @param {string} time */
+export function formatDayAndTime(time) {
+  return `${formatDay(time)}, ${formatTime(time)}`;
 }
 
 /**

@@ -1,12 +1,12 @@
 // The standing instructions of a user: messages such as "Always answer in French", which are in every later context.
 
 import { request } from "./api.js";
-import { h, userText } from "./dom.js";
+import { h, renderCount, userText } from "./dom.js";
 import { loadMessage } from "./editables.js";
 import { renderMemoryActions } from "./memory_dialog.js";
 import { linkTo } from "./router.js";
 import { renderTitle } from "./session_cache.js";
-import { formatDate, formatNumber } from "./format.js";
+import { formatDate } from "./format.js";
 
 /** @import { Context, Item, NoteView } from "./answers.d.ts" */
 
@@ -38,7 +38,7 @@ export function renderInstructions(instructions, notes) {
   );
   if (!items.length) return [];
   return [
-    h("h2", {}, "Standing instructions ", h("span", { class: "count" }, formatNumber(items.length))),
+    h("h2", {}, "Standing instructions ", renderCount(items.length)),
     h("p", { class: "sub" }, "They are in every context of this user. To remove one, forget or correct its message."),
     h("ul", { class: "items", "aria-label": "Standing instructions" }, items.reverse().map(renderInstruction)),
   ];

@@ -8,7 +8,7 @@ import { renderCorrectIcon } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { buildKnowledgeRows } from "./statements.js";
-import { formatCount, formatDate, formatDay, formatNumber, formatTime, SECTION_LABELS } from "./format.js";
+import { formatCount, formatDate, formatDayAndTime, formatNumber, SECTION_LABELS } from "./format.js";
 
 /** @import { Context, Item, KnowledgeView, MessageView, SessionView, SummaryList } from "./answers.d.ts" */
 
@@ -44,11 +44,6 @@ export async function renderKnowledgePanel(session, message, signal) {
     renderTokenBreakdown(context),
     h("a", { class: "button", href: linkTo(["sessions", id, "context"], { at: message?.index }) }, "Read the text"),
   ];
-}
-
-/** @param {string} time */
-export function formatDayAndTime(time) {
-  return `${formatDay(time)}, ${formatTime(time)}`;
 }
 
 /**

@@ -78,8 +78,7 @@ function renderForm(memory, isCorrection, close) {
   const withReply = h("input", { type: "checkbox" });
   const status = h("p", {});
   const submit = h("button", { class: isCorrection ? "primary" : "danger" }, isCorrection ? "Save" : "Forget");
-  async function onsubmit(/** @type {SubmitEvent} */ event) {
-    event.preventDefault();
+  async function onsubmit() {
     const isUnchanged = isCorrection && input.value === original;
     if (isUnchanged && !withReply.checked) return close();
     submit.disabled = true;

@@ -1,12 +1,12 @@
 // The items that a context omitted, grouped by reason.
 
-import { h, userText } from "./dom.js";
+import { h, renderCount, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
-import { formatCount, formatDate, formatNumber } from "./format.js";
+import { formatCount, formatDate } from "./format.js";
 
-/** @import { Context } from "./answers.d.ts" */
-/** @typedef {{ id: string, session?: string, index?: number | null, text?: string | null, role?: string | null, at?: string | null, reason: string, tokens: number, left?: number }} OmittedItem */
+/** @import { CandidateExplained, Context } from "./answers.d.ts" */
+/** @typedef {Partial<Omit<CandidateExplained, "outcome" | "index" | "excerpt">> & { index?: number | null, excerpt?: string | null, outcome: string, tokens: number }} OmittedItem */
 
 /** @type {Record<string, string>} */
 const REASON_LABELS = {
@@ -30,35 +30,12 @@ export function listOmitted({ sections, explain, omitted }) {
   const includedIds = new Set(items.flatMap((item) => [item.id, `${item.session_id}\n${item.id}`])); // conversations can have the same ids
   const candidates = (explain?.candidates ?? [])
     .filter((candidate) => !["memory", "conversation", "asked"].includes(candidate.outcome))
-    .filter((candidate) => !includedIds.has(`${candidate.session_id}\n${candidate.id}`))
-    .map((
-      {
-        id,
-        session_id: session,
-        index,
-        excerpt: text,
-        role,
-        timestamp: at,
-        outcome: reason,
-        tokens,
-        tokens_left: left,
-      },
-    ) => ({
-      id,
-      session,
-      index,
-      text,
-      role,
-      at,
-      reason,
-      tokens,
-      left,
-    }));
+    .filter((candidate) => !includedIds.has(`${candidate.session_id}\n${candidate.id}`));
   const candidateIds = new Set(candidates.map((candidate) => candidate.id));
   const rest = omitted.filter((item) =>
     !candidateIds.has(item.id) && !includedIds.has(item.id) && item.reason !== "duplicate"
   );
-  return [...candidates, ...rest.map(({ excerpt: text, ...item }) => ({ ...item, text }))];
+  return [...candidates, ...rest.map(({ reason, ...item }) => ({ ...item, outcome: reason }))];
 }
 
 /** @param {Context} context */
@@ -67,11 +44,11 @@ export function renderOmitted(context) {
   if (!omitted.length) return h("p", { class: "none" }, icon("check"), "Nothing was left out.");
   /** @type {Map<string, OmittedItem[]>} */
   const itemsByReason = new Map();
-  for (const item of omitted) itemsByReason.set(item.reason, [...(itemsByReason.get(item.reason) ?? []), item]);
+  for (const item of omitted) itemsByReason.set(item.outcome, [...(itemsByReason.get(item.outcome) ?? []), item]);
   return h(
     "div",
     { class: "left-out" },
-    h("h2", {}, "Left out, and why ", h("span", { class: "count" }, formatNumber(omitted.length))),
+    h("h2", {}, "Left out, and why ", renderCount(omitted.length)),
     ...[...itemsByReason].map(([reason, items], position) =>
       renderReasonGroup(reason, items, position === 0 || reason === "budget")
     ),
@@ -84,8 +61,8 @@ export function renderOmitted(context) {
  * @param {boolean} isOpen
  */
 function renderReasonGroup(reason, items, isOpen) {
-  const remainingText = reason === "budget" && items[0].left !== undefined
-    ? `, which had ${formatCount(items[0].left, "token")} left`
+  const remainingText = reason === "budget" && items[0].tokens_left !== undefined
+    ? `, which had ${formatCount(items[0].tokens_left, "token")} left`
     : "";
   return h(
     "details",
@@ -101,9 +78,9 @@ function renderReasonGroup(reason, items, isOpen) {
 }
 
 /** @param {OmittedItem} item */
-function renderOmittedRow({ id, session, index, text, role, at, reason, tokens }) {
-  const content = [role ? `${role}: ` : "", userText(text)];
-  const details = [reason === "budget" ? formatCount(tokens, "token") : "", at ? formatDate(at) : ""].filter(Boolean);
+function renderOmittedRow({ id, session_id: session, index, excerpt, role, timestamp: at, outcome, tokens }) {
+  const content = [role ? `${role}: ` : "", userText(excerpt)];
+  const details = [outcome === "budget" ? formatCount(tokens, "token") : "", at ? formatDate(at) : ""].filter(Boolean);
   return h(
     "li",
     {},

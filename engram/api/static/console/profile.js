@@ -2,10 +2,11 @@
 
 import { renderCorrectButton, renderForgetButton } from "./actions.js";
 import { requestPages } from "./api.js";
-import { h, setChildren, userText } from "./dom.js";
+import { h, renderCount, setChildren, userText } from "./dom.js";
 import { icon } from "./icons.js";
+import { renderLossesLink } from "./learning_losses.js";
 import { renderQuoteLink } from "./statements.js";
-import { formatDate, formatNumber } from "./format.js";
+import { formatDate, SAMPLE_MARK } from "./format.js";
 
 /** @import { LearningStatus, NoteList, NoteView } from "./answers.d.ts" */
 
@@ -56,9 +57,17 @@ export function renderProfile(user, notes, learning, moment) {
   const current = said.filter((note) => !saidIds.has(note.replaced_by ?? ""));
   const title = isNow ? "Profile " : `Profile on ${formatDate(new Date(moment).toISOString())} `;
   return [
-    h("h2", {}, title, h("span", { class: "count" }, formatNumber(current.length))),
+    h("h2", {}, title, renderCount(current.length)),
     current.length ? "" : h("div", { class: "sub" }, explainEmptyProfile(isNow ? learning : null)),
+    current.some((note) => note.model === SAMPLE_MARK) &&
+    h(
+      "p",
+      { class: "sub" },
+      h("b", { class: "sample" }, "Sample data"),
+      " With learning on, a chat model writes such notes.",
+    ),
     isNow && learning?.waiting_for ? h("p", { class: "sub" }, "Learning waits: ", userText(learning.waiting_for)) : "",
+    isNow && learning ? renderLossesLink(learning) : "",
     ...Object.entries(KIND_LABELS).flatMap(([kind, label]) => {
       const group = current.filter((note) => note.kind === kind);
       return group.length ? renderGroup(label, group, (note) => renderNote(user, note, isNow)) : [];
@@ -98,7 +107,7 @@ function renderGroup(label, notes, renderRow) {
   if (notes.length > INITIAL_ROWS) {
     footer.append(h("button", { "aria-label": `More: ${label}`, onclick: showMore }, "More"));
   }
-  return [h("h3", {}, `${label} `, h("span", { class: "count" }, formatNumber(notes.length))), list, footer];
+  return [h("h3", {}, `${label} `, renderCount(notes.length)), list, footer];
 }
 
 /**

@@ -45,7 +45,6 @@ export function linkTo(path, query = {}) {
  */
 export function createSubmitHandler(route, convert = String) {
   return (/** @type {SubmitEvent} */ event) => {
-    event.preventDefault();
     const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
     location.hash = linkWithChanges(
       route,

@@ -52,7 +52,7 @@ export function renderSessionHeader(session, outline, screen) {
       "p",
       { class: "sub about" },
       user ? h("a", { class: "person", href: linkTo(["users", user]) }, renderAvatar(user), userText(user)) : "no user",
-      agent ? h("span", {}, "with ", h("span", { class: "agent" }, userText(agent))) : "",
+      agent ? h("span", {}, "with ", h("a", { href: linkTo(["agents", agent]) }, userText(agent))) : "",
       h(
         "span",
         { title: `${formatDateTime(startedAt)} to ${formatDateTime(endedAt)}` },

@@ -1,0 +1,204 @@
+"""Files of users and agents: upload, list, read and forget them. `search.py` finds their passages."""
+
+import asyncio
+from bisect import bisect_left, bisect_right
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from hashlib import sha256
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import Meta, Struct
+
+from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
+from engram.api.http.bodies import check_not_compressed, decode_json, read_body_bytes
+from engram.api.http.cursors import decode_name_cursor, encode_name_cursor
+from engram.api.http.errors import MediaTypeError
+from engram.api.http.parameters import IdParam
+from engram.api.http.responses import BYTES_TYPE, DELETED_HEADER, Reply, json_reply
+from engram.api.http.times import format_time
+from engram.api.memory.files import WrittenFile
+from engram.api.query_params import AsOfQuery, CursorParam, LimitParam
+from engram.api.request_context import QueryContext, RequestContext
+from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
+from engram.api.schemas.files import FileList, FileStored, FileText, FileView
+from engram.errors import InvalidError
+from engram.files.records import FileContent, FileOwner, StoredFile, split_pages
+from engram.limits import FILE_BYTES_MAX
+
+EXTRACTED_TYPE: Final = "application/vnd.engram.extracted-file+json"
+"""A `FileContent`, which a follower sends to the leader: an upload can be larger than a message between nodes."""
+
+UPLOAD_DEADLINE_FACTOR: Final = 12
+"""A file has so many times as long to arrive as other bodies."""
+
+SMALL_UPLOAD_BYTES: Final = 256 * 1024
+"""An upload of at most this size needs no slot, and is hashed on the event loop."""
+
+_OwnerUserParam = Annotated[IdParam, Meta(description="The files of this user. It takes either this or `agent_id`.")]
+_OwnerAgentParam = Annotated[IdParam, Meta(description="The files of this agent.")]
+
+_content_decoder = msgspec.json.Decoder(FileContent)
+
+
+class FileWriteQuery(Struct, frozen=True, kw_only=True):
+    """Whose file it is."""
+
+    user_id: _OwnerUserParam | None = None
+    agent_id: _OwnerAgentParam | None = None
+
+
+class FileReadQuery(AsOfQuery, frozen=True, kw_only=True):
+    """Whose files to read."""
+
+    user_id: _OwnerUserParam | None = None
+    agent_id: _OwnerAgentParam | None = None
+
+
+class FileListQuery(FileReadQuery, frozen=True, kw_only=True):
+    """Which files to list."""
+
+    prefix: Annotated[IdParam, Meta(description="Only files whose names begin with this.")] | None = None
+    limit: LimitParam = 50
+    cursor: CursorParam | None = None
+
+
+class FileTextQuery(FileReadQuery, frozen=True, kw_only=True):
+    """What to read of a file."""
+
+    page: Annotated[int, Meta(ge=1, le=1_000_000_000, description="Only this page, counted from 1.")] | None = None
+
+
+async def put_file(context: QueryContext[FileWriteQuery]) -> Reply:
+    """Store the text of a file, in place of the one with the same name. The response is sent when it can be found.
+
+    The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel or EPUB. Its format is told by its content
+    and its name, whatever `Content-Type` says. The limits are 50 MiB for the upload, 3 MiB for its text, and 16 MiB for
+    the text of all files of an owner. After an error, the previous version stays.
+    """
+    owner, [name], files = _parse_owner(context.query), context.path_params, context.memory.files
+    files.check_access(owner, writes=True)
+    async with read_upload(context) as (data, digest):
+        await context.wait_for_acknowledged_writes()
+        previous = await files.get(owner, name)
+        if previous is not None and previous.head.sha256 == digest:
+            written = WrittenFile(previous, "unchanged")
+        elif context.request.content_type == EXTRACTED_TYPE:
+            written = await files.put(owner, name, decode_json(data, _content_decoder))
+        else:
+            written = await files.put(owner, name, await extract_content(context, name, data, digest))
+    view = FileStored(**_view_fields(owner, written.file), status=written.status)
+    return json_reply(view, log_index=max(written.file.log_index, context.read_index))
+
+
+async def list_files(context: QueryContext[FileListQuery]) -> Reply:
+    """List the files of a user or an agent. For an unknown owner the list is empty."""
+    query, owner = context.query, _parse_owner(context.query)
+    list_key, prefix = ("files", context.memory.tenant, *owner, query.prefix), query.prefix or ""
+    after = "" if query.cursor is None else decode_name_cursor(query.cursor, list_key)
+    files = await context.memory.files.list_all(owner)
+    start = max(bisect_left(files, prefix, key=_get_name), bisect_right(files, after, key=_get_name))
+    page = [file for file in files[start : start + query.limit + 1] if file.name.startswith(prefix)]
+    next_cursor = encode_name_cursor(page[-2].name, list_key) if len(page) > query.limit else None
+    views = [FileView(**_view_fields(owner, file)) for file in page[: query.limit]]
+    return json_reply(FileList(files=views, next_cursor=next_cursor))
+
+
+async def get_file(context: QueryContext[FileTextQuery]) -> Reply:
+    """Return the text of a file, or of one of its pages. The upload itself is not kept."""
+    owner, page = _parse_owner(context.query), context.query.page
+    file, text = await context.memory.files.read(owner, context.path_params[0])
+    if page is not None:
+        pages = split_pages(text)
+        if page > len(pages):
+            raise InvalidError(
+                f"page is {page}, but {file.name!r} has {len(pages) or 'no'} pages", code="page_not_found"
+            )
+        text = pages[page - 1]
+    return json_reply(FileText(**_view_fields(owner, file), page=page, text=text))
+
+
+async def delete_file(context: QueryContext[FileWriteQuery]) -> Reply:
+    """Forget a file with all its versions. The response is sent when it is erased from disk."""
+    owner = _parse_owner(context.query)
+    await context.wait_for_acknowledged_writes()
+    receipt = await context.memory.files.forget(owner, context.path_params[0])
+    return NOTHING_DELETED if receipt is None else await reply_when_erased(context, receipt)
+
+
+@asynccontextmanager
+async def read_upload(context: RequestContext) -> AsyncIterator[tuple[bytes, str]]:
+    """Yield the body and its SHA-256. Only a few large ones are in memory at a time; the others wait unread."""
+    request, slots = context.request, context.node.fair_queue.file_slots
+    check_not_compressed(request)
+    if request.content_type.startswith("multipart/"):
+        raise MediaTypeError("the body is a multipart form; it takes the file itself, as `curl -T` sends it")
+    deadline_s = UPLOAD_DEADLINE_FACTOR * context.node.body_deadline_s
+    if request.content_length is not None and not SMALL_UPLOAD_BYTES < request.content_length <= FILE_BYTES_MAX:
+        data = await read_body_bytes(request, deadline_s, FILE_BYTES_MAX)
+        yield data, sha256(data).hexdigest()
+        return
+    if not slots.try_acquire(context.access.tenant):
+        await slots.acquire(context.access.tenant, 0)
+    try:
+        data = await read_body_bytes(request, deadline_s, FILE_BYTES_MAX)
+        yield data, (await asyncio.to_thread(sha256, data)).hexdigest()
+    finally:
+        slots.release()
+
+
+async def extract_content(context: RequestContext, name: str, data: bytes, digest: str) -> FileContent:
+    """Return what is kept of an upload; raises like `TextExtractor.extract`."""
+    extracted = await context.node.text_extractor.extract(name, data)
+    return FileContent(text=extracted.text, format=extracted.format, size_bytes=len(data), sha256=digest)
+
+
+def _parse_owner(query: FileWriteQuery | FileReadQuery) -> FileOwner:
+    if query.user_id is not None and query.agent_id is not None:
+        raise InvalidError("there is both a user_id and an agent_id; a file has one owner")
+    if query.user_id is not None:
+        return FileOwner("user", query.user_id)
+    if query.agent_id is not None:
+        return FileOwner("agent", query.agent_id)
+    raise InvalidError("user_id and agent_id are missing; it takes one of them")
+
+
+def _get_name(file: StoredFile) -> str:
+    return file.name
+
+
+def _view_fields(owner: FileOwner, file: StoredFile) -> dict[str, Any]:
+    head = {field: value for field, value in msgspec.structs.asdict(file.head).items() if field != "parts"}
+    return head | {
+        "name": file.name,
+        "user_id": owner.user_id,
+        "agent_id": owner.agent_id,
+        "created_at": format_time(file.created_at_ms),
+        "updated_at": format_time(file.at_ms),
+        "index": file.log_index,
+    }
+
+
+_UPLOAD_PROBLEMS: Final = (
+    "unreadable_file", "unsupported_format", "unsupported_media_type", "too_large", "malformed_request", "request_timeout",
+    "expectation_failed", "nodes_too_old", "user_not_found", *ADD_DATA_PROBLEMS,
+)  # fmt: skip
+
+ROUTES: Sequence[Route] = (
+    Route(
+        "PUT", "/files/{file_name}", put_file, needs="write", tag="files", request_type=BYTES_TYPE, response=FileStored,
+        problems=_UPLOAD_PROBLEMS,
+    ),
+    Route(
+        "GET", "/files", list_files, needs="read", tag="files", response=FileList,
+        problems=["invalid_cursor", "user_not_found", *READ_PROBLEMS],
+    ),
+    Route(
+        "GET", "/files/{file_name}", get_file, needs="read", tag="files", response=FileText,
+        problems=["file_not_found", "page_not_found", "user_not_found", *READ_PROBLEMS],
+    ),
+    Route(
+        "DELETE", "/files/{file_name}", delete_file, needs="forget", tag="files", response_headers=[DELETED_HEADER],
+        problems=["user_not_found", *WRITE_PROBLEMS],
+    ),
+)  # fmt: skip

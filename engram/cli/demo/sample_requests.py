@@ -1,0 +1,25 @@
+"""Sends the sample users' questions to the demo's node, so that it has traces. They are ordinary requests with a marked id."""
+
+from collections.abc import Sequence
+
+import aiohttp
+
+from engram.cli.demo.sample_log import SAMPLE_MARK, SampleSession
+
+
+async def send_sample_requests(url: str, samples: Sequence[SampleSession]) -> None:
+    """Request a context for each question of the samples, and a search for each of their searches.
+
+    Raises:
+        aiohttp.ClientError: The node did not answer one.
+    """
+    requests = [
+        (path, {"user_id": sample.user_id, "query": query})
+        for sample in samples
+        for path, queries in (("/search", sample.searches), ("/context", sample.questions))
+        for query in queries
+    ]
+    async with aiohttp.ClientSession(url, raise_for_status=True) as http:
+        for number, (path, body) in enumerate(requests, start=1):
+            async with http.post(path, json=body, headers={"X-Request-ID": f"{SAMPLE_MARK}-{number}"}) as response:
+                await response.read()

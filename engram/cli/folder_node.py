@@ -1,0 +1,64 @@
+"""The node of a data folder, for a command that sends requests: the one that runs there, or one that ends with the command."""
+
+import asyncio
+import os
+import sys
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from tempfile import TemporaryFile
+from typing import IO, Final
+
+from engram.cli.node_client import RemoteError
+from engram.errors import ConfigError
+from engram.node import address_file
+from engram.settings.config import Config
+
+LOG_TAIL_BYTES: Final = 2_000
+
+
+@asynccontextmanager
+async def open_folder_node(config: Config) -> AsyncIterator[str]:
+    """Yield the URL of the node in `config.data_dir`.
+
+    A start is always tried: only the folder's lock shows that an address is not that of a killed node, whose port another may have.
+
+    Raises:
+        ConfigError: There is no such folder, or the settings are those of a cluster's member.
+        RemoteError: No node runs there, and none starts.
+    """
+    folder = config.data_dir
+    if not await asyncio.to_thread(folder.is_dir):
+        raise ConfigError(f"--data-dir is {folder}, which is no folder; for a new memory, create it first")
+    if config.node_id is not None:
+        raise ConfigError("--data-dir is for a standalone node: name a member of the cluster with --url")
+    arguments = ["serve", "--while-stdin", "--host", "127.0.0.1", "--port", "0", f"--data-dir={folder}"]
+    with await asyncio.to_thread(TemporaryFile) as log:
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, "-P", "-m", "engram", *arguments, stdin=PIPE, stdout=PIPE, stderr=log,
+            env={**os.environ, "LOG_LEVEL": "warning"},
+            start_new_session=True,  # Ctrl-C is for the command, which then stops the node
+        )  # fmt: skip
+        assert process.stdin is not None, "it is a pipe"
+        assert process.stdout is not None, "it is a pipe"
+        try:
+            url = (await process.stdout.readline()).decode().partition(" serves ")[2].strip()
+            if not url:
+                await process.wait()
+                url = await asyncio.to_thread(_read_running_address, config, log)
+            yield url
+        finally:
+            process.stdin.close()
+            await process.wait()
+
+
+def _read_running_address(config: Config, log: IO[bytes]) -> str:
+    """Return the address of the node that has the folder, if that is why another one has ended with this log."""
+    log.seek(0)
+    log_tail = log.read()[-LOG_TAIL_BYTES:].decode(errors="replace").strip()
+    if "is locked" in log_tail:
+        try:
+            return (config.data_dir / address_file.FILE_NAME).read_text().strip()
+        except OSError:
+            raise RemoteError(f"{config.data_dir} is in use, but no node serves it yet: try again") from None
+    raise RemoteError(f"the node of {config.data_dir} did not start:\n{log_tail}")

@@ -1,0 +1,117 @@
+"""Runs a parser on one file in a new child process, so that a crash or a runaway parser cannot harm the node.
+
+The child reads the file from its standard input, and answers with a last line of JSON (`parsers.main`). A thread starts it and
+talks to it: the event loop's own subprocesses would block the loop while they start, and differ between loops.
+"""
+
+import asyncio
+import json
+import os
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from engram.errors import UnreadableFileError, UnsupportedFormatError
+from engram.file_formats.detection import FileFormat, Parser
+from engram.file_formats.plain_text import TextTooLargeError
+
+_BOOTSTRAP_CODE: Final = (
+    "import os, sys; sys.path[:] = sys.argv.pop(1).split(os.pathsep); "
+    "from engram.file_formats.parsers.main import main; main(*sys.argv[1:])"
+)
+
+_INTERPRETER_VARIABLES: Final = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PYTHONHOME", "SYSTEMROOT")
+"""All that the child gets of the environment, which has the node's keys. Some installations of Python need these to start."""
+
+_PACKAGE_PARENT: Final = Path(__file__).parents[2]
+
+
+class ParserLimits(NamedTuple):
+    """What a parser may use for one file, and how much text it may return. Only Linux enforces the limit on memory."""
+
+    time_s: float
+    memory_bytes: int
+    text_bytes: int
+
+
+async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
+    """Return the clean text of `data`, and its format. The process has ended when this returns, raises or is cancelled."""
+    request = {"size_bytes": len(data), "suffix": suffix, **limits._asdict()}
+    child = _ChildProcess()
+    running = asyncio.get_running_loop().run_in_executor(None, child.run, parser, request, data, limits)
+    try:
+        await asyncio.wait([running], timeout=limits.time_s)
+        if not running.done():
+            raise UnreadableFileError(f"the parser needed more than {limits.time_s:g} seconds, which is the limit")
+    finally:
+        child.kill()
+        await asyncio.wait([running])
+    return _parse_reply(*running.result(), limits)
+
+
+class _ChildProcess:
+    """One run of a parser, which another thread can kill at any time, also before it has started."""
+
+    def __init__(self) -> None:
+        self._process: subprocess.Popen[bytes] | None = None
+        self._is_killed = False
+
+    def run(self, parser: Parser, request: object, data: bytes, limits: ParserLimits) -> tuple[int, bytes]:
+        """Return the exit code and the output."""
+        process = self._process = subprocess.Popen(  # noqa: S603 - this interpreter, and a function of ours
+            # No bytecode files, no working directory on the path, no `site` and no warnings.
+            [sys.executable, "-B", "-P", "-S", "-Wignore", "-c", _BOOTSTRAP_CODE, _build_import_path(), parser],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env={name: os.environ[name] for name in _INTERPRETER_VARIABLES if name in os.environ},
+        )
+        assert process.stdin is not None
+        assert process.stdout is not None
+        if self._is_killed:
+            process.kill()
+        with suppress(OSError):  # the child has ended early, and its exit code tells why
+            process.stdin.write(json.dumps(request).encode() + b"\n")
+            process.stdin.write(data)
+            process.stdin.flush()
+        # The input stays open until the answer has come: its end tells the child that the node has died.
+        with process.stdout:
+            output = process.stdout.read(2 * limits.text_bytes + 65_536)  # JSON at most doubles the text
+        with suppress(OSError):
+            process.stdin.close()
+        return process.wait(), output
+
+    def kill(self) -> None:
+        self._is_killed = True
+        if self._process is not None:
+            self._process.kill()
+
+
+def _build_import_path() -> str:
+    """Return this process's import path, without the working directory unless engram itself is imported from there."""
+    folders = [folder for folder in map(Path, sys.path) if folder.is_absolute() and folder.exists()]
+    kept = [folder for folder in folders if folder.samefile(_PACKAGE_PARENT) or not folder.samefile(os.curdir)]
+    return os.pathsep.join(map(str, [*kept, _PACKAGE_PARENT]))
+
+
+def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
+    memory = f"{limits.memory_bytes // 1024**2} MiB of memory"
+    if exit_code == 1:  # a traceback from before the file was looked at
+        raise RuntimeError(f"the parser did not start: {output[-2000:].decode(errors='replace')}")
+    if exit_code != 0:  # native code aborts when it gets no memory
+        raise UnreadableFileError(
+            f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {memory}"
+        )
+    match json.loads(output.rpartition(b"\n")[2]):
+        case ["text", text, file_format]:
+            return text, file_format
+        case ["too_large", size_bytes]:
+            raise TextTooLargeError(size_bytes, limits.text_bytes)
+        case ["unsupported", message]:
+            raise UnsupportedFormatError(message)
+        case ["unreadable", message]:
+            raise UnreadableFileError(message)
+        case _:
+            raise UnreadableFileError(f"the parser needed more than {memory}, which is the limit")

@@ -1,0 +1,20 @@
+"""What runs in the child process: its `main`, and a module for each library, of which it imports only one.
+
+Each of those has `parse(data, suffix) -> ParsedFile`. The node never imports them, and they import little of it, to start fast.
+"""
+
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from engram.file_formats.detection import FileFormat
+
+PASSWORD_MESSAGE: Final = "the file has a password: save a copy without one"  # noqa: S105 - not a password
+
+
+class ParsedFile(NamedTuple):
+    """The text of a file, before it is cleaned. The parts may be read lazily."""
+
+    format: FileFormat
+    parts: Iterable[str]
+    has_pages: bool = False
+    """Whether each part is a page."""

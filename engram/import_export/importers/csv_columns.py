@@ -1,0 +1,136 @@
+"""What the columns of a chat log mean, by the names that help desks and databases give them."""
+
+import re
+import unicodedata
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from engram.import_export.importers.owners import to_snake_case
+from engram.import_export.importers.plain_messages import ROLE_BY_SPEAKER
+
+# Names are compared in lower case, without spaces and punctuation. Of several columns that fit, the first name in a list wins.
+_TEXT: Final = "content text plainbody bodytext body message msg comment utterance value"
+_SPEAKER_NAME: Final = "authorname sendername speakername fromname name author sender speaker from sentby"
+_ROLE: Final = (
+    "role authorrole senderrole speakerrole userrole authortype sendertype speakertype usertype actortype fromtype "
+    "participanttype participantrole speaker sender author from sentby actor participant who direction type"
+)
+_SESSION: Final = (
+    "sessionid conversationid threadid chatid ticketid caseid dialogid dialogueid convid conversationuuid ticketnumber "
+    "casenumber session conversation thread ticket chat"
+)
+_USER: Final = (
+    "userid enduserid requesterid contactid visitorid customerid useruuid useremail requesteremail contactemail visitoremail "
+    "customeremail user username"
+)
+_AUTHOR_ID: Final = "authorid senderid fromid authoremail senderemail"
+_TIMESTAMP: Final = (
+    "timestamp sentat createdat datetime createtime createdtime creationtime createddate datecreated createdon created "
+    "senttime sentdate datesent sent insertedat ts"
+)
+_EXCHANGES: Final = (
+    ("usermessage userinput userquery question prompt query input message user human"),
+    (
+        "assistantmessage assistantresponse botmessage botresponse botreply airesponse answer response completion reply output assistant bot ai"
+    ),
+)
+"""The two columns of a log that has a question and its answer in each row."""
+
+_PREFIXES: Final = ("message", "msg", "comment", "")
+"""In a join of tickets and their messages, `message_created_at` is meant, not `created_at`."""
+
+_USER_SPEAKERS: Final = "customer enduser client visitor contact lead requester guest caller inbound incoming in"
+_ASSISTANT_SPEAKERS: Final = (
+    "agent admin operator support supportagent staff teammate chatbot agentbot outbound outgoing out"
+)
+_ROLES: Final[Mapping[str, str]] = {
+    **ROLE_BY_SPEAKER,
+    **dict.fromkeys(_USER_SPEAKERS.split(), "user"),
+    **dict.fromkeys(_ASSISTANT_SPEAKERS.split(), "assistant"),
+}
+
+_FLAGS: Final = (
+    ("isuser fromuser isfromuser iscustomer fromcustomer inbound isinbound incoming isincoming", "user", "assistant"),
+    ("isbot frombot isassistant isai isagent fromagent isstaff outbound isoutbound outgoing", "assistant", "user"),
+)
+"""Columns that say yes or no, and the role for each."""
+
+_NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
+
+
+class RoleColumn(NamedTuple):
+    """A column that may tell who speaks."""
+
+    position: int
+    roles: Mapping[str, str]
+    """By normalized value."""
+
+
+class Columns(NamedTuple):
+    """The positions of the columns that have a meaning; None: there is no such column."""
+
+    text: int | None
+    roles: Sequence[RoleColumn]
+    """Only their values tell which one has the roles: `sender` may have names, and `type` anything."""
+    exchange: tuple[int, int] | None
+    """Question and answer."""
+    session: int | None
+    user: int | None
+    author: int | None
+    """The id of the writer, who is the user only in a user's message."""
+    message_id: int | None
+    speaker_names: Sequence[int]
+    time: Sequence[int]
+    """One column, the date and the time of day, or none."""
+
+    @property
+    def has_messages(self) -> bool:
+        """Whether these are the columns of a chat log."""
+        return self.exchange is not None or (self.text is not None and bool(self.roles))
+
+
+def normalize(name: str) -> str:
+    """Return a column's name or a speaker as it is compared: `Created at (UTC)` is `createdat`."""
+    return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
+
+
+def find_columns(header: Sequence[str]) -> Columns:
+    """Return the meaning of the columns with these names."""
+    positions = {normalize(name): position for position, name in reversed([*enumerate(header)])}
+
+    def find_all(names: str) -> list[int]:
+        keys = (prefix + name for prefix in _PREFIXES for name in names.split())
+        return [positions[key] for key in keys if key in positions]
+
+    def find(names: str) -> int | None:
+        return next(iter(find_all(names)), None)
+
+    roles = [RoleColumn(position, _ROLES) for position in find_all(_ROLE)]
+    for names, if_true, if_false in _FLAGS:
+        values = dict.fromkeys(("true", "t", "yes", "y", "1"), if_true) | dict.fromkeys(
+            ("false", "f", "no", "n", "0"), if_false
+        )
+        roles += [RoleColumn(position, values) for position in find_all(names)]
+    question, answer = map(find, _EXCHANGES)
+    return Columns(
+        text=find(_TEXT),
+        roles=roles,
+        exchange=None if question is None or answer is None else (question, answer),
+        session=find(_SESSION),
+        user=find(_USER),
+        author=find(_AUTHOR_ID),
+        message_id=find("id uuid"),
+        speaker_names=find_all(_SPEAKER_NAME),
+        time=find_all(_TIMESTAMP)[:1] or find_all("date")[:1] + find_all("time")[:1],
+    )
+
+
+def build_metadata_keys(header: Sequence[str]) -> list[str]:
+    """Return a different key for each column: its name in snake case, with its number where that is empty or taken."""
+    keys: dict[str, None] = {}
+    for number, name in enumerate(header, 1):
+        key = to_snake_case(" ".join(name.split()))
+        while not key or key in keys:
+            key = f"{key or 'column'}_{number}"
+        keys[key] = None
+    return [*keys]

@@ -1,0 +1,293 @@
+"""Chat logs as CSV. The rows become plain messages, after all have been read: only then are roles, dates and order certain."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, tzinfo
+from itertools import chain, islice
+from typing import Any, Final, NamedTuple
+
+from engram.errors import CorruptionError
+from engram.import_export.importers import plain_messages
+from engram.import_export.importers.conversation import ForeignConversation, id_or_hash, is_valid_id
+from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns, normalize
+from engram.import_export.importers.csv_rows import (
+    HEADER_LINES_MAX,
+    Header,
+    LineDecoder,
+    Row,
+    decode_first_lines,
+    iter_possible_headers,
+    read_rows,
+)
+from engram.import_export.importers.csv_times import DateOrder, TimeColumn
+from engram.import_export.importers.json_stream import Record
+from engram.import_export.importers.owners import as_json_object
+from engram.import_export.importers.spool import RecordSpool
+from engram.limits import ID_CHARACTERS_MAX
+
+SKIP: Final = "skip"
+"""In place of a role: the rows of this speaker are left out."""
+
+OTHER_SPEAKERS: Final = "*"
+
+_NULLS: Final = frozenset({"NULL", "null", "\\N"})
+_ROUNDED_NUMBER: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d\d")
+_WHOLE_FLOAT: Final = re.compile(r"\d+\.0")
+_SHOWN_CHARACTERS: Final = 200
+
+
+class CsvOptions(NamedTuple):
+    """What a file cannot tell; None: it is detected."""
+
+    encoding: str | None = None
+    date_order: DateOrder | None = None
+    time_zone: tzinfo = UTC
+    """Of the times that name none."""
+    roles: Mapping[str, str] = {}
+    """A role or `SKIP`, by speaker or `OTHER_SPEAKERS`."""
+
+
+def looks_like_chat_log(first_bytes: bytes) -> bool:
+    """Return whether a file that begins like this has the header of a chat log."""
+    return any(find_columns(each.names).has_messages for each in iter_possible_headers(decode_first_lines(first_bytes)))
+
+
+def read_chat_log(
+    chunks: Iterable[bytes], file: str, options: CsvOptions, report: Callable[[str], None]
+) -> Iterator[ForeignConversation]:
+    """Yield the conversations in a file. `report` is told how it was read.
+
+    Raises:
+        CorruptionError: It is no chat log, is damaged, or can be read in more than one way.
+    """
+    decoder = LineDecoder(chunks, options.encoding)
+    lines = iter(decoder)
+    first_lines = [*islice(lines, HEADER_LINES_MAX)]
+    header = _find_header(first_lines)
+    with RecordSpool() as spool:
+        log = _ChatLog(header, options, spool)
+        log.left_out["lines above the header"] = sum(bool(normalize(line)) for line in first_lines[: header.line - 1])
+        layout = log.load(read_rows(chain(first_lines, lines), header))
+        encoding = "; it is read as Windows-1252" if decoder.is_windows_1252 else ""
+        report(f"{file} is a chat log with {log.describe(layout)}{encoding}")
+        for records in log.iter_sessions(layout):
+            yield from plain_messages.read_records(records, file)
+    if +log.left_out or log.hint:
+        yield ForeignConversation(session_id="", left_out=+log.left_out, hint=log.hint)
+
+
+def _find_header(first_lines: Sequence[str]) -> Header:
+    candidates = [*iter_possible_headers(first_lines)]
+    for header in candidates:
+        if find_columns(header.names).has_messages:
+            return header
+    widest = max(candidates, key=lambda each: sum(map(bool, each.names)), default=None)
+    seen = f" (line {widest.line} has {', '.join(map(repr, widest.names))[:_SHOWN_CHARACTERS]})" if widest else ""
+    raise CorruptionError(
+        f"none of its first {HEADER_LINES_MAX} lines is the header of a chat log{seen}: name the columns 'role' and 'content', "
+        "or 'question' and 'answer', with commas, semicolons, tabs or pipes between them"
+    )
+
+
+class _Layout(NamedTuple):
+    """Where the rows of a file have what."""
+
+    texts: Sequence[int]
+    """The column of the text, or those of question and answer."""
+    role: RoleColumn | None
+    """None: each row has a question and its answer."""
+    user: int | None
+    name: int | None
+    metadata: Mapping[int, str]
+    """The keys of all other columns."""
+
+
+class _ChatLog:
+    """The rows of one file, kept in a spool."""
+
+    def __init__(self, header: Header, options: CsvOptions, spool: RecordSpool) -> None:
+        self.left_out: Counter[str] = Counter()
+        self.hint = ""
+        self._names = [name.strip() for name in header.names]
+        self._columns = find_columns(header.names)
+        self._time_name = " and ".join(self._names[position] for position in self._columns.time)
+        self._times = TimeColumn(self._time_name, options.date_order, options.time_zone)
+        self._zone = options.time_zone
+        self._roles = {speaker.strip().casefold(): role for speaker, role in options.roles.items()}
+        self._spool = spool
+        self._offsets: list[int] = []
+
+    def load(self, rows: Iterable[Row]) -> _Layout:
+        """Store the rows that have a message, check them, and return their layout."""
+        known_speakers = [0] * len(self._columns.roles)
+        offsets = []
+        for row in rows:
+            if [cell.strip() for cell in row.cells] == self._names:
+                self.left_out["repeated headers"] += 1
+                continue
+            offsets.append(self._spool.add(tuple(row)))
+            for number, column in enumerate(self._columns.roles):
+                known_speakers[number] += self._find_role(row, column) is not None
+        layout = _choose_layout(self._columns, known_speakers, self._names)
+        self._offsets = self._select_messages(offsets, layout)
+        self._times.check_unambiguous()
+        return layout
+
+    def describe(self, layout: _Layout) -> str:
+        """Return which columns are taken for what."""
+        uses = {
+            "text": layout.texts,
+            "role": [layout.role and layout.role.position],
+            "session": [self._columns.session],
+            "user": [self._columns.author if layout.user is None else layout.user],
+            "agent": [position for position, key in layout.metadata.items() if key in {"agent_id", "agent"}],
+            f"time ({self._zone} unless stated)": self._columns.time,
+        }
+        return ", ".join(
+            f"{use} in {' and '.join(names)}"
+            for use, positions in uses.items()
+            if (names := [repr(self._names[position]) for position in positions if position is not None])
+        )
+
+    def iter_sessions(self, layout: _Layout) -> Iterator[Iterator[Record]]:
+        """Yield the plain messages of each session, oldest first. They have to be read before the next session."""
+        sessions: defaultdict[str, list[int]] = defaultdict(list)
+        times_ms: dict[int, int | None] = {}
+        for offset in self._offsets:
+            row = self._get_row(offset)
+            sessions[self._get_id(row, self._columns.session)].append(offset)
+            times_ms[offset] = self._times.parse_ms(self._get_time(row))
+        is_reversed = plain_messages.is_newest_first(times_ms.values())
+        for session_id, offsets in sessions.items():
+            if is_reversed or plain_messages.is_newest_first(map(times_ms.get, offsets)):
+                offsets.reverse()
+            if all(times_ms[offset] is not None for offset in offsets):
+                offsets.sort(key=lambda offset: times_ms[offset] or 0)
+            yield self._assign_ids(
+                {**message, "session_id": session_id, "timestamp": times_ms[offset]}
+                for offset in offsets
+                for message in self._build_messages(self._get_row(offset), layout)
+            )
+
+    def _select_messages(self, offsets: Iterable[int], layout: _Layout) -> list[int]:
+        selected, empty_lines = [], []
+        has_written: dict[str, bool] = {}
+        for offset in offsets:
+            row = self._get_row(offset)
+            # A row with a single cell is a total or a remark, also if that is in the column of the texts.
+            is_remark = layout.role is not None and sum(bool(cell.strip()) for cell in row.cells) == 1
+            if is_remark or not any(_get_text(row, position) for position in layout.texts):
+                empty_lines.append(row.line)
+            elif (role := "user" if layout.role is None else self._require_role(row, layout.role)) == SKIP:
+                self.left_out["rows that --role skips"] += 1
+            else:
+                self._times.add(self._get_time(row), row.line)
+                selected.append(offset)
+                if user := _get_cell(row, layout.user):
+                    has_written[user] = has_written.get(user) or role == "user"
+        if silent := next((user for user in has_written if not has_written[user]), None):
+            self.hint = f"user {silent!r} has only replies; if the column of users names the writer of each row, rename it to author_id"
+        if empty_lines:
+            self.left_out[f"rows without a message, the first at line {empty_lines[0]}"] += len(empty_lines)
+        return selected
+
+    def _build_messages(self, row: Row, layout: _Layout) -> Iterator[dict[str, Any]]:
+        roles = ("user", "assistant") if layout.role is None else (self._require_role(row, layout.role),)
+        metadata = {key: value for position, key in layout.metadata.items() if (value := _get_cell(row, position))}
+        if nested := as_json_object(metadata.get("metadata")):
+            del metadata["metadata"]
+            metadata = {**nested, **metadata}
+        source_id, name = _get_cell(row, self._columns.message_id), " ".join(_get_cell(row, layout.name).split())
+        if name and not is_valid_id(name):
+            self.left_out["speakers' names that are too long, or have control characters"] += 1
+        for role, position in zip(roles, layout.texts, strict=True):
+            is_answer = layout.role is None and role == "assistant"
+            is_by_author = layout.user is None and role == "user"
+            user_id = self._get_id(row, self._columns.author if is_by_author else layout.user)
+            if user_id and not is_valid_id(user_id):
+                raise CorruptionError(
+                    f"the user {user_id[:_SHOWN_CHARACTERS]!r} in line {row.line} has control characters, or more than {ID_CHARACTERS_MAX} characters"
+                )
+            message = {
+                "id": f"{source_id}-answer" if source_id and is_answer else source_id,
+                "role": role,
+                "content": _get_text(row, position),
+                "name": "" if is_answer else name,
+                "user_id": user_id,
+                "metadata": metadata,
+            }
+            if message["content"]:
+                yield message
+
+    def _assign_ids(self, messages: Iterable[Record]) -> Iterator[Record]:
+        """Give each message of a session an id of its own that does not depend on its position: exports overlap, and grow anywhere."""
+        occurrences: Counter[str] = Counter()
+        source_ids: set[tuple[str, str]] = set()
+        for message in messages:
+            digest = id_or_hash("", *(message[key] for key in ("id", "user_id", "role", "content", "timestamp")))
+            occurrences[digest] += 1
+            if message["id"] and occurrences[digest] > 1:
+                self.left_out["messages that repeat an earlier row, with the same id"] += 1
+                continue
+            source_id = "" if (message["user_id"], message["id"]) in source_ids else message["id"]
+            if source_id:
+                source_ids.add((message["user_id"], source_id))
+            yield {**message, "id": id_or_hash(source_id, digest, occurrences[digest])}
+
+    def _find_role(self, row: Row, column: RoleColumn) -> str | None:
+        speaker = _get_cell(row, column.position)
+        return self._roles.get(speaker.casefold()) or column.roles.get(normalize(speaker))
+
+    def _require_role(self, row: Row, column: RoleColumn) -> str:
+        role = self._find_role(row, column) or self._roles.get(OTHER_SPEAKERS)
+        if role is None:
+            speaker = repr(_get_cell(row, column.position)[:_SHOWN_CHARACTERS])
+            raise CorruptionError(
+                f"{speaker} in line {row.line}, column {self._names[column.position]!r}, is not a known role: pass "
+                f"--role {speaker} with user, assistant, system, tool or {SKIP}; --role '{OTHER_SPEAKERS}' is for all other speakers"
+            )
+        return role
+
+    def _get_id(self, row: Row, position: int | None) -> str:
+        """Return the id of a user or session."""
+        value = _get_cell(row, position)
+        if _ROUNDED_NUMBER.fullmatch(value):
+            raise CorruptionError(
+                f"the id {value!r} in line {row.line} was rounded by a spreadsheet, so different ids may look the same: "
+                "import the file as it was exported"
+            )
+        return (
+            value.removesuffix(".0") if _WHOLE_FLOAT.fullmatch(value) else value
+        )  # as pandas writes integers with gaps
+
+    def _get_time(self, row: Row) -> str:
+        return " ".join(_get_cell(row, position) for position in self._columns.time).strip()
+
+    def _get_row(self, offset: int) -> Row:
+        return Row(*self._spool.get(offset))
+
+
+def _choose_layout(columns: Columns, known_speakers: Sequence[int], names: Sequence[str]) -> _Layout:
+    """Take the roles from the column with the most known speakers; if there are none, a row may have a question and its answer."""
+    role = None
+    texts: Sequence[int] = columns.exchange or ()
+    if columns.text is not None and columns.roles and (any(known_speakers) or not texts):
+        role, texts = columns.roles[known_speakers.index(max(known_speakers))], (columns.text,)
+    user = None if columns.user in texts else columns.user
+    role_position = role and role.position
+    name = next((position for position in columns.speaker_names if position != role_position), None)
+    used = {*texts, role_position, user, name, columns.session, columns.message_id, *columns.time}
+    metadata = {position: key for position, key in enumerate(build_metadata_keys(names)) if position not in used}
+    return _Layout(texts, role, user, name, metadata)
+
+
+def _get_cell(row: Row, position: int | None) -> str:
+    value = "" if position is None else row.cells[position].strip()
+    return "" if value in _NULLS else value
+
+
+def _get_text(row: Row, position: int) -> str:
+    """Return a text with its white space; empty if the cell has none. Somebody may well have written `null`."""
+    text = row.cells[position]
+    return "" if text.strip() in {"", "NULL", "\\N"} else text

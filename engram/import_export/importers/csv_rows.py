@@ -1,0 +1,185 @@
+"""The rows of a CSV file, in the encodings and with the separators that spreadsheets and databases write."""
+
+import csv
+import io
+import json
+import re
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import accumulate, chain, islice
+from typing import Any, Final, NamedTuple
+
+from engram.errors import CorruptionError
+
+HEADER_LINES_MAX: Final = 50
+"""The header is among this many first lines."""
+
+HEADER_END_MAX: Final = 64 * 1024
+"""The header ends within this many first bytes or characters."""
+
+FIELD_CHARACTERS_MAX: Final = 16 * 1024 * 1024
+"""Also the limit of a line. It is far above that of a message, so that one long message does not stop an import."""
+
+_SEPARATORS: Final = ",;\t|"
+_SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?[,;\s]*', re.IGNORECASE)
+"""Excel's way to name the separator, in the first line."""
+
+_UNDECODED_BYTES: Final = re.compile("[\udc80-\udcff]")
+_NON_ASCII_RUN: Final = re.compile(rb"[\x80-\xff]+")
+_FOREIGN_WORD_BYTES_MIN: Final = 5
+"""Western languages have few accented letters in a row. In Cyrillic, Greek or Asian encodings, whole words are not ASCII."""
+
+_ENCODING_ADVICE: Final = "save it as UTF-8, or name its encoding, as in --encoding windows-1251"
+
+
+class Header(NamedTuple):
+    """The row that names the columns."""
+
+    line: int
+    """Counted from 1, like all lines here."""
+    names: Sequence[str]
+    separator: str
+    is_padded: bool
+    """Whether a space follows each separator."""
+
+
+class Row(NamedTuple):
+    """A row with at least as many cells as the header, and the line at which it begins."""
+
+    line: int
+    cells: Sequence[str]
+
+
+class LineDecoder:
+    """Reads the lines of one file, each with a line feed at its end. Without a named encoding, it detects one."""
+
+    def __init__(self, chunks: Iterable[bytes], encoding: str | None) -> None:
+        self._chunks = iter(chunks)
+        self._named_encoding = encoding
+        self._first_lines: dict[str, int] = {}
+        """The first line that is not ASCII, by its encoding."""
+        self._foreign_balance = 0
+        """Non-ASCII bytes in runs that are too long for Windows-1252, less those in shorter runs."""
+
+    @property
+    def is_windows_1252(self) -> bool:
+        """Whether a line was not UTF-8, and was taken for Windows-1252."""
+        return "cp1252" in self._first_lines
+
+    def __iter__(self) -> Iterator[str]:
+        """Yield the lines; raises CorruptionError if one is too long, or the encoding is wrong, mixed or unknown."""
+        first = next(self._chunks, b"")
+        encoding = self._named_encoding or json.detect_encoding(first)
+        is_guessed = self._named_encoding is None and encoding == "utf-8"
+        stream = io.TextIOWrapper(
+            io.BufferedReader(_ChunkStream(chain([first], self._chunks))), encoding, "surrogateescape"
+        )
+        number = 0
+        try:
+            while line := stream.readline(FIELD_CHARACTERS_MAX + 1):
+                number += 1
+                if len(line) > FIELD_CHARACTERS_MAX:
+                    raise CorruptionError(f"line {number} has more than {FIELD_CHARACTERS_MAX} characters")
+                if is_guessed and not line.isascii():
+                    line = self._decode_either(line, number)
+                if _UNDECODED_BYTES.search(line):
+                    raise CorruptionError(f"line {number} is not in {encoding}: {_ENCODING_ADVICE}")
+                yield line.removeprefix("\ufeff")
+        except UnicodeError:
+            raise CorruptionError(f"it was cut off, or is not all in {encoding}: {_ENCODING_ADVICE}") from None
+        if self._foreign_balance > 0:
+            raise self._unknown_encoding_error(self._first_lines["cp1252"])
+
+    def _decode_either(self, line: str, number: int) -> str:
+        """Return a line that was read as UTF-8; in Windows-1252 if it is not valid."""
+        is_utf8 = _UNDECODED_BYTES.search(line) is None
+        self._first_lines.setdefault("utf-8" if is_utf8 else "cp1252", number)
+        if len(self._first_lines) > 1:
+            raise CorruptionError(
+                f"line {self._first_lines['utf-8']} is in UTF-8, and line {self._first_lines['cp1252']} is not: {_ENCODING_ADVICE}"
+            )
+        if is_utf8:
+            return line
+        data = line.encode(errors="surrogateescape")
+        for size in map(len, _NON_ASCII_RUN.findall(data)):
+            self._foreign_balance += size if size >= _FOREIGN_WORD_BYTES_MIN else -size
+        try:
+            return data.decode("cp1252")
+        except UnicodeDecodeError:
+            raise self._unknown_encoding_error(number) from None
+
+    @staticmethod
+    def _unknown_encoding_error(number: int) -> CorruptionError:
+        return CorruptionError(f"line {number} is not UTF-8, and does not look like Windows-1252: {_ENCODING_ADVICE}")
+
+
+class _ChunkStream(io.RawIOBase):
+    """Chunks of bytes as a file."""
+
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = chunks
+        self._current = io.BytesIO()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        while not (size := self._current.readinto(buffer)) and (chunk := next(self._chunks, None)) is not None:
+            self._current = io.BytesIO(chunk)
+        return size
+
+
+def decode_first_lines(first_bytes: bytes) -> list[str]:
+    """Return the lines among which the header is, well enough to find it, whatever the encoding."""
+    text = first_bytes[:HEADER_END_MAX].decode(json.detect_encoding(first_bytes), "replace")
+    return [*islice(io.StringIO(text, newline=None), HEADER_LINES_MAX)]
+
+
+def iter_possible_headers(first_lines: Sequence[str]) -> Iterator[Header]:
+    """Yield each of the first lines as a header, once for every separator that it has."""
+    first_lines = first_lines[: bisect_right([*accumulate(map(len, first_lines))], HEADER_END_MAX)]
+    named = _SEPARATOR_LINE.fullmatch(first_lines[0]) if first_lines else None
+    for index in range(bool(named), len(first_lines)):
+        for separator in named[1] if named else _SEPARATORS:
+            if separator in first_lines[index] and separator != '"':
+                with suppress(csv.Error):  # a title may have any quotes
+                    names = next(
+                        csv.reader(first_lines[index:], delimiter=separator, skipinitialspace=True, strict=True)
+                    )
+                    yield Header(index + 1, names, separator, f"{separator} " in first_lines[index])
+
+
+def read_rows(lines: Iterable[str], header: Header) -> Iterator[Row]:
+    """Yield the rows after the header, except blank ones. `lines` are all lines of the file.
+
+    Raises:
+        CorruptionError: A row has wrong quotes or too many cells, or a cell is too long.
+    """
+    csv.field_size_limit(FIELD_CHARACTERS_MAX)  # the module has one limit for the whole process
+    reader = csv.reader(
+        islice(lines, header.line - 1, None), delimiter=header.separator, skipinitialspace=header.is_padded, strict=True
+    )
+    line, width, width_max = header.line, len(header.names), 0
+    try:
+        for cells in reader:
+            if line > header.line and any(map(str.strip, cells)):
+                # Some programs end every row with a separator. If only some rows are longer, their cells have shifted.
+                width_max = width_max or max(width, len(cells))
+                if len(cells) > width_max or any(map(str.strip, cells[width:])):
+                    raise CorruptionError(
+                        f"line {line} has {len(cells)} cells, and the header has {width}: "
+                        f"put texts that contain {header.separator!r} in double quotes"
+                    )
+                yield Row(line, cells[:width] + [""] * (width - len(cells)))
+            line = header.line + reader.line_num
+    except csv.Error as error:
+        raise CorruptionError(f"the row at line {line} {_describe_csv_error(str(error))}") from None
+
+
+def _describe_csv_error(message: str) -> str:
+    if "field limit" in message:
+        return f"has a cell of more than {FIELD_CHARACTERS_MAX} characters, or a quote that is never closed"
+    if "end of data" in message:
+        return "has a quote that is never closed, or the file was cut off"
+    return 'has text after a closing quote: a quote within a quoted text is written "", not " or \\"'

@@ -1,0 +1,237 @@
+"""The inputs that all kinds of memory share: the conversation, the question, and the sessions that a context may be made of.
+
+A key's restriction is applied here. The key may read every session in `ContextInputs`, so code that reads from these needs no check of its own.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from operator import attrgetter
+from typing import Final, NamedTuple, Protocol, TypeVar
+
+from engram.errors import NotFoundError
+from engram.events import SessionRestriction
+from engram.files.records import FileOwner, list_readable_owners
+from engram.projections.primary.conversation import Conversation
+from engram.projections.primary.note_queries import NoteOwner
+from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
+from engram.projections.primary.wide_scope import WideScope
+from engram.recall.context.query import ContextQuery
+from engram.recall.context.recent_messages import find_current_task, select_recent_messages
+from engram.recall.context.request import ContextOwner, ContextRequest, Scope
+from engram.recall.text.date_parsing import infer_utc_offset_min
+from engram.session_ids import home_session_id, is_client_session, is_home_session
+
+T = TypeVar("T")
+
+LOOK_BACK_MESSAGES: Final = 4
+"""Messages read before the conversation, tool calls included: if it begins with an answer, the question is among them."""
+
+
+class ContextReads(Protocol):
+    """The part of the primary store that a context is read from."""
+
+    @property
+    def applied_index(self) -> int:
+        """Index of the last log entry that reads see."""
+
+    async def session(self, session_id: str, tenant: str) -> SessionRow | None:
+        """Return a session; None when it is unknown."""
+
+    async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
+        """Return a session with its last `limit` messages; None when it is unknown."""
+
+    async def summaries(self, session_key: int, *, limit: int, descending: bool) -> Sequence[SummaryRow]:
+        """Return summaries of a session in the order of the conversation, or from its end."""
+
+    async def owner_sessions(
+        self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None
+    ) -> list[SessionRow]:
+        """Return every session of an agent or user."""
+
+    async def scope_sessions(self, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
+        """Return the sessions within `reach`, or a WideScope if they are many."""
+
+    async def facts_by_session(self, session_keys: Collection[int]) -> Mapping[int, Sequence[FactRow]]:
+        """Return the pinned facts of each session by its key, in order of pinning."""
+
+    async def derive_from_records(
+        self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], T]
+    ) -> T:
+        """Return the result of calling `derive` with a session's records of one collection."""
+
+    async def derive_from_notes(self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], T]) -> T | None:
+        """Return the result of calling `derive` with the notes of an owner; None if there are none."""
+
+
+class ContextSources(NamedTuple):
+    """The sessions that a context may be made of."""
+
+    scope: Sequence[SessionRow]
+    """Those whose messages are searched."""
+    utc_offset_min: int
+    home: SessionRow | None
+    """The session with what is about the user, and belongs to no conversation."""
+    user_sessions: Sequence[SessionRow]
+    """Those besides the conversation whose facts apply: the home, and the user's other sessions if the request covers them."""
+    own_session_keys: Collection[int]
+    """Of the same user's sessions in the scope: their standing instructions apply here."""
+    note_owner: NoteOwner | None
+    session: SessionRow | None = None
+    """That of the conversation; None for the context of an owner."""
+    facts: Sequence[FactRow] = ()
+    """Those of `session`, which are read with its messages."""
+    recent: Sequence[MessageRow] = ()
+    task: Sequence[MessageRow] = ()
+    file_sessions: Sequence[SessionRow] = ()
+    """Those with the files of the user and of the agent."""
+
+    @property
+    def has_other_users(self) -> bool:
+        """Whether the scope may have sessions of other users; never if the context is for no user or session."""
+        own = set(self.own_session_keys)
+        is_wide = isinstance(self.scope, WideScope)
+        return bool(own) and (is_wide or any(row.user_id and row.session_key not in own for row in self.scope))
+
+
+class ContextInputs(NamedTuple):
+    """Everything that a kind of memory needs to add its part to one context."""
+
+    request: ContextRequest
+    sources: ContextSources
+    question: ContextQuery | None
+    now_ms: int
+    count_tokens: Callable[[str], int]
+
+    @property
+    def question_text(self) -> str:
+        """The search query; empty if there is none."""
+        return "" if self.question is None else self.question.text
+
+
+class SourceLoader(NamedTuple):
+    """Looks up the sessions of one context. Sessions outside `reach` are treated as nonexistent."""
+
+    reads: ContextReads
+    tenant: str
+    reach: SessionRestriction
+    short_term_count: int
+
+    async def load(self, request: ContextRequest) -> ContextSources:
+        """Return the sources of a context.
+
+        Raises:
+            NotFoundError: The session is unknown.
+        """
+        if isinstance(request.target, ContextOwner):
+            return await self._load_for_owner(request.target, request)
+        return await self._load_for_session(request.target, request)
+
+    async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
+        limit = self.short_term_count + LOOK_BACK_MESSAGES
+        conversation = await self.reads.conversation(session_id, self.tenant, limit)
+        if conversation is None or not conversation.session.is_within(self.reach):
+            raise NotFoundError("session", session_id)
+        session = conversation.session
+        recent = select_recent_messages(conversation, self.short_term_count, has_summaries=request.include_summaries)
+        scope, home = await self._read_scope(session, request.scope), await self._read_home(session.user_id)
+        user_sessions = [] if home is None else [home]
+        if request.scope == "user":
+            user_sessions = [row for row in scope if row.session_key != session.session_key]
+        return ContextSources(
+            scope=scope,
+            utc_offset_min=_utc_offset_min(conversation) if request.utc_offset_min is None else request.utc_offset_min,
+            home=home,
+            user_sessions=user_sessions,
+            own_session_keys=[
+                row.session_key
+                for row in scope
+                if row.session_key == session.session_key or (session.user_id and row.user_id == session.user_id)
+            ],
+            note_owner=NoteOwner.of_session(session),
+            session=session,
+            facts=conversation.facts,
+            recent=recent,
+            task=find_current_task(conversation, recent),
+            file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id]),
+        )
+
+    async def _load_for_owner(self, owner: ContextOwner, request: ContextRequest) -> ContextSources:
+        sessions, home = await self._read_owner_sessions(owner), await self._read_home(owner.user_id)
+        utc_offset_min = request.utc_offset_min
+        if utc_offset_min is None:
+            utc_offset_min = await read_utc_offset_min(self.reads, sessions, self.short_term_count)
+        # An agent's sessions have the facts and instructions of many users, and none of those apply.
+        own = () if owner.user_id is None else sessions
+        return ContextSources(
+            scope=request.without.narrow_scope(sessions),
+            utc_offset_min=utc_offset_min,
+            home=home,
+            user_sessions=[
+                *([] if home is None else [home]),
+                *(row for row in own if not is_home_session(row.session_id)),
+            ],
+            own_session_keys=[row.session_key for row in own],
+            note_owner=None if owner.user_id is None else NoteOwner(self.tenant, owner.user_id),
+            file_sessions=await self._read_file_sessions(
+                request, owner.user_id, [owner.agent_id, *owner.other_agent_ids]
+            ),
+        )
+
+    async def _read_file_sessions(
+        self, request: ContextRequest, user_id: str | None, agent_ids: Sequence[str | None]
+    ) -> Sequence[SessionRow]:
+        owners = () if request.files == "off" else list_readable_owners(user_id, agent_ids, self.reach)
+        return await read_file_sessions(self.reads, self.tenant, owners)
+
+    async def _read_home(self, user_id: str | None) -> SessionRow | None:
+        home = None if user_id is None else await self.reads.session(home_session_id(user_id), self.tenant)
+        return home if home is not None and home.is_within(self.reach) else None
+
+    async def _read_scope(self, session: SessionRow, scope: Scope) -> Sequence[SessionRow]:
+        """Return the sessions to search; for a session without agent or user it is the only one."""
+        if scope == "user" and session.user_id is not None:
+            return await self._read_owner_sessions(ContextOwner(user_id=session.user_id))
+        if scope != "agent" or session.agent_id is None:
+            return [session]
+        sessions = await self._read_owner_sessions(ContextOwner(agent_id=session.agent_id))
+        if not isinstance(sessions, WideScope):
+            return sessions
+        # The user's standing instructions apply, however old their sessions are.
+        own = (
+            await self._read_owner_sessions(ContextOwner(session.user_id, session.agent_id)) if session.user_id else ()
+        )
+        return sessions.including([session, *own])
+
+    async def _read_owner_sessions(self, owner: ContextOwner) -> Sequence[SessionRow]:
+        if owner.other_agent_ids:
+            owners = [
+                ContextOwner(owner.user_id, each) for each in dict.fromkeys([owner.agent_id, *owner.other_agent_ids])
+            ]
+            rows = [row for each in owners for row in await self._read_owner_sessions(each)]
+            return sorted(rows, key=attrgetter("session_key"))
+        visible = self.reach.intersect(SessionRestriction(user_id=owner.user_id, agent_id=owner.agent_id))
+        if visible is None:
+            return ()
+        if visible.user_id is None:
+            return await self.reads.scope_sessions(self.tenant, visible)
+        sessions = await self.reads.owner_sessions(self.tenant, agent_id=visible.agent_id, user_id=visible.user_id)
+        return [row for row in sessions if row.is_within(visible)]
+
+
+async def read_file_sessions(reads: ContextReads, tenant: str, owners: Iterable[FileOwner]) -> Sequence[SessionRow]:
+    """Return the sessions of those owners who have files."""
+    rows = [await reads.session(owner.session_id, tenant) for owner in owners]
+    return [row for row in rows if row is not None and row.record_count]
+
+
+async def read_utc_offset_min(reads: ContextReads, sessions: Sequence[SessionRow], message_count: int) -> int:
+    """Return how many minutes the user's clock is ahead of UTC, by the last messages of the session that changed last."""
+    conversations = (row for row in sessions if is_client_session(row.session_id))
+    latest = max(conversations, key=attrgetter("updated_index"), default=None)
+    if latest is None:
+        return 0
+    conversation = await reads.conversation(latest.session_id, latest.tenant, message_count)
+    return 0 if conversation is None else _utc_offset_min(conversation)
+
+
+def _utc_offset_min(conversation: Conversation) -> int:
+    return infer_utc_offset_min([*conversation.earlier_question, *conversation.recent])

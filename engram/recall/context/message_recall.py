@@ -1,0 +1,147 @@
+"""The two ways to recall messages: one by one, each with its exchange, or as whole turns."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple, Protocol
+
+from engram.projections.primary.rows import SessionRow, message_key
+from engram.projections.primary.wide_scope import WideScope
+from engram.recall.context.budget_fill import LINE_OVERHEAD_TOKENS
+from engram.recall.context.inputs import ContextInputs
+from engram.recall.context.memories import prepare_memories
+from engram.recall.context.memory_selection import MemorySelector
+from engram.recall.context.response_items import ContextPiece
+from engram.recall.context.turn_reranking import RERANKED_TURNS, TurnReranking
+from engram.recall.context.turns import ANSWERS_MAX, TurnOptions, TurnSelector, prepare_turns
+from engram.recall.files.selection import PassageQuery, PassageSelection
+from engram.recall.ranking.search_keys import MessageKeys
+from engram.recall.search_types import SearchHit, SearchRequest, SearchResult
+
+MEMORIES_MAX: Final = 200
+MEMORIES_MIN: Final = 10
+MEMORY_TOKENS: Final = 30
+"""Default limit of memories: one for each 30 tokens of the budget, but at least 10 and at most 200."""
+
+CANDIDATES_MIN: Final = 60
+"""Minimum number of search hits whose fit is computed: the order by fit differs from the order by score."""
+
+REPORTED_HITS_MAX: Final = 10
+"""Hits that the response lists if they are left out; with `explain` also as many unrelated ones."""
+
+
+class MessageSearcher(Protocol):
+    """The part of the searcher that a context needs."""
+
+    async def search(self, scope: Sequence[SessionRow], request: SearchRequest) -> SearchResult:
+        """Return the best matching messages of `scope`."""
+
+    async def select_passages(self, sessions: Sequence[SessionRow], query: PassageQuery) -> PassageSelection:
+        """Return the passages for a context, of the files in these sessions."""
+
+
+class PreparedHits(NamedTuple):
+    """The hits of a search, once their texts are read."""
+
+    memories: Sequence[SearchHit]
+    uninformative: Sequence[SearchHit] = ()
+
+
+class MessageRecall(NamedTuple):
+    """Recalls single messages, each with its exchange."""
+
+    inputs: ContextInputs
+
+    @property
+    def memories_max(self) -> int:
+        """How many messages are shown at most."""
+        request = self.inputs.request
+        if request.long_term_top_k is not None:
+            return request.long_term_top_k
+        return min(MEMORIES_MAX, max(MEMORIES_MIN, request.max_tokens // MEMORY_TOKENS))
+
+    async def search(self, searcher: MessageSearcher, keys: MessageKeys | None) -> SearchResult:
+        """Search the scope; without a question, or with a limit of 0 memories, only for the user's standing instructions."""
+        request, sources, question = self.inputs.request, self.inputs.sources, self.inputs.question
+        search = _build_search_request(self.inputs, keys)
+        if question is not None and self.memories_max:
+            # Messages that are left out are known by their ids, so only once they are read.
+            count = self.memories_max + len(request.without.messages)
+            selector = MemorySelector(
+                question=question,
+                session_key=None if sources.session is None else sources.session.session_key,
+                own_sessions=sources.own_session_keys,
+                has_other_users=sources.has_other_users,
+                now_ms=self.inputs.now_ms,
+                max_tokens=request.max_tokens,
+                matches_max=max(count, CANDIDATES_MIN // 2),  # some matches may not fit
+                unrelated_max=REPORTED_HITS_MAX if request.explain else 0,
+            )
+            search = search._replace(top_k=max(count, CANDIDATES_MIN) + len(sources.recent), selector=selector.select)
+        return await searcher.search(sources.scope, search)
+
+    def prepare(self, hits: Sequence[SearchHit], _listed: Sequence[ContextPiece]) -> PreparedHits:
+        """Drop the hits that say nothing, and cut long ones to a passage."""
+        inputs = self.inputs
+        return PreparedHits(
+            *prepare_memories(hits, inputs.question_text, inputs.request.max_tokens, inputs.count_tokens)
+        )
+
+
+class TurnRecall(NamedTuple):
+    """Recalls whole turns."""
+
+    inputs: ContextInputs
+    options: TurnOptions
+
+    @property
+    def memories_max(self) -> int:
+        """How many messages are shown at most: a prompt and the answers of each turn."""
+        return (1 + ANSWERS_MAX) * self.options.count_max
+
+    async def search(self, searcher: MessageSearcher, keys: MessageKeys | None) -> SearchResult:
+        """Search the scope; without a question only for the user's standing instructions."""
+        request, scope, search = (
+            self.inputs.request,
+            self.inputs.sources.scope,
+            _build_search_request(self.inputs, keys),
+        )
+        if self.inputs.question is None:
+            return await searcher.search(scope, search)
+        spare_count = len(request.without.messages) + (CANDIDATES_MIN if isinstance(scope, WideScope) else 0)
+        spare_count += max(RERANKED_TURNS - self.options.count_max, 0)
+        selector = TurnSelector(self.options, spare_count, REPORTED_HITS_MAX if request.explain else 0)
+        reranking = TurnReranking(search.query, self.options, request.without)
+        search = search._replace(top_k=CANDIDATES_MIN, selector=selector.select, rerank_hits=reranking.rerank)
+        return selector.separate_unrelated(await searcher.search(scope, search))
+
+    def prepare(self, hits: Sequence[SearchHit], listed: Sequence[ContextPiece]) -> PreparedHits:
+        """Cut the turns to about what the `listed` pieces of other sections leave of the budget."""
+        inputs, budget = self.inputs, self.inputs.request.max_tokens
+        max_tokens = max(budget - sum(piece.tokens + LINE_OVERHEAD_TOKENS for piece in listed), budget // 3)
+        return PreparedHits(
+            prepare_turns(hits, inputs.question_text, self.options.count_max, max_tokens, inputs.count_tokens)
+        )
+
+
+Recall = MessageRecall | TurnRecall
+
+
+def choose_recall(inputs: ContextInputs) -> Recall:
+    """Return the way to recall messages that the request asks for."""
+    options = inputs.request.turns
+    return MessageRecall(inputs) if options is None else TurnRecall(inputs, options)
+
+
+def _build_search_request(inputs: ContextInputs, keys: MessageKeys | None) -> SearchRequest:
+    """Return a search for standing instructions alone."""
+    request, sources = inputs.request, inputs.sources
+    return SearchRequest(
+        inputs.question_text,
+        top_k=0,
+        now_ms=request.now_ms,
+        utc_offset_min=sources.utc_offset_min,
+        explain=request.explain,
+        preloaded_messages={message_key(message): message for message in (*sources.task, *sources.recent)},
+        instruction_sessions=sources.own_session_keys,
+        rerank=request.rerank,
+        keys=keys,
+    )

@@ -1,0 +1,54 @@
+"""What a caller asks a context for."""
+
+from typing import Literal, NamedTuple
+
+from engram.recall.context.exclusions import NO_EXCLUSIONS, Exclusions
+from engram.recall.context.response import ContextFormat
+from engram.recall.context.turns import TurnOptions
+
+Scope = Literal["session", "agent", "user"]
+FilesMode = Literal["relevant", "always", "off"]
+
+
+class ContextOwner(NamedTuple):
+    """The user or agent whose sessions a context is made from, when it is not for one session; one of the two is given."""
+
+    user_id: str | None = None
+    agent_id: str | None = None
+    other_agent_ids: tuple[str, ...] = ()
+    """Further agents whose sessions with the user count; only with both of the above."""
+
+
+class ContextRequest(NamedTuple):
+    """A request for a context."""
+
+    target: str | ContextOwner
+    """A session id, or the owner of the sessions."""
+    max_tokens: int
+    """Counted with cl100k_base."""
+    query: str | None = None
+    """The search query; None: the user's last message."""
+    now_ms: int | None = None
+    utc_offset_min: int | None = None
+    """The user's UTC offset in minutes, for dates; None: taken from the session's messages."""
+    similarity_threshold: float | None = None
+    long_term_top_k: int | None = None
+    """Maximum number of memories; None: as many as are relevant and fit into the budget."""
+    scope: Scope = "session"
+    format: ContextFormat = "text"
+    explain: bool = False
+    rerank: bool = True
+    include_date: bool = False
+    """Whether the context includes the date of `now_ms`."""
+    include_profile: bool = True
+    """Whether it includes what a model has noted about the user."""
+    include_summaries: bool = True
+    """Whether summaries stand for the older part of the session. Without them, the latest messages are shown even if summarized."""
+    files: FilesMode = "relevant"
+    """When it includes passages of the user's and the agent's files."""
+    with_texts: bool = False
+    """Whether each item has its whole text as its excerpt."""
+    without: Exclusions = NO_EXCLUSIONS
+    """What the caller has already. Only for the context of an owner, which has no conversation."""
+    turns: TurnOptions | None = None
+    """Asks for memories as whole turns. Only for the context of an owner."""

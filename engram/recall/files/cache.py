@@ -1,0 +1,156 @@
+"""Keeps the indexes of files up to date, in memory only. Only the event loop may use it."""
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from concurrent.futures import CancelledError, ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from typing import Final, NamedTuple
+from weakref import WeakValueDictionary
+
+from engram.inference.tokens import TokenCounter
+from engram.projections.as_of.reads import PastReads
+from engram.projections.primary.queries import NO_LIMIT
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import RecordChanges, SessionRow
+from engram.recall.files.index import FileIndex, IndexTools, apply_changes, remove_files
+from engram.recall.files.selection import FileScope
+from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
+from engram.util.lru import LRU
+
+CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
+"""Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""
+
+CONTEXT_WAIT_S: Final = 2.0
+"""How long a context waits for an index: enough to build that of 1 000 pages."""
+
+SEARCH_WAIT_S: Final = 20.0
+"""The same for a search, an upload and a read of the past: enough for all that an owner may have."""
+
+BUILDER_THREADS: Final = 2
+"""So that a small file does not wait for another owner's large one. More would only take the interpreter from requests."""
+
+
+class _Update(NamedTuple):
+    """An index that a thread is building."""
+
+    result: asyncio.Future[FileIndex]
+    applied_index: int
+
+
+class FileIndexCache:
+    """The indexes of the owners whose files were written or searched lately."""
+
+    def __init__(
+        self, reads: PrimaryReads, embedder: LazyBuiltinEmbedder, tokens: TokenCounter | None, cache_bytes_max: int
+    ) -> None:
+        """`tokens`: the counter of contexts, which then knows the passages already. None: one of its own."""
+        self._tokens = tokens
+        self._reads = reads
+        self._embedder = embedder
+        self._indexes: LRU[int, FileIndex] = LRU(max(cache_bytes_max, CACHE_BYTES_MIN))
+        """By session key, like the next two."""
+        self._updates: dict[int, _Update] = {}
+        self._locks: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
+        """Held while changes are read."""
+        self._threads = ThreadPoolExecutor(BUILDER_THREADS, thread_name_prefix="engram-files")
+        self._is_closed = False
+
+    def close(self) -> None:
+        """End the threads after their current step. Does not block the loop."""
+        self._is_closed = True
+        self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def clear(self) -> None:
+        """Drop all indexes."""
+        self._indexes.clear()
+        self._updates.clear()
+
+    async def forget(self, session_keys: Iterable[int]) -> None:
+        """Return when no cached index has a file of these sessions that was deleted or replaced by now."""
+        for key in set(session_keys):
+            async with self._locks.setdefault(key, asyncio.Lock()):
+                self._updates.pop(key, None)
+                index = self._indexes.get(key)
+                if index is None:
+                    continue
+                changes = await self._read_changes(key, index)
+                if stale := index.slots.keys() & {*changes.deleted_names, *(row.name for row in changes.added)}:
+                    index = await asyncio.to_thread(remove_files, index, stale)
+                    if index.slots and self._indexes.get(key) is not None:
+                        self._indexes.put(key, index, index.size_bytes)
+                    else:
+                        self._indexes.drop(key)
+
+    async def load(self, sessions: Sequence[SessionRow], wait_s: float, past: PastReads | None = None) -> FileScope:
+        """Return the files of these sessions, at least as recent as their rows, or as of `past`.
+
+        An index that is not ready within `wait_s` is left out. Its building goes on, unless it is of the past.
+        """
+        indexes = {session.session_key: self._get_if_current(session, past) for session in sessions}
+        if None in indexes.values():
+            with suppress(TimeoutError):
+                async with asyncio.timeout(wait_s):
+                    for session in sessions:
+                        indexes[session.session_key] = await self._load_index(session, past)
+        ready = [(session, index) for session in sessions if (index := indexes[session.session_key]) is not None]
+        degraded = len(ready) < len(sessions) or any(index.unreadable for _, index in ready)
+        return FileScope([(session, block) for session, index in ready for block in index.blocks], degraded)
+
+    def _get_if_current(self, session: SessionRow, past: PastReads | None) -> FileIndex | None:
+        index = self._indexes.get(session.session_key)
+        if index is None or index.applied_index < session.updated_index:
+            return None
+        return index if past is None or index.applied_index <= past.horizon else None
+
+    async def _load_index(self, session: SessionRow, past: PastReads | None) -> FileIndex:
+        index = self._get_if_current(session, None)
+        while index is None:
+            update = await self._start_update(session)
+            built = await asyncio.shield(update.result)
+            index = built if update.applied_index >= session.updated_index else None
+        if past is None or index.applied_index <= past.horizon:
+            return index
+        rows = await past.record_rows(session.session_key, limit=NO_LIMIT)
+        changes = RecordChanges(
+            [row for row in rows if index.slots.get(row.name) != row.slot],
+            index.slots.keys() - {row.name for row in rows},
+        )
+        return await self._build(index, changes, await self._load_tools())
+
+    async def _start_update(self, session: SessionRow) -> _Update:
+        """Return the update of a session's index that is running, or a new one."""
+        key = session.session_key
+        async with self._locks.setdefault(key, asyncio.Lock()):
+            if key not in self._updates:
+                tools = await self._load_tools()
+                index = self._indexes.get(key) or FileIndex()
+                changes = await self._read_changes(key, index)
+                changed_indexes = (row.log_index for row in changes.added[-1:])
+                index = index._replace(applied_index=max(index.applied_index, session.updated_index, *changed_indexes))
+                update = self._updates[key] = _Update(self._build(index, changes, tools), index.applied_index)
+                update.result.add_done_callback(partial(self._finish_update, session))
+            return self._updates[key]
+
+    def _finish_update(self, session: SessionRow, result: asyncio.Future[FileIndex]) -> None:
+        update = self._updates.get(session.session_key)
+        if update is None or update.result is not result:  # it may have what was deleted meanwhile
+            return
+        del self._updates[session.session_key]
+        if not result.cancelled() and result.exception() is None:
+            self._indexes.put(session.session_key, result.result(), result.result().size_bytes, owner=session.tenant)
+
+    async def _read_changes(self, session_key: int, index: FileIndex) -> RecordChanges:
+        last_slot = max(index.slots.values(), default=0)
+        return await self._reads.record_changes(session_key, after=last_slot, previous_names=index.slots.keys())
+
+    async def _load_tools(self) -> IndexTools:
+        self._tokens = self._tokens or await asyncio.to_thread(TokenCounter)
+        return IndexTools(await self._embedder.load(), self._tokens, self._check_running)
+
+    def _build(self, index: FileIndex, changes: RecordChanges, tools: IndexTools) -> asyncio.Future[FileIndex]:
+        return asyncio.get_running_loop().run_in_executor(self._threads, apply_changes, index, changes, tools)
+
+    def _check_running(self) -> None:
+        if self._is_closed:
+            raise CancelledError

@@ -1,0 +1,194 @@
+"""Chooses the passages of files for a context. Pure.
+
+Passages are ranked by words and meaning, with the statistics of the files alone. A ranking always has a first place, so a passage must
+also *fit* the question: by its cosine and that of its whole file, and by the share and the rarity of the question's words that it has.
+"""
+
+import re
+from collections.abc import Sequence
+from itertools import accumulate, chain
+from typing import Final, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from engram.inference.embedder import LocalEmbedder
+from engram.projections.primary.rows import SessionRow
+from engram.recall.files.index import PassageBlock
+from engram.recall.index.builtin_vectors import embed_query
+from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
+from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
+from engram.recall.ranking.rank import (
+    IDENTIFIER_MARGIN,
+    compute_dense_similarities,
+    parse_query,
+    standardize_scores,
+    top_k_positions,
+)
+from engram.recall.ranking.scope_rows import build_scope_frame
+from engram.recall.search_types import Passage, SessionLines
+from engram.recall.text.word_rarity import informativeness
+
+CANDIDATES: Final = 40
+
+COVERAGE_WEIGHT: Final = 0.5
+RARITY_WEIGHT: Final = 0.04
+RARITY_MAX: Final = 20.0
+SUBJECT_WEIGHT: Final = 0.5
+SUBJECT_PRIOR_PASSAGES: Final = 5
+"""The mean cosine of a file counts as if it had so many unrelated passages more: that of a short file is mostly chance."""
+CHANCE_WEIGHT: Final = 0.1
+CHANCE_PASSAGES_MIN: Final = 30
+"""Among more passages more fit by chance. Each file gets the same share of that, so large ones do not silence a small one."""
+
+LEADING: Final = 3
+LEADING_FIT_MIN: Final = 0.2
+"""One of the first `LEADING` passages must fit so well, or the question is not about the files. ..."""
+FIT_MIN: Final = 0.05
+"""... Then this is enough for the others."""
+
+Floats = npt.NDArray[np.floating]
+Numbers = npt.NDArray[np.integer]
+
+
+class FileScope(NamedTuple):
+    """The passages of some owners' files, each block with its owner's session."""
+
+    blocks: Sequence[tuple[SessionRow, PassageBlock]] = ()
+    degraded: bool = False
+    """Whether files are missing: their index was not ready, or their text of that time is not kept any more."""
+
+    @property
+    def lines(self) -> list[SessionLines]:
+        """The passages as a search takes them."""
+        return [SessionLines(row._replace(session_id=""), block.passages, block.rows) for row, block in self.blocks]
+
+    def count_passages(self, without_file: str | None = None) -> int:
+        """Return the number of passages, except for those of one file."""
+        blocks = [block for _, block in self.blocks]
+        return sum([len(block.passages) - len(block.file_spans.get(without_file or "", ())) for block in blocks])
+
+
+class PassageQuery(NamedTuple):
+    """What a context asks of files."""
+
+    text: str
+    now_ms: int
+    max_tokens: int
+    is_filtered: bool = True
+    """False: the best passages are chosen even if they do not fit the question."""
+
+
+class ChosenPassage(NamedTuple):
+    """A passage, its owner's session, and its position among all passages of the scope."""
+
+    position: int
+    session: SessionRow
+    passage: Passage
+
+
+class PassageSelection(NamedTuple):
+    """The passages for a context, the most important first."""
+
+    passages: Sequence[ChosenPassage] = ()
+    names_file: bool = False
+    """Whether the question names a file."""
+    degraded: bool = False
+
+
+class _Scores(NamedTuple):
+    """Of each passage of a scope."""
+
+    ranks: Floats
+    fits: Floats
+
+
+def select_passages(scope: FileScope, query: PassageQuery, embedder: LocalEmbedder) -> PassageSelection:
+    """Return the passages that fit a question, after those of the files that it names."""
+    if not scope.blocks:
+        return PassageSelection(degraded=scope.degraded)
+    blocks = [block for _, block in scope.blocks]
+    starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
+    named, rest = _find_named_files(blocks, starts, query.text)
+    scores = _score_passages(blocks, rest, query.now_ms, embedder)
+    best = top_k_positions(scores.ranks, CANDIDATES)
+    if query.is_filtered:
+        best = best[scores.fits[best] >= FIT_MIN] if scores.fits[best[:LEADING]].max() >= LEADING_FIT_MIN else best[:0]
+    chosen: dict[int, ChosenPassage] = {}
+    for positions, tokens_max in ((_order_named(named, scores), query.max_tokens), (best, np.inf)):
+        numbers, tokens = np.searchsorted(starts, positions, "right") - 1, 0
+        for position, number in zip(positions.tolist(), numbers.tolist(), strict=True):
+            session, block = scope.blocks[number]
+            passage = block.passages[position - starts[number]]
+            chosen.setdefault(position, ChosenPassage(position, session, passage))
+            if (tokens := tokens + passage.tokens) > tokens_max:
+                break
+    return PassageSelection(list(chosen.values()), bool(named), scope.degraded)
+
+
+def _score_passages(blocks: Sequence[PassageBlock], question: str, now_ms: int, embedder: LocalEmbedder) -> _Scores:
+    indexes = [block.rows for block in blocks]
+    query, frame = parse_query(question, now_ms), build_scope_frame(indexes)
+    size = len(frame.lengths)
+    slots = {term: slot for slot, term in enumerate(dict.fromkeys(query.terms.values()))}
+    postings, exact = find_terms_and_identifiers(indexes, [*slots, *query.forms], query.identifiers)
+    if query.forms:
+        postings = merge_word_forms(postings, [*slots.values(), *(slots[term] for term in query.forms.values())])
+    term_idf = idf(size, np.bincount(postings.slots, minlength=len(slots)))
+    word_idf = {word: float(term_idf[slots[term]]) for word, term in query.terms.items()}
+    cosines = compute_dense_similarities(indexes, embed_query(embedder, question, word_idf), size).cosines
+    file_sizes = np.concatenate([block.file_sizes for block in blocks])
+    ranks = standardize_scores(row_bm25(postings, frame, term_idf, 1.0)) + standardize_scores(cosines)
+    # Before the question, each file is as likely to be needed as any other, whatever its size.
+    ranks -= np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
+    ranks += compute_identifier_lift(exact, ranks, question, IDENTIFIER_MARGIN)
+    weights = np.zeros(len(slots))
+    for word, term in query.terms.items():
+        weights[slots[term]] = 1.0 + informativeness(word)
+    shared = np.bincount(postings.rows, weights[postings.slots], minlength=size)
+    words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
+    return _Scores(ranks, cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes))
+
+
+def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:
+    """Return what each file adds to the fit of its passages: for being about the question's subject, less for its chances."""
+    subjects = np.add.reduceat(cosines, file_sizes.cumsum() - file_sizes) / (file_sizes + SUBJECT_PRIOR_PASSAGES)
+    chances = np.log(np.maximum(file_sizes * len(file_sizes), CHANCE_PASSAGES_MIN))
+    fits: Floats = SUBJECT_WEIGHT * subjects - CHANCE_WEIGHT * chances
+    return fits
+
+
+def _find_named_files(blocks: Sequence[PassageBlock], starts: Sequence[int], question: str) -> tuple[list[range], str]:
+    """Return the positions of the passages of each file that a question names, and the question without the names.
+
+    A name counts with or without its folders.
+    """
+    folded = question.lower()
+    mentions: dict[str, list[range]] = {}
+    for block, start in zip(blocks, starts, strict=False):
+        for (name, span), base_name in zip(block.file_spans.items(), block.base_names, strict=True):
+            if base_name in folded and not _is_plain_word(name.rpartition("/")[2]):
+                mentions.setdefault(base_name, []).append(range(start + span.start, start + span.stop))
+            if "/" in name and base_name in folded and name.lower() in folded:
+                mentions.setdefault(name.lower(), []).append(range(start + span.start, start + span.stop))
+    named: list[range] = []
+    for mention in sorted(mentions, key=len, reverse=True):  # "2025/lease.pdf" is no mention of "lease.pdf"
+        question, count = re.subn(
+            rf"(?<![A-Za-z0-9_.-]){re.escape(mention)}(?![A-Za-z0-9_]|[.-]\w)", " ", question, flags=re.IGNORECASE
+        )
+        named += mentions[mention] if count else ()
+    return named, question
+
+
+def _is_plain_word(name: str) -> bool:
+    """Return whether a name is like "notes", "Notes" or "2025", which a question has by chance; "README" is not."""
+    return not any(map(str.isalpha, name)) or (name.isalpha() and not (len(name) > 1 and name.isupper()))
+
+
+def _order_named(named: Sequence[range], scores: _Scores) -> Numbers:
+    """Return the passages of named files: those that fit the rest of the question, then all from their beginnings, in turns."""
+    positions = np.fromiter(chain(*named), np.intp)
+    numbers = np.fromiter(chain(*(range(len(span)) for span in named)), np.intp)
+    best = positions[top_k_positions(scores.ranks[positions], CANDIDATES)]
+    is_question = len(best) and scores.fits[best[:LEADING]].max() >= FIT_MIN
+    return np.concatenate([best if is_question else best[:0], positions[numbers.argsort(kind="stable")]])

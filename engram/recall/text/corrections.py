@@ -1,0 +1,50 @@
+"""Tells a complete statement from a message that may correct the one before it.
+
+A missed correction leaves a wrong memory, while a needless neighbour only costs tokens. So a text counts as complete only on evidence:
+one in a language or a form that is not known here may always be a correction. Any sentence without a marker is not evidence enough:
+people correct a fact by stating it anew in other words.
+"""
+
+from typing import Final
+
+from engram.recall.text.first_person import has_first_person
+from engram.recall.text.small_talk import CHARACTERS_MAX, has_back_reference
+from engram.recall.text.terms import hash_terms, split_words, strip_contractions
+
+WORDS_MIN: Final = 3
+
+_MARKERS_BY_LANGUAGE: Final = (
+    (
+        "no not nope never neither but actually really instead rather mean meant said told wrote typed thought sorry apologies apologize bad "
+        "oops wait wrong mistake mistaken error typo misspoke mistyped misremembered lied forgot mixed confused correct correction "
+        "corrected checked update now anymore longer since just already changed switched moved quit stopped left cancelled canceled"
+    ),
+    "nein nicht kein keine keinen sondern doch eigentlich meinte falsch fehler vertan geirrt vertippt verwechselt korrektur jetzt inzwischen",
+    "non pas plus plutôt fait voulais trompé trompée erreur pardon désolé désolée maintenant",
+    "sino realidad quise quería equivoqué confundí error perdón corrección ahora ya",
+    "não verdade quis queria enganei errei erro desculpa desculpe correção agora já",
+    "anzi invece realtà volevo intendevo sbagliato errore scusa scusi correzione ora adesso più",
+    "nee niet geen eigenlijk bedoel bedoelde vergist vergiste fout correctie nu inmiddels",
+    "nej inte ingen egentligen menar menade fel förlåt rättelse numera",
+    "нет не ошибся ошиблась перепутал перепутала виду извини извините точнее теперь уже",
+    "nie właściwie myśli pomyliłem pomyliłam błąd przepraszam raczej teraz już",
+)
+_MARKERS: Final = frozenset(word for words in _MARKERS_BY_LANGUAGE for word in words.split())
+"""Words that deny, take back, or report a change."""
+
+
+def is_separate_statement(text: str, earlier: str) -> bool:
+    """Return whether `text` is a complete statement that neither refers to the `earlier` message nor has one of its words."""
+    if len(text) > CHARACTERS_MAX:
+        return False
+    words, earlier_words = split_words(text), split_words(earlier[: 10 * CHARACTERS_MAX])
+    if (
+        len(words) < WORDS_MIN
+        or has_back_reference(text)
+        or any(word in _MARKERS or word.endswith("n't") for word in words)
+    ):
+        return False
+    # An app that writes in the third person begins each fact alike: "Ann drives a Skoda."
+    has_same_subject = bool(earlier_words) and strip_contractions(earlier_words[0]) == strip_contractions(words[0])
+    has_subject = has_same_subject or has_first_person(words[:1])
+    return has_subject and set(hash_terms(words[1:])).isdisjoint(hash_terms(earlier_words))
