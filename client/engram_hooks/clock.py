@@ -15,5 +15,6 @@ def unix_ns() -> int:
 
 def local_timestamp() -> str:
     """Return the time in RFC 3339, with this machine's offset: it decides what "yesterday" means."""
-    text = time.strftime("%Y-%m-%dT%H:%M:%S%z")
-    return f"{text[:-2]}:{text[-2:]}"
+    now = time.localtime()  # `%z` is the zone's name in some C libraries of Windows
+    hours, minutes = divmod(abs(now.tm_gmtoff) // 60, 60)
+    return f"{time.strftime('%Y-%m-%dT%H:%M:%S', now)}{'-' if now.tm_gmtoff < 0 else '+'}{hours:02}:{minutes:02}"

@@ -1,4 +1,4 @@
-"""The command `engram-hooks`: install, status, import and uninstall."""
+"""The command `engram-hooks`: install, status, import, join, stop and uninstall."""
 
 import argparse
 import difflib
@@ -12,12 +12,18 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from engram_hooks.failures import end_outage
 from engram_hooks.files import ERROR_FILE, HookError, ensure_folder
-from engram_hooks.hook import EVENTS, is_turned_off
+from engram_hooks.hook import EVENTS
+from engram_hooks.hook_command import PROGRAM
+from engram_hooks.ids import to_id
 from engram_hooks.importer import Importer
-from engram_hooks.installer import HOSTS, PROGRAM, Settings
-from engram_hooks.node import SERVER_MISSING, get_configured_urls, is_server_installed, wait_for_node
-from engram_hooks.scope import find_repository, get_user
+from engram_hooks.installer import HOSTS, Settings
+from engram_hooks.local_node import find_obstacle, stop_node
+from engram_hooks.names import link, list_names, unlink
+from engram_hooks.node import get_configured_urls, wait_for_node
+from engram_hooks.overview import list_sessions
+from engram_hooks.scope import find_repository, get_user, is_turned_off, normalize_remote
 from engram_hooks.spool import list_spooled, send_spooled
 
 MCP_NAME: Final = "engram-repository"
@@ -58,6 +64,16 @@ def _build_parser() -> argparse.ArgumentParser:
         command.set_defaults(run=run)
         if name.endswith("install"):
             command.add_argument("--dry-run", action="store_true", help="print the changes, and make none")
+    text = "let two names of a repository share their memory"
+    command = commands.add_parser("join", help=text, description=text)
+    command.add_argument(
+        "name", metavar="NAME", help="a folder, the URL of a remote, or a name that `status` has shown"
+    )
+    command.add_argument("other", metavar="OTHER", nargs="?", default=".", help="the same; default: this repository")
+    command.add_argument("--undo", action="store_true", help="separate the two again")
+    command.set_defaults(run=_join, hosts=[])
+    text = "stop the local node; the next hook starts it again"
+    commands.add_parser("stop", help=text, description=text).set_defaults(run=_stop, hosts=[])
     return parser
 
 
@@ -68,16 +84,15 @@ def _install(hosts: Sequence[str], options: argparse.Namespace) -> int:
     for settings in [Settings(host) for host in hosts]:  # all are valid before one is changed
         _change(settings, settings.with_hook(program), is_dry_run=options.dry_run)
         if importlib.util.find_spec("mcp"):
-            server = ["--", str(_find_program("engram-mcp")), "--repository"]
-            _run_mcp_command(settings.host, "add", server, is_dry_run=options.dry_run)
+            _register_tools(settings.host, _find_program("engram-mcp"), is_dry_run=options.dry_run)
         else:
             _say(
                 f"{settings.host}: for tools that search and forget, install the client's extra `mcp`, and repeat this"
             )
     if "codex" in hosts:
         _say(CODEX_TRUST)
-    if not get_configured_urls() and not is_server_installed():
-        raise HookError(SERVER_MISSING)
+    if not get_configured_urls() and (obstacle := find_obstacle()):
+        raise HookError(obstacle)
     if not options.dry_run and (count := len(Importer(hosts).transcripts)):
         if sys.stdin.isatty() and input(f"Import {count} earlier conversations? [y/N] ").lower().startswith("y"):
             return _import(hosts, options)
@@ -88,7 +103,7 @@ def _install(hosts: Sequence[str], options: argparse.Namespace) -> int:
 def _uninstall(hosts: Sequence[str], options: argparse.Namespace) -> int:
     for settings in [Settings(host) for host in hosts]:
         if settings.find_programs():
-            _run_mcp_command(settings.host, "remove", [], is_dry_run=options.dry_run)
+            _change_tools(settings.host, "remove", [], is_dry_run=options.dry_run)
         _change(settings, settings.without_hook(), is_dry_run=options.dry_run)
     _say(f"the memory stays in {', '.join(get_configured_urls()) or ensure_folder()}")
     return 0
@@ -113,35 +128,98 @@ def _change(settings: Settings, text: str, *, is_dry_run: bool) -> None:
         _say(f"{settings.host}: changed {settings.path}")
 
 
-def _run_mcp_command(host: str, action: str, arguments: Sequence[str], *, is_dry_run: bool) -> None:
+def _register_tools(host: str, program: Path, *, is_dry_run: bool) -> None:
+    """Add the MCP server. One of this program stays, with what the user has set for it; one of another environment is replaced."""
+    if not is_dry_run and shutil.which(host):
+        registered = _run_host([host, "mcp", "get", MCP_NAME])
+        if str(program) in registered:
+            _say(f"{host}: the tools that search and forget need no change")
+            return
+        if host == "claude":  # it refuses to overwrite an entry
+            _run_host([host, "mcp", "remove", "--scope", "user", MCP_NAME])
+    _change_tools(host, "add", ["--", str(program), "--repository"], is_dry_run=is_dry_run)
+
+
+def _change_tools(host: str, action: str, arguments: Sequence[str], *, is_dry_run: bool) -> None:
     """Have the host itself change its list of MCP servers: that is in a file which it rewrites while it runs."""
     command = [host, "mcp", action, *(["--scope", "user"] if host == "claude" else []), MCP_NAME, *arguments]
     if is_dry_run or not shutil.which(host):
-        _say(f"{host}: to {action} the tools that search and forget, run: {shlex.join(command)}")
-        return
+        _say(f"{host}: to {action} the tools that search and forget, run: {_format_command(command)}")
+    else:
+        _say(f"{host}: {_run_host(command)}")
+
+
+def _run_host(command: Sequence[str]) -> str:
+    """Return what a host's command prints."""
+    program = shutil.which(command[0]) or command[0]  # Windows does not find `claude.cmd` by itself
     try:
-        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=MCP_S_MAX, check=False)  # noqa: S603
-        _say(f"{host}: {(done.stdout or done.stderr).strip()}")
+        done = subprocess.run([program, *command[1:]], input=b"", capture_output=True, timeout=MCP_S_MAX, check=False)  # noqa: S603
     except subprocess.TimeoutExpired:
-        _say(f"{host}: `{shlex.join(command)}` did not end within {MCP_S_MAX} s; run it yourself")
+        return f"`{_format_command(command)}` did not end within {MCP_S_MAX} s; run it yourself"
+    return (done.stdout or done.stderr).decode(errors="replace").strip()
+
+
+def _format_command(command: Sequence[str]) -> str:
+    return subprocess.list2cmdline(command) if sys.platform == "win32" else shlex.join(command)
+
+
+def _stop(_hosts: Sequence[str], _options: argparse.Namespace) -> int:
+    if urls := get_configured_urls():
+        _say(f"the hooks use {', '.join(urls)}, which this command does not stop")
+    if not urls or sys.platform != "win32":
+        _say("the local node has stopped; the next hook starts it again" if stop_node() else "no local node runs")
+    return 0
+
+
+def _join(_hosts: Sequence[str], options: argparse.Namespace) -> int:
+    first, second = _resolve_name(options.name), _resolve_name(options.other)
+    if first == second:
+        raise HookError(f"both are the repository {first}; name its other folder or URL")
+    if options.undo:
+        if not unlink(first, second):
+            raise HookError(f"{first} and {second} are not joined")
+        _say(f"{first} and {second} are separate again")
+        return 0
+    node = wait_for_node()
+    for text, name in ((options.name, first), (options.other, second)):
+        if not Path(text).is_dir() and not list_sessions(node, get_user(), list_names(name)):
+            raise HookError(
+                f"{name} is no folder, and nothing is stored under that name; the console lists the names as agents"
+            )
+    link(first, second)
+    link(second, first)
+    _say(f"{first} and {second} share their memory, from the next conversation on")
+    return 0
+
+
+def _resolve_name(text: str) -> str:
+    """Return the name of the repository that a user means: by a folder, which may be gone, by a URL, or by the name itself."""
+    if Path(text).is_dir():
+        if name := find_repository(text):
+            return name
+        raise HookError(f"memory is turned off in {text}, by `git config engram.off`")
+    return to_id(normalize_remote(text, Path.cwd()) if ":" in text or text.startswith((".", "/")) else text)
 
 
 def _show_status(hosts: Sequence[str], _options: argparse.Namespace) -> int:
     is_healthy = all([_show_host(host) for host in hosts]) and bool(hosts)  # noqa: C419 - each is shown
     repository = find_repository(".") or "off, by `git config engram.off`"
     _say(f"user: {get_user()}\nrepository: {'off, by ENGRAM_HOOKS' if is_turned_off() else repository}")
+    if others := list_names(repository)[1:]:
+        _say(f"it also has the memory of: {', '.join(others)}")
     _say(f"folder: {ensure_folder()}")
     try:
         node = wait_for_node()
         node.request("GET", "/sessions?limit=1")
         send_spooled(node, node.deadline_s)
+        end_outage()
         _say(f"console: {node.urls[0]}/")
     except HookError as error:
         is_healthy = False
         _say(f"node: {error}")
     error_file = ensure_folder() / ERROR_FILE
     _say(f"waiting messages: {len(list_spooled())}")
-    _say(f"last error: {error_file.read_text(errors='replace') if error_file.exists() else 'none'}")
+    _say(f"last error: {error_file.read_text('utf-8', errors='replace') if error_file.exists() else 'none'}")
     return 0 if is_healthy else 1
 
 
@@ -151,7 +229,7 @@ def _show_host(host: str) -> bool:
     except HookError as error:
         _say(f"{host}: {error}")
         return False
-    if missing := [event for event in EVENTS if not os.access(programs.get(event, ""), os.X_OK)]:
+    if missing := [event for event in EVENTS if not _can_run(programs.get(event, ""))]:
         _say(f"{host}: no working hook for {', '.join(missing)}; run `engram-hooks install {host}`")
         return False
     has_run = any(ensure_folder("sessions").glob(f"{host}-*"))
@@ -159,6 +237,10 @@ def _show_host(host: str) -> bool:
     if host == "codex" and not has_run:
         _say(CODEX_TRUST)
     return True
+
+
+def _can_run(program: str) -> bool:
+    return shutil.which(os.path.expandvars(os.path.expanduser(program))) is not None  # noqa: PTH111 - a bare name stays one
 
 
 def _import(hosts: Sequence[str], _options: argparse.Namespace) -> int:
@@ -175,6 +257,7 @@ def _import(hosts: Sequence[str], _options: argparse.Namespace) -> int:
         _say(
             f"{done} of {len(importer.transcripts)} conversations read: {counts['new']} messages stored, "
             f"{counts['known']} stored before; {counts['skipped']} conversations empty or turned off"
+            + (f", {counts['unknown']} in an unknown format" if counts["unknown"] else "")
         )
         if done < len(importer.transcripts):
             _say("`engram-hooks import` goes on from here")
@@ -192,5 +275,5 @@ def _show_progress(done: int, total: int) -> None:
 
 
 def _say(line: str) -> None:
-    sys.stdout.write(f"{line}\n".encode(errors="backslashreplace").decode())
+    sys.stdout.write(f"{line}\n".encode(sys.stdout.encoding, errors="backslashreplace").decode(sys.stdout.encoding))
     sys.stdout.flush()

@@ -5,7 +5,7 @@ import socket
 from collections.abc import Callable, Mapping
 from functools import cache
 from io import BufferedReader
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 
@@ -36,7 +36,8 @@ def send_request(method: str, url: str, headers: Mapping[str, str], body: bytes,
 
 def _connect(host: str, port: int | None, timeout_s: float, *, is_tls: bool) -> socket.socket:
     if not is_tls:
-        return socket.create_connection((host, port or 80), timeout_s)
+        address: Any = (host.encode() if host.isascii() else host, port or 80)  # a text would load the IDNA codec
+        return socket.create_connection(address, timeout_s)
     wrap = _load_tls(os.environ.get("ENGRAM_CA_FILE") or None)
     return wrap(socket.create_connection((host, port or 443), timeout_s), server_hostname=host)
 

@@ -3,14 +3,17 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache
+from pathlib import Path
 from typing import Final
 
-from engram_hooks.hook import get_state_path
+from engram_hooks.conversation import Conversation
+from engram_hooks.git import GitError, find_checkout
+from engram_hooks.ids import build_session_id
 from engram_hooks.installer import HOSTS
 from engram_hooks.node import RefusedError, wait_for_node
 from engram_hooks.scope import find_repository, get_user
 from engram_hooks.transcripts import Entry, Transcript
-from engram_hooks.turns import Json, build_answer, build_prompt, build_session_id
+from engram_hooks.turns import Json, build_answer, build_decision, build_prompt, build_work_labels
 
 BATCH_MESSAGES: Final = 10
 """With the limit of a text, a batch stays below what a node accepts."""
@@ -34,8 +37,12 @@ class Importer:
         """
         try:
             entries = transcript.read()
-            self._store_entries(build_session_id(host, transcript.host_session_id), entries, transcript.remote_url)
-        except OSError as error:
+            if transcript.has_unknown_format:
+                self.counts["unknown"] += 1
+                self.problems.append(f"{transcript.path}: its format is unknown: no prompt of {host} was found in it")
+                return
+            self._store_entries(Conversation(build_session_id(host, transcript.host_session_id)), transcript, entries)
+        except (OSError, GitError) as error:
             self.problems.append(f"{transcript.path}: {error}")
         except RefusedError as error:
             if not error.is_permanent:
@@ -49,37 +56,53 @@ class Importer:
 
     def _find_transcripts(self, host: str) -> list[Transcript]:
         found = []
-        for path in sorted(HOSTS[host].folder.glob(HOSTS[host].transcripts)):
+        for path in sorted(path for pattern in HOSTS[host].transcripts for path in HOSTS[host].folder.glob(pattern)):
             transcript = Transcript(host, path)
             try:
-                found.append((transcript.read_order(), transcript))
+                found.append((transcript.read_start(), transcript))
             except OSError as error:
-                self.problems.append(f"{path}: {error.strerror}")
+                self.problems.append(f"{path}: {error.strerror or error}")
         return [transcript for _, transcript in sorted(found, key=lambda each: each[0])]
 
-    def _store_entries(self, session_id: str, entries: Sequence[Entry], remote_url: str) -> None:
-        found = list(self._build_messages(entries, remote_url))
+    def _store_entries(self, conversation: Conversation, transcript: Transcript, entries: Sequence[Entry]) -> None:
+        first_folder = next((entry.folder for entry in entries if entry.folder), None)
+        repository = None if first_folder is None else self._find_repository(first_folder, transcript.remote_url)
+        found = [] if repository is None or conversation.is_off else list(self._build_messages(conversation, entries))
         self._seen_lines.update(entry.line_id for entry in entries if entry.line_id)
-        if not found or get_state_path(session_id, "off").exists():
+        if not found:
             self.counts["skipped"] += 1
             return
-        owner = {"user_id": get_user(), "agent_id": found[0][0]}
-        messages = list({message["id"]: message for _, message in found}.values())
+        owner: Json = {"user_id": get_user(), "agent_id": conversation.repository or repository}
+        owner |= {"metadata": {"is_scripted": True}} if transcript.is_scripted else {}
+        messages = list({message["id"]: message for message in found}.values())
         for start in range(0, len(messages), BATCH_MESSAGES):
             batch = messages[start : start + BATCH_MESSAGES]
-            new = wait_for_node().store(session_id, owner, batch)
+            new = wait_for_node().store(conversation.session_id, owner, batch)
             self.counts.update(new=new, known=len(batch) - new)
 
-    def _build_messages(self, entries: Sequence[Entry], remote_url: str) -> Iterator[tuple[str, Json]]:
-        """Yield the messages to store, each after its repository."""
+    def _build_messages(self, conversation: Conversation, entries: Sequence[Entry]) -> Iterator[Json]:
         turn: Json = {}
+        paths: list[str] = []
         for entry in entries:
-            is_skipped = entry.kind == "gap" or entry.line_id in self._seen_lines
-            repository = None if is_skipped else self._find_repository(entry.folder, remote_url)
-            if repository is None or (entry.kind == "answer" and entry.turn_id not in {"", turn.get("id")}):
-                turn["is_private"] = True
+            message = None
+            if self._is_skipped(conversation, entry) or (
+                entry.kind != "prompt" and entry.turn_id not in {"", turn.get("id")}
+            ):
+                turn["is_private"], paths = True, []
             elif entry.kind == "prompt":
-                if message := build_prompt(turn, entry.turn_id, entry.text, entry.timestamp):
-                    yield repository, message
-            elif message := build_answer(turn, entry.text, entry.timestamp):
-                yield repository, message
+                message = build_prompt(turn, entry.turn_id, entry.text, entry.timestamp)
+            elif entry.kind == "edit":
+                paths.append(entry.text)
+            elif entry.kind == "decision":
+                message = build_decision(turn, entry.text, entry.timestamp)
+            else:
+                checkout = find_checkout(Path(entry.folder))
+                labels = build_work_labels(entry.branch, paths, str(checkout.root) if checkout else entry.folder)
+                message, paths = build_answer(turn, entry.text, entry.timestamp, labels), []
+            if message:
+                yield message
+
+    def _is_skipped(self, conversation: Conversation, entry: Entry) -> bool:
+        if entry.kind == "gap" or entry.line_id in self._seen_lines or entry.folder in conversation.off_folders:
+            return True
+        return self._find_repository(entry.folder, "") is None

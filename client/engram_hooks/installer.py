@@ -5,16 +5,16 @@ import copy
 import json
 import os
 import re
-import shlex
 import stat
+import sys
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from engram_hooks.files import HookError, write_atomically
 from engram_hooks.hook import EVENTS
+from engram_hooks.hook_command import find_program, quote_program
 from engram_hooks.turns import Json
 
-PROGRAM: Final = "engram-hook"
 TIMEOUT_S: Final = 5
 
 _INDENT: Final = re.compile(r"^[ \t]+", re.MULTILINE)
@@ -27,7 +27,7 @@ class Host(NamedTuple):
     """The environment variable that moves its folder."""
     default_folder: str
     settings: str
-    transcripts: str
+    transcripts: tuple[str, ...]
 
     @property
     def folder(self) -> Path:
@@ -36,8 +36,10 @@ class Host(NamedTuple):
 
 
 HOSTS: Final = {
-    "claude": Host("CLAUDE_CONFIG_DIR", ".claude", "settings.json", "projects/*/*.jsonl"),
-    "codex": Host("CODEX_HOME", ".codex", "hooks.json", "*sessions/**/rollout-*.jsonl"),
+    "claude": Host("CLAUDE_CONFIG_DIR", ".claude", "settings.json", ("projects/*/*.jsonl",)),
+    "codex": Host(
+        "CODEX_HOME", ".codex", "hooks.json", ("*sessions/**/rollout-*.jsonl", "*sessions/**/rollout-*.jsonl.zst")
+    ),
 }
 
 
@@ -73,15 +75,20 @@ class Settings:
 
     def with_hook(self, program: Path) -> str:
         """Return the text with the hook. An entry that exists keeps its place, by which Codex remembers its trust."""
-        values, command = copy.deepcopy(self._values), shlex.join([str(program), self.host])
+        values, quoted = copy.deepcopy(self._values), quote_program(program, self.host)
         for event in EVENTS:
             groups = values.setdefault("hooks", {}).setdefault(event, [])
             own = [entry for group in groups for entry in group.get("hooks", ()) if _get_own_program(entry)]
-            for entry in own:
-                if _get_own_program(entry) != str(program):
-                    entry["command"] = command
             if not own:
-                groups.append({"hooks": [{"type": "command", "command": command, "timeout": TIMEOUT_S}]})
+                groups.append(
+                    {"hooks": [{"type": "command", "command": f"{quoted} {self.host}", "timeout": TIMEOUT_S}]}
+                )
+                continue
+            # Of several entries, the user's own has the most to keep, such as a variable before the program.
+            kept = max(own, key=_measure_additions)
+            _remove_entries(groups, [entry for entry in own if entry is not kept])
+            if (found := find_program(kept["command"])) and (found.path != str(program) or sys.platform == "win32"):
+                kept["command"] = found.before + quoted + found.after
         return self._format(values)
 
     def without_hook(self) -> str:
@@ -89,9 +96,9 @@ class Settings:
         values = copy.deepcopy(self._values)
         for event in self.find_programs():
             groups = values["hooks"][event]
-            for group in [group for group in groups if any(map(_get_own_program, group.get("hooks", ())))]:
-                group["hooks"] = [entry for entry in group["hooks"] if not _get_own_program(entry)]
-                groups[:] = [each for each in groups if each is not group or group["hooks"]]
+            _remove_entries(
+                groups, [entry for group in groups for entry in group.get("hooks", ()) if _get_own_program(entry)]
+            )
             if not groups:
                 del values["hooks"][event]
             if not values["hooks"]:
@@ -148,10 +155,20 @@ def _check_shape(values: object) -> None:
             raise ValueError(f'hooks.{event} takes a list of objects, each with a list "hooks"')
 
 
+def _remove_entries(groups: list[Json], entries: list[Json]) -> None:
+    """Remove these entries, and the groups that only they were in."""
+    removed = set(map(id, entries))
+    for group in [group for group in groups if not removed.isdisjoint(map(id, group.get("hooks", ())))]:
+        group["hooks"] = [entry for entry in group["hooks"] if id(entry) not in removed]
+        groups[:] = [each for each in groups if each is not group or group["hooks"]]
+
+
+def _measure_additions(entry: Json) -> int:
+    found = find_program(entry["command"])
+    return len(found.before + found.after) if found else 0
+
+
 def _get_own_program(entry: object) -> str | None:
     """Return the program of an entry, if it is the hook."""
-    try:
-        program, *_ = shlex.split(str(entry.get("command")) if isinstance(entry, dict) else "")
-    except ValueError:
-        return None
-    return program if Path(program).name == PROGRAM else None
+    found = find_program(str(entry.get("command"))) if isinstance(entry, dict) else None
+    return found.path if found else None

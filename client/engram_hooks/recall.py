@@ -2,24 +2,31 @@
 
 import re
 from typing import Final
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from engram_hooks.clock import local_timestamp
+from engram_hooks.conversation import Conversation
+from engram_hooks.names import list_names
 from engram_hooks.node import Node, RefusedError
+from engram_hooks.query import QUERY_CHARACTERS_MAX, build_query, count_words
+from engram_hooks.scope import get_user
 from engram_hooks.turns import Json
 
+OVERVIEW_TOKENS: Final = 500
 FACTS_TOKENS: Final = 250
-RECENT_SESSIONS: Final = 3
+BYTES_PER_TOKEN: Final = 3
+"""Few enough for dates and paths, and for Chinese."""
+
 PROMPT_TOKENS: Final = 600
+PROMPT_TURNS: Final = 4
 CONVERSATION_TOKENS_MAX: Final = 4_000
 """Added text stays in a conversation, and is paid for with each later prompt."""
 
 WITHOUT_IDS_MAX: Final = 1_000
 """A node's limit."""
 
-QUERY_CHARACTERS_MAX: Final = 4_000
 TASK_WORDS_MIN: Final = 4
-"""A shorter prompt, such as a greeting, gets no turns, so the one after it still counts as the conversation's first."""
+"""After a shorter prompt, such as a greeting, the next one still counts as the conversation's first."""
 
 TEXT_BYTES_MAX: Final = 5_700
 """Both hosts cut what a hook adds at about 10 000 characters."""
@@ -31,19 +38,17 @@ _TAG_START: Final = re.compile(r"<(?=[\s/\\]{0,20}+(?:engram|system)[\W_]?(?:mem
 """The beginning of the block's own tags, and of those that Claude Code puts around it."""
 
 
-def recall(node: Node, session_id: str, owner: Json, shown: Json, prompt: str) -> str:
-    """Return the block for the model; empty if there is nothing new. `shown`: what the conversation has already, which is updated."""
-    parts = []
+def recall(node: Node, conversation: Conversation, prompt: str) -> str:
+    """Return the block for the model; empty if there is nothing new. What the conversation has been shown is updated."""
+    shown, parts = conversation.shown, []
     if not shown.get("has_overview"):  # also with a prompt, if the node was not running at the start
-        parts += [_fetch_context(node, session_id, owner, shown, {"max_tokens": FACTS_TOKENS})]
-        parts += [_describe_recent_sessions(node, session_id, owner)]
+        parts += _build_overview(node, conversation)
         shown["has_overview"] = True
     tokens = min(PROMPT_TOKENS, CONVERSATION_TOKENS_MAX - shown.get("tokens", 0))
     if prompt and tokens > 0:
-        prompt = _add_missed_task(node, session_id, shown, prompt)
-        turns = {"count": 2, "strict": shown.get("has_task", False)}
-        request = {"query": prompt[:QUERY_CHARACTERS_MAX], "max_tokens": tokens, "turns": turns}
-        parts += [_fetch_context(node, session_id, owner, shown, request)]
+        query = _add_missed_task(node, conversation, build_query(prompt))
+        turns = {"count": PROMPT_TURNS, "strict": shown.get("has_task", False)}
+        parts += [_fetch_context(node, conversation, {"query": query, "max_tokens": tokens, "turns": turns})]
         shown["has_task"] = turns["strict"] or "task_id" in shown
     return format_block("\n\n".join(filter(None, parts)))
 
@@ -54,35 +59,69 @@ def format_block(text: str) -> str:
     return text and f"<engram-memory>\n{NOTICE}\n\n{escaped}\n</engram-memory>"
 
 
-def _mark_shown(shown: Json, session_id: str, message_id: str) -> None:
-    shown.setdefault("messages", []).append({"session_id": session_id, "id": message_id})
-
-
-def mark_said(shown: Json, session_id: str, message: Json) -> None:
+def mark_said(conversation: Conversation, message: Json) -> None:
     """Record a message of the conversation itself. Its first prompt of some length states the task."""
-    if shown.get("is_compacted"):
-        _mark_shown(shown, session_id, message["id"])
-    if message["role"] == "user" and len(message["content"].split()) >= TASK_WORDS_MIN:
-        shown.setdefault("task_id", message["id"])
+    if conversation.shown.get("is_compacted"):
+        _mark_shown(conversation.shown, conversation.session_id, message["id"])
+    if message["role"] == "user" and count_words(message["content"]) >= TASK_WORDS_MIN:
+        conversation.shown.setdefault("task_id", message["id"])
 
 
-def _add_missed_task(node: Node, session_id: str, shown: Json, prompt: str) -> str:
-    """Put the task before `prompt` if the node was away when it came, as it often is after a break."""
-    if shown.get("has_task") or "task_id" not in shown:
-        return prompt
-    path = f"/sessions/{quote(session_id, safe='')}/messages/{quote(shown['task_id'], safe='')}"
+def _mark_shown(shown: Json, session_id: str, message_id: str) -> None:
+    if (key := {"session_id": session_id, "id": message_id}) not in shown.setdefault("messages", []):
+        shown["messages"].append(key)
+
+
+def _build_overview(node: Node, conversation: Conversation) -> list[str]:
+    from engram_hooks import overview  # noqa: PLC0415 - most events are prompts
+
+    user_id, shown = get_user(), conversation.shown
+    sessions = overview.list_sessions(node, user_id, list_names(conversation.repository))
+    names = list(dict.fromkeys(session["agent_id"] for session in sessions))
+    shown["other_names"] = [name for name in names if name != conversation.repository]
+    tokens_before = shown.get("tokens", 0)
+    facts = _fetch_context(node, conversation, {"max_tokens": FACTS_TOKENS})
+    room = BYTES_PER_TOKEN * (OVERVIEW_TOKENS - shown["tokens"] + tokens_before)
+    rules = overview.describe_rules(node, user_id, names, {each["id"] for each in shown.get("messages", ())}, room // 3)
+    statements = overview.describe_statements(node, user_id, names, room // 6)
+    others = [session for session in sessions if session["session_id"] != conversation.session_id]
+    latest = overview.describe_latest_work(node, others, room - len((rules + statements).encode()))
+    return [facts, rules, statements, latest]
+
+
+def _add_missed_task(node: Node, conversation: Conversation, query: str) -> str:
+    """Put the task before `query` if the node was away when it came, as it often is after a break."""
+    task_id = conversation.shown.get("task_id")
+    if conversation.shown.get("has_task") or task_id in {None, conversation.turn.get("id")}:
+        return query
     try:
-        task = node.request("GET", path)["content"]
-    except RefusedError:  # it was deleted, or is still in the spool
-        return prompt
-    return prompt if task == prompt else f"{task[: QUERY_CHARACTERS_MAX // 2]}\n{prompt}"
+        task = node.request(
+            "GET", f"/sessions/{quote(conversation.session_id, safe='')}/messages/{quote(task_id, safe='')}"
+        )
+    except RefusedError:  # it was blocked or deleted, or is still in the spool
+        return query
+    return f"{build_query(task['content'])[: QUERY_CHARACTERS_MAX // 2]}\n{query}"
 
 
-def _fetch_context(node: Node, session_id: str, owner: Json, shown: Json, request: Json) -> str:
+def _request_without_files(node: Node, body: Json) -> Json:
+    """Return a context without passages of files: they would take half of the small budget, and come again with each prompt."""
+    try:
+        return dict(node.request("POST", "/context", {**body, "files": "off"}))
+    except RefusedError as error:
+        if "files is unknown" not in str(error):
+            raise
+    return dict(node.request("POST", "/context", body))  # an older node, which has no files
+
+
+def _fetch_context(node: Node, conversation: Conversation, request: Json) -> str:
+    shown = conversation.shown
     without = {kind: shown.get(kind, [])[-WITHOUT_IDS_MAX:] for kind in ("messages", "facts", "statements")}
-    without["sessions"] = [] if shown.get("is_compacted") else [session_id]
+    without["sessions"] = [] if shown.get("is_compacted") else [conversation.session_id]
+    owner = {"user_id": get_user(), "agent_id": conversation.repository}
+    if shown.get("other_names"):  # older nodes refuse the field
+        owner["other_agent_ids"] = shown["other_names"]
     defaults = {"now": local_timestamp(), "today": False, "profile": "query" not in request, "without": without}
-    context = node.request("POST", "/context", {**owner, **defaults, **request})
+    context = _request_without_files(node, {**owner, **defaults, **request})
     shortened = []
     for section in context.get("sections", ()):
         for item in section.get("items", ()):
@@ -94,14 +133,3 @@ def _fetch_context(node: Node, session_id: str, owner: Json, shown: Json, reques
                 _mark_shown(shown, item["session_id"], item["id"])
     shown["tokens"] = shown.get("tokens", 0) + context["tokens"]
     return str(context["context"]) + (f"\n{SHORTENED_NOTE} {', '.join(shortened)}" if shortened else "")
-
-
-def _describe_recent_sessions(node: Node, session_id: str, owner: Json) -> str:
-    query = urlencode({**owner, "order": "active", "preview": "true", "limit": RECENT_SESSIONS + 1})
-    sessions = node.request("GET", f"/sessions?{query}")["sessions"]
-    lines = [
-        f"- [{last['timestamp'][:10]}] began with: {session['title']}\n  ended with: {last['role']}: {last['text']}"
-        for session in sessions
-        if session["session_id"] != session_id and (last := session.get("last"))
-    ]
-    return "\n".join(["Latest conversations:", *lines[:RECENT_SESSIONS]]) if lines else ""

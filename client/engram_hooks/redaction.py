@@ -3,42 +3,30 @@
 import re
 from typing import Final
 
+from engram_hooks.named_secrets import find_named_secrets, is_placeholder
+
 SECRET: Final = "[secret]"  # noqa: S105 - what stands in its place
 
 _PRIVATE_TAG: Final = re.compile(r"<(/?)private>", re.IGNORECASE)
 _ADDED_TAG: Final = re.compile(r"<(/?)(?:engram-memory|system-reminder)>", re.IGNORECASE)
 
-_PRIVATE_KEY: Final = re.compile(
-    r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,10}-----"
-    r"(?:[^-]++|-(?!----END ))*+(?:-----END [A-Z ]{0,40}-----)?"
-)
 _KNOWN_KEY: Final = re.compile(
     r"(?<![\w-])(?:"
     r"(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|glpat-|xox[abeprs]-|xapp-|hf_|npm_|pypi-|gsk_|xai-|dop_v1_|shpat_"
-    r"|AIza|GOCSPX-|ya29\.|hvs\.|AGE-SECRET-KEY-|egk_)(?=[\w-]{0,60}[0-9A-Z])[\w-]{20,}+"
+    r"|AIza|GOCSPX-|ya29\.|hvs\.|AGE-SECRET-KEY-|egk_|dckr_pat_|lin_api_|sntry[su]_|glsa_|ATATT|tskey-|sbp_)(?=[\w-]{0,60}[0-9A-Z])[\w-]{20,}+"
     r"|(?:AKIA|ASIA)[0-9A-Z]{16}(?![\w+/])"
     r"|(?:eyJ[\w-]{8,}+|SG)\.[\w-]{8,}+\.[\w-]{8,}+"
     r")",
     re.ASCII,
 )
-_URL_PASSWORD: Final = re.compile(r"(://[^\s:/@]{0,200}+:)(?![$<{])[^\s/\"]{1,200}(?=@)")
-_AUTHORIZATION: Final = re.compile(
-    r"(Bearer (?=[\w.~+/-]{0,60}\d)|Authorization: (?:Basic|Token) )[\w.~+/=-]{12,}+", re.IGNORECASE
-)
-_ASSIGNMENT: Final = re.compile(
-    r"(?P<name>password|passwd|passphrase|[_-]pass|pwd|secret|token|(?:api|access|account|private|secret|signing|encryption)[_-]?key)"
-    r"(?P<sign>(?:\\?[\"'`])?[ \t]{0,20}+(?::=|=>|[:=])[ \t]{0,20}+| is )"
-    r"(?P<quote>\\?[\"'`])?",
-    re.IGNORECASE,
-)
-_QUOTED_VALUE: Final = re.compile(r"(\\?[\"'`])(?:(?!\1)\\?[^\r\n])*+")
-_BARE_VALUE: Final = re.compile(r"[^\s\"'`\\]*+")
-_CODE: Final = re.compile(r"[$<{\[%=]|[A-Za-z_][\w.]*+[(\[]|[\d_.,]{1,5}[,;)]*+$")
-"""The beginning of a value that is a variable, a placeholder, a call or a small number."""
 
-_VALUE_CHARACTERS_MIN: Final = 6
-_JUDGED_CHARACTERS: Final = 100
-"""Only the beginning of a value decides, so that a line of many names takes linear time."""
+_PASSWORD_OPTIONS: Final = {
+    "mysql": " -p", "mariadb": " -p", "sshpass": " -p", "mongo": " -p", " login": " -p", "sqlcmd": " -P", "mosquitto_": " -P",
+    "ldap": " -w", "redis-cli": " -a", "curl": " -u",
+}  # fmt: skip
+"""A part of a command, and its option that takes a password."""
+
+_COMMAND_CHARACTERS_MAX: Final = 300
 
 
 def redact(text: str) -> str:
@@ -46,11 +34,26 @@ def redact(text: str) -> str:
 
     Secrets are recognized by their form or by the name before them, so some are missed.
     """
+    text = _redact_options(_redact_headers(_redact_urls(_KNOWN_KEY.sub(SECRET, redact_blocks(text)))))
+    kept: list[str] = []
+    position = 0
+    for start, end in find_named_secrets(text):
+        kept += [text[position:start], SECRET]
+        position = end
+    return "".join(kept) + text[position:]
+
+
+def redact_blocks(text: str) -> str:
+    """Do the part of `redact` that can span many lines, and so must come before a text is cut."""
     text, _unclosed = _remove_blocks(text, _PRIVATE_TAG)
     text = "".join(_remove_blocks(text, _ADDED_TAG))  # hosts close their blocks: an open tag is only mentioned
-    text = _KNOWN_KEY.sub(SECRET, _PRIVATE_KEY.sub(SECRET, text))
-    text = _AUTHORIZATION.sub(rf"\1{SECRET}", _URL_PASSWORD.sub(rf"\1{SECRET}", text))
-    return _redact_assignments(text)
+    if "PRIVATE KEY" not in text:
+        return text
+    return re.sub(
+        r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,10}-----(?:[^-]++|-(?!----END ))*+(?:-----END [A-Z ]{0,40}-----)?",
+        SECRET,
+        text,
+    )
 
 
 def has_private_part(text: str) -> bool:
@@ -74,35 +77,53 @@ def _remove_blocks(text: str, tags: re.Pattern[str]) -> tuple[str, str]:
     return ("".join(kept), text[start:]) if depth else ("".join(kept) + text[start:], "")
 
 
-def _redact_assignments(text: str) -> str:
-    """Replace the values that are secrets. One that stays is searched, too: `token = log_in(password="…")`."""
-    kept: list[str] = []
-    end = 0
-    for assignment in _ASSIGNMENT.finditer(text):
-        start = assignment.end()
-        if start > end and _is_secret(
-            assignment, text[start : _find_value_end(assignment, start + _JUDGED_CHARACTERS)]
-        ):
-            kept += [text[end:start], SECRET]
-            end = _find_value_end(assignment, len(text))
-    return "".join(kept) + text[end:]
+# Each of these looks for a plain word first: compiling all patterns would take a tenth of a hook's time.
 
 
-def _find_value_end(assignment: re.Match[str], limit: int) -> int:
-    if assignment["quote"]:
-        value = _QUOTED_VALUE.match(assignment.string, assignment.start("quote"), limit)
-    else:
-        value = _BARE_VALUE.match(assignment.string, assignment.end(), limit)
-    assert value is not None, "a value may be empty"
-    return value.end()
+def _redact_urls(text: str) -> str:
+    if "://" not in text:
+        return text
+    text = re.sub(r"(://[^\s:/@]{0,200}+:)([^\s/\"]{1,200})(?=@)", _replace_value, text)
+    text = re.sub(r"(://)([0-9a-f]{32,64}+)(?=@)", _replace_value, text)
+    return re.sub(
+        r"(hooks\.slack\.com/services/|discord(?:app)?\.com/api/webhooks/|api\.telegram\.org/bot)([\w/:-]{20,}+)",
+        _replace_value,
+        text,
+    )
 
 
-def _is_secret(assignment: re.Match[str], value: str) -> bool:
-    """Return False for what looks like code or prose: `token = next_token`, `password: str`, "the token is expired"."""
-    name, is_setting = assignment["name"], assignment["sign"] == "="
-    if len(value) < _VALUE_CHARACTERS_MIN or _CODE.match(value):
-        return False
-    if any(map(str.isdigit, value)) or (is_setting and name.isupper() and not value.startswith(("/", "~"))):
-        return True
-    is_literal = is_setting or bool(assignment["quote"])
-    return is_literal and "pass" in name.lower() and not value.lower().rstrip(",)").endswith("password")
+def _redact_headers(text: str) -> str:
+    lowered = text.lower()
+    if "bearer " not in lowered and "authorization" not in lowered:
+        return text
+    return re.sub(
+        r"(?i)(Bearer (?=[\w.~+/-]{0,60}\d)|Authorization[\"']?: ?[\"']?(?:Basic|Token|Bot|ApiKey) )([\w.~+/=-]{12,}+)",
+        _replace_value,
+        text,
+    )
+
+
+def _redact_options(text: str) -> str:
+    """Replace the values of short options, which take a password only in certain programs: `-p` is mostly a port."""
+    if not any(program in text for program in _PASSWORD_OPTIONS):
+        return text
+    return re.sub(
+        r"( (?:-[pPaw] ?|(?:-u ?|--user[ =])[\"']?[^\s:]{1,100}+:)[\"']?)"
+        r"((?<=')[^'\n]{1,200}+|(?<=\")[^\"\n]{1,200}+|[^\s\"'`-][^\s\"'`]{0,200}+)",
+        _replace_option,
+        text,
+    )
+
+
+def _replace_option(match: re.Match[str]) -> str:
+    before = match.string[max(match.start() - _COMMAND_CHARACTERS_MAX, 0) : match.start()].replace("\\\n", " ")
+    command = re.split(r"[\n|;&]| ssh ", before)[-1]
+    option = match[1].strip("\"'").replace("--user", "-u")
+    is_password = any(program in command and option.startswith(each) for program, each in _PASSWORD_OPTIONS.items())
+    is_database = option == " -p " and ("mysql" in command or "mariadb" in command)  # they ask for the password then
+    is_port = re.fullmatch(r"[\d.:]++", match[2])  # `docker run --name mongo -p 27017:27017`
+    return _replace_value(match) if is_password and not is_database and not is_port else match[0]
+
+
+def _replace_value(match: re.Match[str]) -> str:
+    return match[0] if is_placeholder(match[2]) else match[1] + SECRET

@@ -5,13 +5,13 @@ Concurrent hooks need no lock: a file appears atomically, each hook sends them i
 
 import json
 import os
-import zlib
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from engram_hooks.clock import monotonic_s, unix_ns
 from engram_hooks.files import HookError, ensure_folder, record_error, write_atomically
+from engram_hooks.ids import checksum
 from engram_hooks.node import Node, RefusedError, get_configured_urls
 from engram_hooks.turns import Json
 
@@ -21,19 +21,20 @@ FILES_MAX: Final = 1_000
 
 def list_spooled() -> list[Path]:
     """Return the files of the waiting messages, oldest first."""
-    folder = _ensure_spool_folder()
+    folder = ensure_node_folder("spool")
     return [folder / name for name in sorted(os.listdir(folder)) if not name.startswith(".")]  # noqa: PTH208 - sorts faster
 
 
 def spool(session_id: str, owner: Json, message: Json) -> None:
     """Add a message; if the spool is full, record that as an error instead."""
-    if len(list_spooled()) >= FILES_MAX:
+    if len(waiting := list_spooled()) >= FILES_MAX:
         record_error(
             f"{FILES_MAX} messages wait for the node, which is the limit; `engram-hooks import` stores later ones"
         )
         return
     data = json.dumps([session_id, owner, [message]], ensure_ascii=False).encode()
-    write_atomically(_ensure_spool_folder() / f"{unix_ns()}-{os.getpid()}.json", data)
+    # The count keeps the order of one hook's messages where the clock is coarse, as on Windows.
+    write_atomically(ensure_node_folder("spool") / f"{unix_ns()}-{os.getpid()}-{len(waiting):04}.json", data)
 
 
 def send_spooled(node: Node, until_s: float) -> None:
@@ -63,7 +64,7 @@ def _send(node: Node, data: bytes) -> None:
         record_error(f"a message was dropped: {error}")
 
 
-def _ensure_spool_folder() -> Path:
-    """Return the folder for the current ENGRAM_URL: what was said for one node must not reach another."""
+def ensure_node_folder(name: str) -> Path:
+    """Return the subfolder of `name` for the current ENGRAM_URL: what was said for one node must not reach another."""
     urls = ",".join(sorted(get_configured_urls()))
-    return ensure_folder("spool", f"{zlib.crc32(os.fsencode(urls)):08x}" if urls else "local")
+    return ensure_folder(name, checksum(urls) if urls else "local")
