@@ -9,22 +9,22 @@ import os
 
 from anthropic import Anthropic
 
-from engram_client import Engram, Session
+from engram_client import Engram, User
 
 MODEL = os.environ.get("MODEL", "claude-haiku-5-5")
 
 
-def answer(session: Session, model: Anthropic, question: str) -> str:
-    """Answer in a session, knowing what its user said in any other."""
-    session.add(question)
-    context = session.context(scope="user", max_tokens=2000, format="anthropic")
+def answer(user: User, model: Anthropic, question: str) -> str:
+    """Answer, knowing what the user said before."""
+    user.add(question)
+    context = user.chat_context(format="anthropic")
     system = f"Answer briefly. What you know of the user:\n\n{context.system}"
     reply = model.messages.create(model=MODEL, max_tokens=500, system=system, messages=context.messages)
-    session.add_all([reply])
+    user.add_all([reply])
     return "".join(block.text for block in reply.content if block.type == "text")
 
 
 with Engram() as engram, Anthropic() as model:
     ann = engram.user("ann")
-    print(answer(ann.session("ann-new-boat"), model, "My boat is called Otter."))
-    print(answer(ann.session("ann-trip-planning"), model, "What is my boat called?"))
+    print(answer(ann, model, "My boat is called Otter."))
+    print(answer(ann, model, "What is my boat called?"))

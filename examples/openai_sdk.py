@@ -18,10 +18,10 @@ MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 
 def answer(user: User, model: OpenAI, question: str) -> str:
     """Answer, knowing what the user said before."""
-    context = user.context(question, max_tokens=2000, format="openai")
-    messages = [*context.messages, {"role": "user", "content": question}]
+    user.add(question)
+    messages = user.chat_context().messages
     reply = model.chat.completions.create(model=MODEL, messages=messages).choices[0].message
-    user.add_all([("user", question), reply])
+    user.add_all([reply])
     return reply.content or ""
 
 

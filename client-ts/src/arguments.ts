@@ -135,7 +135,8 @@ export function checkSession(adapter: string, session: Session): Session {
   );
 }
 
-function describeType(value: unknown): string {
+/** Name the type of a value, for an error that must not repeat the value. */
+export function describeType(value: unknown): string {
   if (value === undefined || value === null) return String(value);
   const kind = typeof value === "object" ? value.constructor?.name ?? "object" : typeof value;
   return `${/^[aeio]/i.test(kind) ? "an" : "a"} ${kind}`;

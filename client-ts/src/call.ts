@@ -27,7 +27,7 @@ export interface ApiCall extends CallOptions {
   pathParams?: readonly string[];
   /** Parameters; those that are undefined or null are left out. */
   query?: Query;
-  /** A JSON string, or a value to encode. */
+  /** A JSON string, bytes, or a value to encode. */
   body?: unknown;
   headers?: Record<string, string>;
   /** The user and agent that the session or namespace in the path must have. */
@@ -38,6 +38,8 @@ export interface ApiCall extends CallOptions {
   workMs?: number;
   /** Each attempt that reaches the model is paid for, so there is no retry after one that may have. */
   spendsTokens?: boolean;
+  /** What is sent instead to an older node that does not have the route. */
+  fallback?: ApiCall;
 }
 
 /** Length of a percent-encoded query. Nodes accept request lines of up to 8 190 bytes, which contain ids, too. */
@@ -77,6 +79,8 @@ function encodePathSegment(id: string): string {
 /** Check that the argument `name` is a string, and return it. Many programs use numeric ids, which are rejected. */
 export function checkIdentifier(name: string, id: unknown): string {
   if (typeof id === "string") return id;
+  // "undefined" as an id would give all callers without one the same memory.
+  if (id === undefined || id === null) throw new InvalidError(`${name} is ${id}; it takes a text`);
   throw new InvalidError(`${name} is ${formatValue(id)}; it takes a text, such as ${JSON.stringify(String(id).slice(0, 200))}`);
 }
 

@@ -5,6 +5,7 @@ import { type CallOptions, formatValue } from "./call.ts";
 import { Documents } from "./documents.ts";
 import { InvalidError } from "./errors.ts";
 import { Events } from "./events.ts";
+import { Files } from "./files.ts";
 import { Transport } from "./transport.ts";
 import { SharedGraph } from "./graph.ts";
 import { createHeaderProvider } from "./headers.ts";
@@ -114,7 +115,7 @@ export class Engram {
     );
   }
 
-  /** Search all sessions of a user, an agent, or both; return the most relevant messages, best first. */
+  /** Search all sessions of a user, an agent, or both; return the most relevant messages, or memories of the given `kinds`. */
   async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<MessageHits> {
     options = checkOptions("engram.search", options, [...OWNER_IDS, "everybody", ...SEARCH_OPTIONS]);
     return toMessageHits(await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, options)));
@@ -137,6 +138,14 @@ export class Engram {
    */
   documents(namespace: readonly string[] = [], owner: OwnerIds = {}): Documents {
     return new Documents(this.#transport, namespace, owner);
+  }
+
+  /**
+   * Return the files of a user, or those that an agent has for all its users, without sending a request. With both ids only
+   * `search` works, and covers the files of both.
+   */
+  files(owner: OwnerIds): Files {
+    return new Files(this.#transport, owner);
   }
 
   /** Return a user without sending a request: begin with its `add`, `context` and `search`. */

@@ -34,7 +34,15 @@ const OPERATION_FIELDS: Record<keyof wire.DocumentOp, readonly string[]> = {
   put: ["namespace", "key", "value", ...PUT_FIELDS],
   delete: withOwnerFields<wire.DeleteOp>({ namespace: true, key: true, if_index: true }),
   touch: withOwnerFields<wire.TouchOp>({ namespace: true, key: true, expires_in_s: true }),
-  search: withOwnerFields<wire.DocumentsQuery>({ filter: true, offset: true, limit: true, prefix: true, query: true }),
+  search: withOwnerFields<wire.DocumentsQuery>({
+    filter: true,
+    offset: true,
+    limit: true,
+    prefix: true,
+    query: true,
+    min_score: true,
+    questions_last: true,
+  }),
   namespaces: withOwnerFields<wire.NamespacesQuery>({ prefix: true, suffix: true, max_depth: true, limit: true, offset: true }),
 };
 
@@ -124,7 +132,8 @@ export class Documents {
 
   /**
    * Return the most relevant documents, best first; without a query, the most recently changed. `filter` is a condition on the
-   * value: `{ eq: { city: "Porto" } }`.
+   * value: `{ eq: { city: "Porto" } }`. With a query, `min_score` leaves out weak hits, and `questions_last` puts documents that
+   * only ask something after those that state something.
    */
   async search(query?: string, options: DocumentSearchOptions = {}): Promise<DocumentHits> {
     options = checkOptions("documents.search", options, ["top_k", "as_of", ...OPERATION_FIELDS.search, ...CALL_OPTIONS]);

@@ -18,7 +18,7 @@ export function createHeaderProvider(
   tenant: string | undefined,
   extra: Readonly<Record<string, string>> = {},
 ): () => Promise<Record<string, string>> {
-  if (typeof key === "string") checkWord("key", key);
+  if (typeof key === "string") key = checkWord("key", key.trim()); // a key from a file ends with a line break
   const reserved = [
     ...PER_REQUEST_HEADERS,
     ...(key ? ["authorization"] : []),
@@ -51,5 +51,5 @@ function checkExtraHeaders(extra: Readonly<Record<string, string>>, reserved: re
 
 function checkWord(name: string, value: string): string {
   if (/^[!-~]+$/.test(value)) return value;
-  throw new InvalidError(`${name} has ${value.length} characters; it takes printable ASCII without spaces`);
+  throw new InvalidError(`${name} is empty or has a space or an unusual character; it takes printable ASCII without spaces`);
 }

@@ -18,11 +18,12 @@ export function newId(): string {
 }
 
 /**
- * Return the id of the session that `user.add` writes to. It is a hash, because the ids of erased sessions are kept. Stored data and
- * the Python client depend on this formula.
+ * Return the id of the session that `user.add` writes to, or of the one that an agent has for the user. It is a hash, because the ids
+ * of erased sessions are kept. Stored data, the node and the Python client depend on this formula.
  */
-export function defaultSessionId(userId: string): string {
-  return `user-${sha256(`engram default session:${userId}`).slice(0, 32)}`;
+export function defaultSessionId(userId: string, agentId?: string | null): string {
+  const agentPart = typeof agentId === "string" ? `.default-${sha256(`engram default agent:${agentId}`).slice(0, 16)}` : "";
+  return `user-${sha256(`engram default session:${userId}`).slice(0, 32)}${agentPart}`;
 }
 
 /** Return whether a text has the form of an id from `newId`. */

@@ -18,12 +18,21 @@ export type { Drafted, Role } from "./message_batches.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
 export type { PinOptions } from "./facts.ts";
+export { type FileContent, Files, type FileSearchOptions } from "./files.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";
 export { type Page, Pages } from "./pagination.ts";
 export type { ContextResult, DocumentHits, MessageHits } from "./results.ts";
-export type { ContextOptions, ModelContext, OwnerContextOptions, OwnerIds, Scope, SearchOptions } from "./search_context.ts";
+export type {
+  ContextOptions,
+  MemoryKind,
+  ModelContext,
+  OwnerContextOptions,
+  OwnerIds,
+  Scope,
+  SearchOptions,
+} from "./search_context.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";
 export { User, type UserContextOptions } from "./user.ts";
 export type * from "./wire.ts";

@@ -28,8 +28,12 @@ export interface NoteListOptions extends CallOptions {
 export interface LearnOptions extends CallOptions {
   /** Seconds in which the node begins calls of the model, up to 50: 30 if left out. 0 only counts. */
   wait?: number;
-  /** Also messages that were read with another model or other settings, or were given up. */
+  /** Also messages that were read with another model, prompt or settings. */
   again?: boolean;
+  /** Only the messages that were skipped because the model failed on them. */
+  skipped?: boolean;
+  /** With `skipped`: the `until` of the previous result, so that a message that fails again is not tried over and over. */
+  until?: number;
   /** Return the notes recorded after this log index, not only those of this request. */
   after?: number;
 }
@@ -41,11 +45,16 @@ export interface AnswerOptions extends CallOptions {
   now?: Time;
 }
 
-export const LEARN_OPTIONS: readonly string[] = ["wait", "again", "after", ...CALL_OPTIONS];
+export const LEARN_OPTIONS: readonly string[] = ["wait", "again", "skipped", "until", "after", ...CALL_OPTIONS];
 export const ANSWER_OPTIONS: readonly string[] = ["max_tokens", "now", ...CALL_OPTIONS];
 
 const CORRECTION_FIELDS = fieldNames<wire.NoteCorrection>({ text: true, kind: true, replaces: true });
-const SETTINGS_FIELDS = fieldNames<wire.LearningSettingsChange>({ enabled: true, instructions: true, excluded_kinds: true });
+const SETTINGS_FIELDS = fieldNames<wire.LearningSettingsChange>({
+  enabled: true,
+  instructions: true,
+  excluded_kinds: true,
+  events: true,
+});
 
 /** The routes of the notes of a session, or of a user. */
 export interface NoteRoutes {
@@ -113,7 +122,7 @@ export class Learning {
     this.#transport = transport;
   }
 
-  /** Return the model, the result of its check, the tenant's settings, and today's tokens. */
+  /** Return the model, the result of its check, the tenant's settings, today's tokens, and what was skipped or dropped. */
   async status(options: CallOptions = {}): Promise<wire.LearningStatus> {
     return await this.#transport.request({ ...checkOptions("learning.status", options), route: routes.GET_LEARNING });
   }
@@ -128,11 +137,13 @@ export class Learning {
 
 /** Return the call that has the unread messages of a session or user read. */
 export function buildLearnCall(route: routes.Route, id: string, options: LearnOptions): ApiCall {
-  const { signal, timeoutMs, again, after } = options;
+  const { signal, timeoutMs, again, skipped, until, after } = options;
   const wait = options.wait ?? LEARN_WAIT_S;
   checkNumber("wait", wait);
   checkType("again", again, "boolean");
-  return { route, pathParams: [id], query: { wait, again, after }, workMs: 1000 * Math.max(0, wait), signal, timeoutMs };
+  checkType("skipped", skipped, "boolean");
+  const query = { wait, again, skipped, until, after };
+  return { route, pathParams: [id], query, workMs: 1000 * Math.max(0, wait), signal, timeoutMs };
 }
 
 /** Return the call for an answer from the memory of a session or user. */

@@ -13,7 +13,7 @@ export interface ContextText {
 
 export interface ContextResult extends wire.Context, ContextText {}
 
-/** Messages that were found, best first. Iterate over it, or use the array `results`. */
+/** What a search found, best first. Iterate over it, or use the array `results`. */
 export interface MessageHits extends wire.SearchResults, Iterable<wire.HitView> {}
 
 /** Documents that were found. Iterate over it, or use the array `results`. */
@@ -25,9 +25,22 @@ export function addContextText<T extends { context: string }>(context: T): T & C
   return defineMethod(context, "toString", () => context.context) as T & ContextText;
 }
 
-/** Make the messages of a search iterable and printable. */
+/** Make the hits of a search iterable and printable. */
 export function toMessageHits(response: wire.SearchResults): MessageHits {
-  return toHits(response, (hit: wire.HitView) => `[${hit.timestamp.slice(0, 10)}] ${hit.role}: ${hit.text}`);
+  return toHits(response, formatHit);
+}
+
+/** Format a hit like a line of a context. */
+function formatHit(hit: wire.HitView): string {
+  const place = hit.page ? `page ${hit.page}` : hit.heading;
+  if (hit.file) return `[${hit.file}${place ? `, ${place}` : ""}] ${hit.text}`;
+  return `[${hit.timestamp.slice(0, 10)}] ${describeOrigin(hit)}: ${hit.text}`;
+}
+
+/** Return the role of a message, or else the kind of the hit. */
+function describeOrigin({ kind, role, current }: wire.HitView): string {
+  if (!kind || kind === "messages") return role;
+  return kind.replace(/s$/, "") + (current === false ? " (not true now)" : "");
 }
 
 /** Make the documents of a search iterable and printable. */

@@ -1,13 +1,16 @@
 /** Searches and contexts: of a session, or over all sessions of a user or an agent. */
 
-import { CALL_OPTIONS, checkType, fieldNames, READ_OPTIONS } from "./arguments.ts";
-import { type ApiCall, type AsOf, type CallOptions, formatTime, type Time, truncateQuery } from "./call.ts";
+import { CALL_OPTIONS, checkType, fieldNames, OWNER_IDS, READ_OPTIONS } from "./arguments.ts";
+import { type ApiCall, type AsOf, type CallOptions, formatTime, type Query, type Time, truncateQuery } from "./call.ts";
 import { addContextText, type ContextResult, type ContextText } from "./results.ts";
 import { BUILD_CONTEXT_OF_OWNER, GET_CONTEXT_OF_OWNER, type Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
 
 /** Which sessions memories come from: this one, or all of its agent or user. */
 export type Scope = "session" | "agent" | "user";
+
+/** What a search can find: an item of its option `kinds`, and the `kind` of a hit. */
+export type MemoryKind = NonNullable<wire.HitView["kind"]>;
 
 /** Whose sessions to search: `user_id`, `agent_id` or both. */
 export interface OwnerIds {
@@ -35,7 +38,7 @@ export interface ContextOptions extends CallOptions {
   long_term_top_k?: number;
   similarity_threshold?: number;
   now?: Time;
-  /** Whether the context begins with the weekday and date. If left out, it does where `now` is given without `as_of`. */
+  /** Whether the context begins with the weekday and date. If left out, it does where `now` is given; with `as_of`, unless `now` is in UTC. */
   today?: boolean;
   as_of?: AsOf;
   explain?: boolean;
@@ -43,6 +46,15 @@ export interface ContextOptions extends CallOptions {
   rerank?: boolean;
   /** False: without what a model has noted about the user. */
   profile?: boolean;
+  /** Which passages of files it has: those related to the query (the node's default), the best ones in any case, or none. */
+  files?: "relevant" | "always" | "off";
+}
+
+/** The options of a session's context. */
+export interface SessionContextOptions extends ContextOptions {
+  scope?: Scope;
+  /** False: without the summaries of a long session. */
+  summaries?: boolean;
 }
 
 /** The options of a context from all sessions of a user or an agent. */
@@ -55,6 +67,8 @@ export interface OwnerContextOptions extends ContextOptions, OwnerIds {
 
 export const SEARCH_OPTIONS: readonly string[] = [
   ...fieldNames<Omit<SearchOptions, keyof CallOptions>>({
+    kinds: true,
+    history: true,
     top_k: true,
     filter: true,
     min_score: true,
@@ -80,6 +94,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
     explain: true,
     rerank: true,
     profile: true,
+    files: true,
   }),
   "query",
   ...READ_OPTIONS,
@@ -111,7 +126,7 @@ export function buildContextCall(
   route: Route,
   pathParams: string[],
   query: string | undefined,
-  options: ContextOptions & OwnerIds & { scope?: Scope },
+  options: SessionContextOptions & OwnerIds,
 ): ApiCall {
   checkType("query", query, "string", "number");
   checkType("profile", options.profile, "boolean");
@@ -120,14 +135,29 @@ export function buildContextCall(
   return { route, pathParams, query: { query: truncateQuery(query), ...rest, profile }, signal, timeoutMs };
 }
 
-/** Return the call for an owner's context: a GET, which older nodes know too, unless it needs a body. */
+/** Return the call for an owner's context. */
 export function buildOwnerContextCall(query: string | undefined, options: OwnerContextOptions): ApiCall {
   const { without, turns, ...others } = options;
   const call = buildContextCall(GET_CONTEXT_OF_OWNER, [], query, others);
-  if (!without && !turns) return call;
-  const { as_of, min_index, consistency, ...fields } = call.query!;
-  const body = { ...fields, now: options.now ? formatTime(options.now) : undefined, without, turns };
-  return { ...call, route: BUILD_CONTEXT_OF_OWNER, query: { as_of, min_index, consistency }, body };
+  return moveQuestionIntoBody(call, BUILD_CONTEXT_OF_OWNER, without || turns ? { without, turns } : undefined);
+}
+
+/** Return a GET for a context as a POST if it has a question, which proxies would log with the URL, or fields for a body. */
+export function moveQuestionIntoBody(call: ApiCall, postRoute: Route, bodyOnly?: object): ApiCall {
+  const { as_of, min_index, consistency, query, now, ...fields } = call.query!;
+  const question = String(query ?? "").trim() ? String(query) : undefined;
+  if (question === undefined && !bodyOnly) return call;
+  const body = { query: question, now: now ? formatTime(now as Time) : undefined, ...parseScalars(fields), ...bodyOnly };
+  return { ...call, route: postRoute, query: { as_of, min_index, consistency }, body, ...(bodyOnly ? {} : { fallback: call }) };
+}
+
+/** Convert numbers and booleans that come as texts, as from `process.env`: a URL takes them so, but a body does not. */
+function parseScalars(fields: Query): Query {
+  const parse = (name: string, value: Query[string]) => {
+    if (OWNER_IDS.includes(name)) return typeof value === "number" ? String(value) : value;
+    return typeof value === "string" && /^(true|false|-?(0|[1-9]\d*)(\.\d+)?)$/.test(value) ? JSON.parse(value) : value;
+  };
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, parse(name, value)]));
 }
 
 /** Give a context its `text`, and adapt it for model APIs, which reject null as a system prompt. */

@@ -26,6 +26,7 @@ import { EngramError, InvalidError } from "./errors.ts";
 import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
 import type { Transport } from "./transport.ts";
 import { Graph, SESSION_GRAPH_ROUTES } from "./graph.ts";
+import { forgetOtherKind, isHitOfOtherKind } from "./hits.ts";
 import { Knowledge, SESSION_KNOWLEDGE_ROUTES } from "./knowledge.ts";
 import {
   ANSWER_OPTIONS,
@@ -40,15 +41,17 @@ import {
 import { defaultIfSessionMissing, Pages } from "./pagination.ts";
 import {
   buildContextCall,
+  buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
-  type ContextOptions,
   type ModelContext,
+  moveQuestionIntoBody,
   type OwnerIds,
   pickOwnerIds,
   type Scope,
   SEARCH_OPTIONS,
   type SearchOptions,
+  type SessionContextOptions,
   toModelContext,
 } from "./search_context.ts";
 import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
@@ -103,12 +106,16 @@ export class Session {
   /** What a model has noted from the messages of this session. */
   readonly notes: Notes;
   #transport: Transport;
+  /** For the ids in search hits: they are the real ones, which a default session's need not be. */
+  #hitTransport: Transport;
   #owner: wire.Owner;
   #ownerIds: OwnerIds;
 
-  /** `owner` is for the session, if a write creates it. */
-  constructor(transport: Transport, id: string, owner: wire.Owner) {
+  /** `owner` is for the session, if a write creates it. With `isDefault`, the node picks the default session of the key's agent. */
+  constructor(transport: Transport, id: string, owner: wire.Owner, isDefault = false) {
     this.id = checkIdentifier("session_id", id);
+    this.#hitTransport = transport;
+    if (isDefault) transport = transport.withHeaders({ "Engram-Default-Session": "true" });
     this.#transport = transport;
     this.#owner = Object.fromEntries(Object.entries(owner).filter(([, value]) => value !== undefined && value !== null));
     this.#ownerIds = pickOwnerIds(owner);
@@ -211,15 +218,20 @@ export class Session {
 
   /**
    * Erase a message from every file, and return whether it existed. Its id cannot be reused. Accepts an id, or a result of `add`,
-   * `messages` or `search`; a search hit may belong to another session of the same owner.
+   * `messages` or `search`; a search hit may belong to another session of the same owner, and may be a fact, a statement or a note.
    */
-  async forget(message: string | { id: string; session_id?: string }, options: CallOptions = {}): Promise<boolean> {
-    const id = extractId(message);
-    const call = { ...checkOptions("session.forget", options), ...this.#buildCall(routes.DELETE_MESSAGE, id) };
-    const sessionId = (typeof message === "object" && message.session_id) || this.id;
-    if (sessionId === this.id) return await this.#transport.delete(call);
+  async forget(
+    message: string | { id: string; session_id?: string } | wire.HitView,
+    options: CallOptions = {},
+  ): Promise<boolean> {
+    options = checkOptions("session.forget", options);
     const owner = this.#getScopeOwner("user") ?? this.#getScopeOwner("agent");
-    return await this.#transport.delete({ ...call, pathParams: [sessionId, id], owner });
+    if (isHitOfOtherKind(message)) return await forgetOtherKind(this.#hitTransport, message, owner ?? {}, options);
+    const id = extractId(message);
+    const call = { ...options, ...this.#buildCall(routes.DELETE_MESSAGE, id) };
+    const sessionId = typeof message === "object" && message.session_id;
+    if (!sessionId) return await this.#transport.delete(call);
+    return await this.#hitTransport.delete(sessionId === this.id ? call : { ...call, pathParams: [sessionId, id], owner });
   }
 
   /** Erase the newest message and return it; undefined when there is none. Concurrent calls get different messages. */
@@ -270,7 +282,10 @@ export class Session {
     return (await pending.catch((error) => defaultIfSessionMissing(error, { facts: [] }))).facts;
   }
 
-  /** Return the most relevant messages, best first. `scope` extends the search to all sessions of the agent or user. */
+  /**
+   * Return the most relevant messages, or memories of the given `kinds`, best first. `scope` extends the search to all sessions of
+   * the agent or user.
+   */
   async search(query: string, options: SearchOptions & { scope?: Scope } = {}): Promise<MessageHits> {
     options = checkOptions("session.search", options, ["scope", ...SEARCH_OPTIONS]);
     const call = buildSearchCall(routes.SEARCH, [this.id], query, options);
@@ -288,13 +303,13 @@ export class Session {
    */
   context(
     query: string | undefined,
-    options: ContextOptions & { scope?: Scope; format: "openai" | "anthropic" },
+    options: SessionContextOptions & { format: "openai" | "anthropic" },
   ): Promise<ModelContext>;
-  context(query?: string, options?: ContextOptions & { scope?: Scope }): Promise<ContextResult>;
-  async context(query?: string, options: ContextOptions & { scope?: Scope } = {}): Promise<ContextResult | ModelContext> {
-    options = checkOptions("session.context", options, ["scope", ...CONTEXT_OPTIONS]);
-    const call = buildContextCall(routes.GET_CONTEXT, [this.id], query, options);
-    const pending = this.#transport.request<wire.Context>({ ...call, owner: this.#ownerIds });
+  context(query?: string, options?: SessionContextOptions): Promise<ContextResult>;
+  async context(query?: string, options: SessionContextOptions = {}): Promise<ContextResult | ModelContext> {
+    options = checkOptions("session.context", options, ["scope", "summaries", ...CONTEXT_OPTIONS]);
+    const call = { ...buildContextCall(routes.GET_CONTEXT, [this.id], query, options), owner: this.#ownerIds };
+    const pending = this.#transport.request<wire.Context>(moveQuestionIntoBody(call, routes.BUILD_CONTEXT));
     const context = await pending.catch((error) => defaultIfSessionMissing(error, undefined)) ??
       await this.#getContextOfMissingSession(query, options);
     return toModelContext(options, context);
@@ -303,12 +318,12 @@ export class Session {
   /** The context of a session that does not exist yet: from others of its owner, or empty. */
   async #getContextOfMissingSession(
     query: string | undefined,
-    options: ContextOptions & { scope?: Scope },
+    options: SessionContextOptions,
   ): Promise<wire.Context> {
     const owner = this.#getScopeOwner(options.scope);
     if (owner) {
-      const ownerOptions = { ...options, ...owner, scope: undefined };
-      return await this.#transport.request(buildContextCall(routes.GET_CONTEXT_OF_OWNER, [], query, ownerOptions));
+      const ownerOptions = { ...options, ...owner, scope: undefined, summaries: undefined };
+      return await this.#transport.request(buildOwnerContextCall(query, ownerOptions));
     }
     const system = options.format === "anthropic" ? "" : null;
     return { context: "", tokens: 0, max_tokens: options.max_tokens ?? 8000, sections: [], omitted: [], index: 0, system };

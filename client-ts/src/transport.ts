@@ -40,19 +40,34 @@ export interface CallOutcome<T> {
   mayHaveAppliedEarlier: boolean;
 }
 
+/** What a client learns from its calls. */
+interface ClientState {
+  /** The highest log index that a node has returned: later reads see at least that state. */
+  seenIndex: number;
+  /** The cluster that `seenIndex` belongs to; empty if no node has told. */
+  seenCluster: string;
+  nodes: NodePool;
+  warnings: Set<string>;
+}
+
 /** All calls of a client go through this. */
 export class Transport {
-  /** The highest log index that a node has returned: later reads see at least that state. */
-  seenIndex = 0;
-  /** The cluster that `seenIndex` belongs to; empty if no node has told. */
-  #seenCluster = "";
   #settings: TransportSettings;
-  #nodes: NodePool;
-  #warnings = new Set<string>();
+  #state: ClientState;
 
-  constructor(settings: TransportSettings) {
+  constructor(settings: TransportSettings, state?: ClientState) {
     this.#settings = settings;
-    this.#nodes = new NodePool(settings.urls);
+    this.#state = state ?? { seenIndex: 0, seenCluster: "", nodes: new NodePool(settings.urls), warnings: new Set() };
+  }
+
+  get seenIndex(): number {
+    return this.#state.seenIndex;
+  }
+
+  /** Return a transport of the same client that also sends `extra` headers. */
+  withHeaders(extra: Record<string, string>): Transport {
+    const headers = async () => ({ ...await this.#settings.headers(), ...extra });
+    return new Transport({ ...this.#settings, headers }, this.#state);
   }
 
   warn(warning: string): void {
@@ -61,8 +76,8 @@ export class Transport {
 
   /** Log a warning about the program's code, unless this client has logged it before. */
   warnOnce(warning: string): void {
-    if (!this.#warnings.has(warning)) this.warn(warning);
-    this.#warnings.add(warning);
+    if (!this.#state.warnings.has(warning)) this.warn(warning);
+    this.#state.warnings.add(warning);
   }
 
   /** Send a call, and return the parsed JSON body. */
@@ -94,7 +109,7 @@ export class Transport {
    * emptied, or an older backup restored. Reads would wait for the old index in vain.
    */
   detectLogReset(index: number, previousIndex: number): void {
-    if (index < previousIndex) this.seenIndex = index;
+    if (index < previousIndex) this.#state.seenIndex = index;
   }
 
   async #sendWithRetries(
@@ -103,9 +118,10 @@ export class Transport {
   ): Promise<BufferedResponse & { stream?: BodyStream; node: string; mayHaveAppliedEarlier: boolean }> {
     const [method, path, isWrite] = call.route;
     const target = buildRequestTarget(call);
-    const body = call.body === undefined || typeof call.body === "string" ? call.body : JSON.stringify(call.body);
+    const isEncoded = call.body === undefined || typeof call.body === "string" || call.body instanceof Uint8Array;
+    const body = isEncoded ? call.body as string | Uint8Array<ArrayBuffer> | undefined : JSON.stringify(call.body);
     const timeoutMs = call.timeoutMs ?? this.#settings.timeoutMs + (call.workMs ?? 0);
-    const retry = new RetryState(call, this.#nodes, timeoutMs, body?.length ?? 0);
+    const retry = new RetryState(call, this.#state.nodes, timeoutMs, body?.length ?? 0);
     for (let hasWarned = false;;) {
       const { node } = retry;
       const headers = await this.#buildHeaders(call, body !== undefined);
@@ -120,6 +136,9 @@ export class Transport {
       if ("response" in outcome && outcome.response.ok) {
         this.#handleSuccess(outcome, node, isWrite, isStream);
         return { ...outcome, node, mayHaveAppliedEarlier: retry.mayHaveApplied };
+      }
+      if (call.fallback && "response" in outcome && outcome.response.status === 405) {
+        return await this.#sendWithRetries(call.fallback, isStream);
       }
       const waitMs = await this.#handleFailure(retry, outcome, headers, call.signal);
       if (!waitMs) continue;
@@ -154,7 +173,7 @@ export class Transport {
     if (hasKey && node.startsWith("https:") && leader.startsWith("http:")) {
       throw new StrangerError(`${node} sends writes to ${leader}, which would get the key without TLS: ask that one over TLS`);
     }
-    if (!this.#nodes.urls.includes(leader)) {
+    if (!this.#state.nodes.urls.includes(leader)) {
       throw new StrangerError(`${node} sends writes to ${leader}, which is no node of its cluster`);
     }
     return retry.onRedirect(leader);
@@ -172,7 +191,7 @@ export class Transport {
   ): Promise<string> {
     const location = response.headers.get("Location");
     const redirectOrigin = location ? new URL(location, node).origin : "";
-    if (this.#nodes.urls.includes(redirectOrigin)) return redirectOrigin;
+    if (this.#state.nodes.urls.includes(redirectOrigin)) return redirectOrigin;
     const request = { url: node + GET_CLUSTER[1], init: { method: "GET", headers }, idleTimeoutMs: ATTEMPT_TIMEOUT_MS, signal };
     const outcome = await this.#send(request);
     const cluster = "response" in outcome && outcome.response.ok ? tryParseJson<ClusterView>(outcome.text) : undefined;
@@ -180,7 +199,7 @@ export class Transport {
     const urls = new Map(
       members.filter((member) => member.http_addr).map((member) => [member.id, `http://${member.http_addr}`]),
     );
-    this.#nodes.addUrls([...urls.values()]);
+    this.#state.nodes.addUrls([...urls.values()]);
     return redirectOrigin || (urls.get(leader_id ?? 0) ?? node);
   }
 
@@ -188,18 +207,22 @@ export class Transport {
   #handleSuccess({ response, text }: BufferedResponse, node: string, isWrite: boolean, isStream: boolean): void {
     const index = response.headers.get(INDEX_HEADER);
     if (!isStream && !/^\d+$/.test(index ?? "")) throw foreignResponseError(node, response.status, text);
-    this.#nodes.recordSuccess(node, isWrite);
+    this.#state.nodes.recordSuccess(node, isWrite);
     // A write in another cluster replaces even a higher index: that one says nothing about this log. A read does not, as it may come
     // from a follower that lags, in a cluster that has just grown out of a standalone node.
-    const cluster = response.headers.get(CLUSTER_HEADER) || this.#seenCluster;
-    const isOtherLog = isWrite && this.#seenCluster !== "" && cluster !== this.#seenCluster;
-    if (isOtherLog || Number(index) >= this.seenIndex) [this.seenIndex, this.#seenCluster] = [Number(index), cluster];
+    const cluster = response.headers.get(CLUSTER_HEADER) || this.#state.seenCluster;
+    const isOtherLog = isWrite && this.#state.seenCluster !== "" && cluster !== this.#state.seenCluster;
+    if (isOtherLog || Number(index) >= this.#state.seenIndex) {
+      [this.#state.seenIndex, this.#state.seenCluster] = [Number(index), cluster];
+    }
   }
 
   /** Forget an index that a node refuses as another cluster's: after a restore, every later read would fail, too. */
   #dropForeignIndex({ text }: BufferedResponse, sentHeaders: Record<string, string>): void {
     const isRefused = tryParseJson<Problem>(text)?.code === "foreign_index";
-    if (isRefused && sentHeaders[MIN_INDEX_CLUSTER_HEADER] === this.#seenCluster) [this.seenIndex, this.#seenCluster] = [0, ""];
+    if (isRefused && sentHeaders[MIN_INDEX_CLUSTER_HEADER] === this.#state.seenCluster) {
+      [this.#state.seenIndex, this.#state.seenCluster] = [0, ""];
+    }
   }
 
   async #buildHeaders(call: ApiCall, hasBody: boolean): Promise<Record<string, string>> {
@@ -207,9 +230,9 @@ export class Transport {
     if (hasBody) headers["Content-Type"] = "application/json";
     if (!call.route[2]) {
       Object.assign(headers, this.#settings.readHeaders);
-      if (this.#settings.seesOwnWrites && this.seenIndex) {
-        headers["Engram-Min-Index"] = String(this.seenIndex);
-        if (this.#seenCluster) headers[MIN_INDEX_CLUSTER_HEADER] = this.#seenCluster;
+      if (this.#settings.seesOwnWrites && this.#state.seenIndex) {
+        headers["Engram-Min-Index"] = String(this.#state.seenIndex);
+        if (this.#state.seenCluster) headers[MIN_INDEX_CLUSTER_HEADER] = this.#state.seenCluster;
       }
     }
     return Object.assign(headers, call.headers);

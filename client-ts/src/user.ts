@@ -4,6 +4,7 @@ import { CALL_OPTIONS, checkOptions, findUnknownOptions } from "./arguments.ts";
 import { type AsOf, type CallOptions, checkIdentifier } from "./call.ts";
 import { InvalidError, UnavailableError } from "./errors.ts";
 import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
+import { type FileContent, Files } from "./files.ts";
 import type { Transport } from "./transport.ts";
 import { defaultSessionId } from "./identifiers.ts";
 import { Knowledge, USER_KNOWLEDGE_ROUTES } from "./knowledge.ts";
@@ -24,6 +25,7 @@ import {
   buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
+  type ContextOptions,
   type ModelContext,
   type OwnerContextOptions,
   SEARCH_OPTIONS,
@@ -36,6 +38,9 @@ import type * as wire from "./wire.ts";
 /** The idle timeout of an export. */
 const IDLE_TIMEOUT_MS = 60_000;
 
+/** As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one. */
+const CHAT_MEMORIES_MAX = 20;
+
 export type UserContextOptions = Omit<OwnerContextOptions, "user_id">;
 
 /** A user, who need not exist yet: the first message, fact or document creates the user. */
@@ -45,6 +50,8 @@ export class User {
   readonly knowledge: Knowledge;
   /** What a model has noted about the user, in all sessions. */
   readonly notes: Notes;
+  /** The user's files. */
+  readonly files: Files;
   #transport: Transport;
 
   constructor(transport: Transport, id: string) {
@@ -52,18 +59,19 @@ export class User {
     this.#transport = transport;
     this.knowledge = new Knowledge(transport, USER_KNOWLEDGE_ROUTES, this.id);
     this.notes = new Notes(transport, USER_NOTE_ROUTES, this.id);
+    this.files = new Files(transport, { user_id: this.id });
   }
 
   /**
    * Return a session that the user owns, without sending a request; without an id, the default session that `add` writes to.
-   * Session ids are shared by all users, so make them unique.
+   * Session ids are shared by all users, so make them unique. Each agent has its own default session: that of `agent_id`, or else of
+   * the agent that the key is limited to. Its id on the node is in `view()`.
    */
   session(id?: string, owner: Omit<wire.Owner, "user_id"> = {}): Session {
     owner = checkOptions("user.session", owner, ["agent_id", "metadata"]);
-    if (id === undefined && (owner.agent_id || owner.metadata)) {
-      throw new InvalidError("the default session takes no agent_id or metadata; pass a session id with them");
-    }
-    return new Session(this.#transport, id === undefined ? defaultSessionId(this.id) : id, { ...owner, user_id: this.id });
+    if (id !== undefined) return new Session(this.#transport, id, { ...owner, user_id: this.id });
+    if (owner.metadata) throw new InvalidError("the default session takes no metadata; pass a session id with it");
+    return new Session(this.#transport, defaultSessionId(this.id, owner.agent_id), { ...owner, user_id: this.id }, true);
   }
 
   /** Add a message to the user's default session. The options are those of a session's `add`. */
@@ -76,9 +84,15 @@ export class User {
     return await this.session().addAll(messages, checkOptions("user.addAll", options));
   }
 
+  /** Store a file, so that the user's contexts have the passages that fit. It is the same as `user.files.add`. */
+  async addFile(name: string, content: FileContent, options: CallOptions = {}): Promise<wire.FileStored> {
+    return await this.files.add(name, content, options);
+  }
+
   /**
-   * Return the most relevant messages of all the user's sessions, best first; none for an unknown user.
-   * `user.session().forget(hit)` erases a hit, whichever session it is in.
+   * Return the most relevant messages of all the user's sessions, or memories of the given `kinds`, best first; none for an
+   * unknown user. `user.session().forget(hit)` erases a hit, whichever session it is in; a file is erased only as a whole, by
+   * `user.files.forget(hit.file)`.
    */
   async search(query: string, options: SearchOptions & { agent_id?: string } = {}): Promise<MessageHits> {
     const ownerOptions = { ...checkOptions("user.search", options, ["agent_id", ...SEARCH_OPTIONS]), user_id: this.id };
@@ -87,7 +101,7 @@ export class User {
 
   /**
    * Return what a model should know to answer `query`: facts, statements, standing instructions and related messages of all the
-   * user's sessions. `user.session().context(query, { scope: "user" })` also has the running conversation.
+   * user's sessions. `user.chatContext()` also has the running conversation.
    */
   context(query: string | undefined, options: UserContextOptions & { format: "openai" | "anthropic" }): Promise<ModelContext>;
   context(query?: string, options?: UserContextOptions): Promise<ContextResult>;
@@ -95,6 +109,19 @@ export class User {
     options = checkOptions("user.context", options, ["agent_id", "without", "turns", ...CONTEXT_OPTIONS]);
     const call = buildOwnerContextCall(query, { ...options, user_id: this.id });
     return toModelContext(options, await this.#transport.request(call));
+  }
+
+  /**
+   * Return the `messages` for a model that answers the message last added with `add`. They have what is recalled from all the user's
+   * conversations, and then the latest turns, those of earlier days with their date. Both parts are limited, however long it gets.
+   * The `format` is `openai` if left out; with `anthropic`, also pass `system` to the model.
+   */
+  chatContext(options?: ContextOptions & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
+  chatContext(options: ContextOptions): Promise<ContextResult>;
+  async chatContext(options: ContextOptions = {}): Promise<ContextResult | ModelContext> {
+    options = checkOptions("user.chatContext", options, CONTEXT_OPTIONS);
+    const { format = "openai", long_term_top_k = CHAT_MEMORIES_MAX, ...others } = options;
+    return await this.session().context(undefined, { ...others, format, long_term_top_k, scope: "user", summaries: false });
   }
 
   /** Return how much is stored for the user. */
@@ -157,7 +184,7 @@ export class User {
   }
 
   /**
-   * Erase all sessions, facts and documents of the user from every file; return what was erased. If an agent keeps writing to a
+   * Erase all sessions, facts, documents and files of the user from the disk; return what was erased. If an agent keeps writing to a
    * session, it is recreated, and belongs to the user only if the agent names the user.
    */
   async forget(options: CallOptions = {}): Promise<wire.UserGone> {

@@ -546,7 +546,7 @@ export interface ContextChange {
 /** An item of a context, and where it comes from. */
 export interface Shown {
   /** The section of the context. */
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   id: string;
   /** Empty: the item belongs to the user, not to a session. */
   session_id: string;
@@ -573,7 +573,10 @@ export interface Context {
   tokens: number;
   /** The budget of the request. */
   max_tokens: number;
-  /** The sections of the text, with the source of each item. */
+  /**
+   * The sections of the text, in its order, with the source of each item. Find one by its `name`, not by its
+   * position, which varies.
+   */
   sections: Array<Part>;
   /** What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`. */
   omitted: Array<LeftOut>;
@@ -583,7 +586,10 @@ export interface Context {
   system?: string | null;
   /** With `format=openai` or `anthropic`: the messages, ready to send. */
   messages?: Array<Turn> | null;
-  /** True: the embedder was unavailable, so only words and times were compared. */
+  /**
+   * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
+   * because only the latest sessions of a wide scope could be searched, or because files were not indexed yet.
+   */
   degraded?: boolean;
   /** With `explain`: how the memories were chosen. */
   explain?: ContextExplained | null;
@@ -592,7 +598,7 @@ export interface Context {
 /** A section of the text. `tokens` counts it within the text; all of them add up to the context's. */
 export interface Part {
   /** Which section it is. */
-  name: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  name: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   /** Its share of the context's tokens. */
   tokens: number;
   /** What it shows. */
@@ -601,11 +607,11 @@ export interface Part {
 
 /** A piece that is shown, and where it comes from. `tokens` counts its text alone. */
 export interface Item {
-  /** The id of the message, fact, statement, note or summary. */
+  /** The id of the message, fact, statement, note, summary or passage. */
   id: string;
   /** The length of its text in cl100k_base tokens. */
   tokens: number;
-  /** Empty: the item belongs to the user, not to a session. */
+  /** Empty: the item belongs to the user or the agent, not to a session. */
   session_id: string;
   /** The log index at which it was written; 0 for today's date. */
   index: number;
@@ -627,14 +633,26 @@ export interface Item {
   message_id?: string | null;
   /** With `explain`: its first 300 characters. */
   excerpt?: string | null;
+  /** For a passage: the name of its file. */
+  file?: string | null;
+  /** For a passage of a file with pages: its page, from 1. */
+  page?: number | null;
+  /** For a passage: the nearest heading above it. */
+  heading?: string | null;
+  /** For a passage: its text. */
+  text?: string | null;
+  /** For a passage: the user who has the file. */
+  user_id?: string | null;
+  /** For a passage: the agent that has the file. */
+  agent_id?: string | null;
 }
 
 /** A piece that is not shown. */
 export interface LeftOut {
-  /** The id of the message, fact, statement, note or summary. */
+  /** The id of the message, fact, statement, note, summary or passage. */
   id: string;
   /** The section that it would be in. */
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   /** The length of its text in cl100k_base tokens. */
   tokens: number;
   /**
@@ -742,7 +760,7 @@ export interface MessageReference {
 export interface HitExplained {
   /** 1: the best of the rows that fit the filter. */
   rank: number;
-  /** Cosine of query and text; null without vectors. */
+  /** Cosine of the query and the text, or its notes if they are nearer; null without vectors. */
   similarity: number | null;
   /**
    * `row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
@@ -756,13 +774,23 @@ export interface HitExplained {
   lifts: Record<string, number>;
   /** The sum of `lifts`; `score` is its logistic function. */
   total: number;
+  /** If a note gave the message a word of the query, or a higher `similarity`. */
+  key?: KeyExplained | null;
+}
+
+/** The search key by which a message was found. */
+export interface KeyExplained {
+  /** The note of the message that has the key. */
+  note_id: string;
+  /** The note's text, or the one of its cues that matches the query best. */
+  text: string;
 }
 
 /** What was searched, and what became of it. */
 export interface ScopeExplained {
   /** The number of sessions searched. */
   sessions: number;
-  /** The number of messages in them. */
+  /** The number of messages in them; here and below, items of the other `kinds` count as messages. */
   messages: number;
   /** Messages that do not fit the filter. */
   filtered_out: number;
@@ -771,8 +799,8 @@ export interface ScopeExplained {
   /** The best hits that `min_score` left out. */
   below_min_score: number;
   /**
-   * Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `filter`, `rank`,
-   * `fetch` (texts) and `rerank`.
+   * Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `lines` (indexes
+   * of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`.
    */
   took_ms: Record<string, number>;
   /** The best hits that `relevant_only` left out. */
@@ -781,16 +809,12 @@ export interface ScopeExplained {
   sessions_left_out?: number;
   /** The number of messages in those sessions. */
   messages_left_out?: number;
-  /** What the others were chosen by: `nearest` messages, then `latest`; or `latest` alone. */
+  /** In a scope that is too wide: `nearest` if LanceDB helped to choose the sessions, else `latest`. */
   chosen_by?: "latest" | "nearest" | null;
 }
 
-/** The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed. */
-export interface ContextBody {
-  /** Only sessions of this user. */
-  user_id?: string | null;
-  /** Only sessions of this agent. */
-  agent_id?: string | null;
+/** The parameters of `GET /sessions/{session_id}/context`. */
+export interface SessionContextBody {
   /** What memories are searched for. */
   query?: string | null;
   /** The budget in cl100k_base tokens; default 8000. */
@@ -801,7 +825,10 @@ export interface ContextBody {
   long_term_top_k?: number | null;
   /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
-  /** Adds the weekday and date; default: true if `now` is given without `as_of`. */
+  /**
+   * Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
+   * `+00:00`.
+   */
   today?: boolean | null;
   /** True: explains how the memories were chosen. */
   explain?: boolean | null;
@@ -811,6 +838,47 @@ export interface ContextBody {
   rerank?: boolean | null;
   /** False: omits a model's notes about the user. */
   profile?: boolean | null;
+  /** When to show passages of files; default `relevant`. */
+  files?: "always" | "off" | "relevant" | null;
+  /** Whose sessions memories come from; default `session`. */
+  scope?: "agent" | "session" | "user" | null;
+  /** False: omits the summaries of the session. */
+  summaries?: boolean | null;
+}
+
+/** The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed. */
+export interface ContextBody {
+  /** What memories are searched for. */
+  query?: string | null;
+  /** The budget in cl100k_base tokens; default 8000. */
+  max_tokens?: number | null;
+  /** Omits memories with a lower cosine similarity. */
+  similarity_threshold?: number | null;
+  /** The most memories to include; default: as many as are relevant and fit. */
+  long_term_top_k?: number | null;
+  /** What `last week` in the query is relative to; default: the node's clock. */
+  now?: string | null;
+  /**
+   * Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
+   * `+00:00`.
+   */
+  today?: boolean | null;
+  /** True: explains how the memories were chosen. */
+  explain?: boolean | null;
+  /** `openai` and `anthropic` add `messages` for that API; default `text`. */
+  format?: "anthropic" | "openai" | "text" | null;
+  /** False: skips the node's reranker. */
+  rerank?: boolean | null;
+  /** False: omits a model's notes about the user. */
+  profile?: boolean | null;
+  /** When to show passages of files; default `relevant`. */
+  files?: "always" | "off" | "relevant" | null;
+  /** Only sessions of this user. */
+  user_id?: string | null;
+  /** Only sessions of this agent. */
+  agent_id?: string | null;
+  /** Also the user's sessions with these agents, such as former names of this one; needs `user_id` and `agent_id`. */
+  other_agent_ids?: Array<string> | null;
   /** What the caller has already. */
   without?: ContextWithout | null;
   /** Memories are whole turns; cannot be combined with `long_term_top_k`. */
@@ -851,7 +919,10 @@ export interface OwnersQuery {
   top_k?: number | null;
   /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
-  /** Which messages may be found. */
+  /**
+   * What may be found. A note has the role, name and metadata of its message; other kinds have none, so a filter on
+   * those is refused with them.
+   */
   filter?: Filter | null;
   /** Omits hits with a lower score. */
   min_score?: number | null;
@@ -866,6 +937,10 @@ export interface OwnersQuery {
   relevant_only?: boolean | null;
   /** False: skips the node's reranker. */
   rerank?: boolean | null;
+  /** The kinds of memory that are ranked together; default: only `messages`. */
+  kinds?: Array<"facts" | "files" | "messages" | "notes" | "statements"> | null;
+  /** True: also finds statements that are not true at `now`, and notes that were replaced. */
+  history?: boolean | null;
   /** Only sessions of this user. */
   user_id?: string | null;
   /** Only sessions of this agent. */
@@ -917,9 +992,12 @@ export interface Filter {
 
 /** Hits, best first. */
 export interface SearchResults {
-  /** The messages found. */
+  /** What was found. */
   results: Array<HitView>;
-  /** True: the embedder was unavailable, so only words and times were compared. */
+  /**
+   * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
+   * because only the latest sessions of a wide scope could be searched, or because files were not indexed yet.
+   */
   degraded?: boolean;
   /** Sessions not searched, as the scope is too wide. */
   sessions_left_out?: number;
@@ -927,23 +1005,60 @@ export interface SearchResults {
   explain?: ScopeExplained | null;
 }
 
-/** A message that was found. */
+/** A message, a pinned fact, a statement, a note or a passage of a file that was found. */
 export interface HitView {
-  /** The text of the message. */
+  /** Its whole text; of a statement, subject, relation and object as in a context. */
   text: string;
   /** How well it matches the query. */
   score: number;
   id: string;
+  /** The session that has it; empty for a file, and for a fact or a statement about the user. */
   session_id: string;
-  /** Who wrote the message. */
+  /** Who wrote the message, or that of a note; `system` for other kinds. */
   role: "assistant" | "system" | "tool" | "user";
-  /** When the message was said: the client's time, else when it was stored. */
+  /**
+   * When the message, or that of a note, was said: the client's time, else when it was stored. When a fact was
+   * pinned; when a statement became true; when a file was stored.
+   */
   timestamp: string;
   index: number;
+  /** Which of `kinds` it is; older nodes send none. */
+  kind?: "facts" | "files" | "messages" | "notes" | "statements" | null;
+  /** Whose it is, and the message behind it. */
+  source?: HitSource | null;
+  /** The client's labels of the message, or of that of a note. */
+  metadata?: Record<string, string | number | boolean | Array<unknown> | null>;
+  /**
+   * Of a text of more than 500 characters: about as many around the query's words, or its beginning if it has none
+   * of them.
+   */
+  passage?: string | null;
+  /** False, only with `history`: a statement that is not true at `now`, or a replaced note. */
+  current?: boolean;
+  /** When a statement ends, or a note was replaced. */
+  valid_to?: string | null;
+  /** For a passage of a file: the file's name. */
+  file?: string | null;
+  /** Its page, if the file has pages. */
+  page?: number | null;
+  /** The nearest heading above it. */
+  heading?: string | null;
   /** How often this was said, maybe with other numbers; the latest is shown. */
   times?: number;
   /** With `explain`: the reasons for its rank. */
   explain?: HitExplained | null;
+}
+
+/** Where a hit comes from. A field that does not apply is left out. */
+export interface HitSource {
+  /** The user it belongs to. */
+  user_id?: string | null;
+  /** The agent of its session or file. */
+  agent_id?: string | null;
+  /** The session of that message; without one, the hit's own. */
+  session_id?: string | null;
+  /** The message that it is, or that a note or a statement was taken from. */
+  message_id?: string | null;
 }
 
 /** What to look for. */
@@ -954,7 +1069,10 @@ export interface SearchQuery {
   top_k?: number | null;
   /** What `last week` in the query is relative to; default: the node's clock. */
   now?: string | null;
-  /** Which messages may be found. */
+  /**
+   * What may be found. A note has the role, name and metadata of its message; other kinds have none, so a filter on
+   * those is refused with them.
+   */
   filter?: Filter | null;
   /** Omits hits with a lower score. */
   min_score?: number | null;
@@ -969,8 +1087,26 @@ export interface SearchQuery {
   relevant_only?: boolean | null;
   /** False: skips the node's reranker. */
   rerank?: boolean | null;
+  /** The kinds of memory that are ranked together; default: only `messages`. */
+  kinds?: Array<"facts" | "files" | "messages" | "notes" | "statements"> | null;
+  /** True: also finds statements that are not true at `now`, and notes that were replaced. */
+  history?: boolean | null;
   /** `agent` and `user` search all sessions of the session's agent or user. */
   scope?: "agent" | "session" | "user" | null;
+}
+
+/** What to look for, and in whose files: `user_id`, `agent_id` or both are needed. */
+export interface FilesQuery {
+  /** What to look for. */
+  query: string;
+  /** The files of this user. */
+  user_id?: string | null;
+  /** The files of this agent. */
+  agent_id?: string | null;
+  /** The most results. */
+  top_k?: number | null;
+  /** True: explains the rank of each hit. */
+  explain?: boolean | null;
 }
 
 /** What changed in a namespace after one log index, up to another. */
@@ -1169,6 +1305,13 @@ export interface DocumentsQuery {
   limit?: number;
   /** How many results to skip. */
   offset?: number;
+  /** With `query`: omits documents with a lower score. */
+  min_score?: number | null;
+  /**
+   * With `query`: documents whose text only asks something come after those that state something, and get no higher
+   * score than these. `min_score` applies before that.
+   */
+  questions_last?: boolean | null;
   /** Leaves out namespaces that have another owner. */
   user_id?: string | null;
   /** Leaves out namespaces that have another owner. */
@@ -1375,6 +1518,101 @@ export interface OpProblem {
   detail: string;
 }
 
+/** A file that was uploaded. */
+export interface FileStored {
+  /** Its name, which may have slashes. */
+  name: string;
+  /** The user who has it. */
+  user_id: string | null;
+  /** The agent that has it. */
+  agent_id: string | null;
+  /** What it was read as, such as `text`, `markdown`, `pdf` or `word`. */
+  format: string;
+  /** The size of the upload. */
+  size_bytes: number;
+  /** The size of its text in UTF-8. */
+  text_bytes: number;
+  /** The hash of the upload, in hexadecimal. */
+  sha256: string;
+  /** The number of pages; null: its format has none. */
+  pages: number | null;
+  /** Pages that cannot be found, such as scanned ones. */
+  pages_without_text: number;
+  /** When its first version was stored. */
+  created_at: string;
+  /** When this version was stored. */
+  updated_at: string;
+  index: number;
+  /** `unchanged`: the file had these bytes already. */
+  status: "created" | "replaced" | "unchanged";
+}
+
+/** A page of files, sorted by name. */
+export interface FileList {
+  /** The files on this page. */
+  files: Array<FileView>;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
+  next_cursor: string | null;
+}
+
+/** A file of a user or an agent. */
+export interface FileView {
+  /** Its name, which may have slashes. */
+  name: string;
+  /** The user who has it. */
+  user_id: string | null;
+  /** The agent that has it. */
+  agent_id: string | null;
+  /** What it was read as, such as `text`, `markdown`, `pdf` or `word`. */
+  format: string;
+  /** The size of the upload. */
+  size_bytes: number;
+  /** The size of its text in UTF-8. */
+  text_bytes: number;
+  /** The hash of the upload, in hexadecimal. */
+  sha256: string;
+  /** The number of pages; null: its format has none. */
+  pages: number | null;
+  /** Pages that cannot be found, such as scanned ones. */
+  pages_without_text: number;
+  /** When its first version was stored. */
+  created_at: string;
+  /** When this version was stored. */
+  updated_at: string;
+  index: number;
+}
+
+/** A file with its text. */
+export interface FileText {
+  /** Its name, which may have slashes. */
+  name: string;
+  /** The user who has it. */
+  user_id: string | null;
+  /** The agent that has it. */
+  agent_id: string | null;
+  /** What it was read as, such as `text`, `markdown`, `pdf` or `word`. */
+  format: string;
+  /** The size of the upload. */
+  size_bytes: number;
+  /** The size of its text in UTF-8. */
+  text_bytes: number;
+  /** The hash of the upload, in hexadecimal. */
+  sha256: string;
+  /** The number of pages; null: its format has none. */
+  pages: number | null;
+  /** Pages that cannot be found, such as scanned ones. */
+  pages_without_text: number;
+  /** When its first version was stored. */
+  created_at: string;
+  /** When this version was stored. */
+  updated_at: string;
+  index: number;
+  /** The page that `text` is; null: it is the whole file. */
+  page: number | null;
+  /** Plain text or Markdown; in a whole file, a form feed ends each page. */
+  text: string;
+}
+
 /** Facts of many sessions. */
 export interface FoundFacts {
   /** The facts found. */
@@ -1519,6 +1757,8 @@ export interface NoteView {
   kind: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
   /** The words of the message that say it. */
   quote: string;
+  /** Model-written requests that need the note; they lead a search to its message. */
+  cues?: Array<string>;
   session_id: string;
   message_id: string;
   /** When the message was said. */
@@ -1565,6 +1805,8 @@ export interface LearningStatus {
   instructions: string;
   /** Notes of these kinds are not recorded. */
   excluded_kinds: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
+  /** Whether events and plans get notes. */
+  events?: boolean;
   /** The model's tokens that the tenant has used today. */
   tokens_today: number;
   /** The daily budget; null: there is none. */
@@ -1573,6 +1815,14 @@ export interface LearningStatus {
   pending_messages: number | null;
   /** Why nothing can be read at the moment; only the leader knows. */
   waiting_for: string | null;
+  /** Messages that the model kept failing on, in the sessions that the caller can read. */
+  skipped_messages?: number;
+  /** These messages by reason: `refused`, `timeout`, `too_long`, `unusable`, `failed`, `unknown`. */
+  skipped_by_reason?: Record<string, number>;
+  /** Notes that the checks dropped, in the same sessions. */
+  dropped_notes?: number;
+  /** These notes by reason: `form`, `quote`, `secret`, `duplicate`, `kind`, `excess`, `cue`, `group`. */
+  dropped_by_reason?: Record<string, number>;
 }
 
 /** The result of the model's check. */
@@ -1593,6 +1843,8 @@ export interface LearningSettingsChange {
   instructions?: string;
   /** Notes of these kinds are not recorded. */
   excluded_kinds?: Array<"diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work">;
+  /** Whether events and plans get notes. */
+  events?: boolean;
 }
 
 /** What a request to learn has achieved, and what is left. */
@@ -1607,6 +1859,8 @@ export interface LearningProgress {
   estimated_tokens: number;
   /** Why nothing can be read at the moment. */
   waiting_for: string | null;
+  /** With `skipped`: the value of `until` for repeating the request. */
+  until?: number | null;
 }
 
 /** A question about a user's memory. */
@@ -1636,7 +1890,7 @@ export interface CitationView {
   /** Checked to be in the cited item. */
   quote: string;
   /** The section of the context that has the item. */
-  section: "conversation" | "core" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
+  section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   /** The id of the message, note, fact, statement or summary. */
   id: string;
   /** Null: the item belongs to the user, not to a session. */
@@ -1818,6 +2072,11 @@ export interface Imported {
   refusals: Array<ImportRefusal>;
   /** The last log entry written; null: none was. */
   index: number | null;
+  /**
+   * What `left_out` has of the source's state of learning: its settings, if the tenant has its own, its spending,
+   * and the result of its model's check.
+   */
+  not_taken_over?: Array<"learning_check" | "learning_settings" | "learning_usage">;
 }
 
 /** A line that was left out. */
@@ -1861,16 +2120,45 @@ export interface RecallView {
   parameters: Record<string, string | number | boolean | null>;
   /** The log index that it read at: a value for `as_of`. */
   index: number;
-  /** The time that the query was relative to: a value for `now`. */
+  /**
+   * The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00`
+   * where a time in UTC added the date to a context.
+   */
   now: string;
   /** The length of the context; null for a search. */
   tokens: number | null;
-  /** The number of items in the context, or of messages found. */
+  /** The number of items in the context, or of hits. */
   results: number;
   /** The duration in milliseconds. */
   took_ms: number;
   /** The id of its trace; null: tracing is off. */
   trace_id: string | null;
+}
+
+/** A tenant's use of one node over time. */
+export interface UsageView {
+  /** The node that has counted; null: it is in no cluster. */
+  node_id: number | null;
+  /** When the node started; the steps before that are all 0. */
+  counted_since: string;
+  /** The length of a step, in seconds. */
+  step_s: number;
+  /** Oldest first; the last one is under way. */
+  steps: Array<UsageStepView>;
+}
+
+/** What a node did for a tenant in one minute, hour or day. */
+export interface UsageStepView {
+  /** When the step begins. */
+  start: string;
+  /** The messages, facts, statements and documents that were stored, including imported ones. */
+  writes: number;
+  /** The contexts and searches that programs requested; those of a browser do not count. */
+  recalls: number;
+  /** The tokens that chat models read for notes, answers and summaries; estimated if their server reports none. */
+  input_tokens: number;
+  /** The tokens that they wrote. */
+  output_tokens: number;
 }
 
 /** A page of the log as it was at `index`. Where `next_cursor` is null, the next events are after `index`. */
@@ -2047,6 +2335,8 @@ export interface KeyMadeView {
   last_used: string | null;
   /** The key itself: it is not shown again. */
   key: string;
+  /** The fields of the request that the node does not know. */
+  ignored_fields?: Array<string>;
 }
 
 /** The keys of a tenant, in order of creation. */
@@ -2151,6 +2441,28 @@ export interface Quotas {
   keys?: number | null;
 }
 
+/** A tenant that was created or changed. */
+export interface TenantStoredView {
+  /** The tenant's name. */
+  name: string;
+  /** When it was created; null for the default tenant. */
+  made_at: string | null;
+  /** The number of its sessions. */
+  sessions: number;
+  /** The number of its messages. */
+  messages: number;
+  /** The size of its messages' text, in UTF-8. */
+  bytes: number;
+  /** The number of its valid keys. */
+  keys: number;
+  /** Its quotas. */
+  limits: Quotas;
+  /** It is closed, and its remaining data is being deleted. */
+  deleted: boolean;
+  /** The fields of the request that the node does not know. */
+  ignored_fields?: Array<string>;
+}
+
 /** A page of users, in no particular order. */
 export interface UserList {
   /** The users on this page. */
@@ -2185,6 +2497,8 @@ export interface UserCounts {
   facts: number;
   /** The documents in the user's namespaces. */
   documents: number;
+  /** The user's files; older nodes send no count. */
+  files?: number;
 }
 
 /** What was forgotten with a user. */

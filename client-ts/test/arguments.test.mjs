@@ -35,6 +35,7 @@ test("every method refuses an option that it does not have", async () => {
     [user, {
       session: ["s"],
       add: ["Hi"],
+      addFile: ["a.txt", "Hi"],
       addAll: [[]],
       search: ["q"],
       context: ["q"],
@@ -42,6 +43,7 @@ test("every method refuses an option that it does not have", async () => {
       unpin: ["f"],
       answer: ["q"],
     }],
+    [user.files, { add: ["a.txt", "Hi"], read: ["a.txt"], search: ["q"], forget: ["a.txt"] }],
     [user.notes, { correct: ["n"], forget: ["n"] }],
     [engram.learning, {}],
     [user.knowledge, { state: ["a", "b"], stateAll: [[]], ask: ["a"], history: ["a"], forget: ["a"] }],

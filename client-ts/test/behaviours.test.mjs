@@ -103,7 +103,7 @@ async function invoke(targets, { call, with: args = [], named, take }) {
   return items;
 }
 
-/** Make a call and check what came of it. */
+/** Make a call, check what came of it, and return its result. */
 async function runStep(targets, step) {
   if (step.fails) {
     await assert.rejects(() => invoke(targets, step), (error) => {
@@ -120,6 +120,8 @@ async function runStep(targets, step) {
   if ("gives" in step) assert.ok(matchesExpected(actual, step.gives), `${step.call} gives ${JSON.stringify(actual)}`);
   if (step.says) assert.ok(JSON.stringify(actual).includes(step.says), JSON.stringify(actual));
   if ("counts" in step) assert.equal(actual.length, step.counts);
+  if (step.prints) assert.ok(String(actual).includes(step.prints), String(actual));
+  return actual;
 }
 
 const behaviours = JSON.parse(readFileSync(new URL("../../tests/client/behaviours.json", import.meta.url), "utf8"));
@@ -134,11 +136,15 @@ for (const [number, behaviour] of behaviours.entries()) {
       other: engram.session(id, { user_id: "x" }),
       next: engram.session(`${id} next`, { user_id: id }),
       user: engram.user(id),
+      userKnowledge: engram.user(id).knowledge,
+      sessionKnowledge: engram.session(id, { user_id: id }).knowledge,
       documents: engram.documents(["behaviours", `${runId} ${number}`]),
     };
     const many = Array.from({ length: behaviour.many ?? 0 }, (_, position) => ["user", `Message ${position}`]);
+    const placeholders = { $id: id, $many: many, $long: LONG_TEXT };
     for (const step of behaviour.do) {
-      await runStep(targets, substitutePlaceholders(step, { $id: id, $many: many, $long: LONG_TEXT }));
+      const result = await runStep(targets, substitutePlaceholders(step, placeholders));
+      placeholders.$hit = result?.results?.[0] ?? placeholders.$hit;
     }
     if ("requests" in behaviour) assert.equal(sent.length, behaviour.requests);
     if (behaviour.asked) assert.match(sent.map((each) => each.host).join(""), new RegExp(behaviour.asked));

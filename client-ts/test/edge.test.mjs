@@ -65,8 +65,8 @@ test("an attempt that the timeout cuts short does not hide what the node said be
 
 test("a time says in whose day it is", async () => {
   let sent;
-  const fetch = (url) => {
-    sent = new URL(url).searchParams.get("now");
+  const fetch = (_url, { body }) => {
+    sent = JSON.parse(body).now;
     return Promise.resolve(jsonResponse({ context: "" }));
   };
   const now = new Date("2026-05-01T09:30:00Z");

@@ -60,7 +60,69 @@ test("results print readably, and still equal their JSON", async () => {
 test("wrong guesses name the right call", async () => {
   const user = engram.user("ann");
   assert.throws(() => engram.add("Hi", { user_id: "ann" }), /engram\.user\("ann"\)\.add\(text\)/);
-  assert.throws(() => user.session(undefined, { agent_id: "a" }), /pass a session id/);
+  assert.throws(() => user.session(undefined, { metadata: { a: 1 } }), /pass a session id/);
   await assert.rejects(user.search("boat", { user_id: "bob" }), /no option "user_id"/);
   await assert.rejects(user.context("boat", { user_id: "bob" }), /no option "user_id"/);
 });
+
+test("a hit that cannot be placed erases nothing, and a caller's own kind still names a message", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.add("My boat is called Otter.", { id: "same" });
+  await user.pin("Ann rows.", { id: "same" });
+  const [hit] = await user.search("rows", { kinds: ["facts"] });
+  const session = user.session();
+
+  await assert.rejects(session.forget({ ...hit, kind: "films" }), { name: "InvalidError", message: /kind is "films"/ });
+  await assert.rejects(session.forget({ id: hit.id, kind: hit.kind }), { name: "InvalidError", message: /source.user_id/ });
+  assert.equal(await session.forget(JSON.parse(JSON.stringify(hit))), true);
+
+  assert.deepEqual(texts(await user.search("rows", { kinds: ["facts", "messages"] })), ["My boat is called Otter."]);
+  assert.equal(await session.forget({ id: "same", kind: "chat" }), true);
+});
+
+test("the chat loop has what is recalled, and then the running conversation with its dates", async () => {
+  const user = engram.user(uniqueId("ann"));
+  assert.deepEqual((await user.chatContext()).messages, []);
+  await user.session(uniqueId("flat")).add("My landlord is Mr Okafor.");
+  await user.addAll([{ role: "user", content: "Draft a note about the tap.", timestamp: "2026-03-02T12:00:00Z" }]);
+  await user.add("Dear Sir, the tap drips.", { role: "assistant", at: "2026-03-02T12:00:05Z" });
+  await user.add("Address it to my landlord.");
+
+  const [system, ...turns] = (await user.chatContext()).messages;
+
+  assert.match(system.content, /Okafor/);
+  assert.deepEqual(turns.map((turn) => turn.role), ["user", "assistant", "user"]);
+  assert.equal(turns[0].content, "[2026-03-02]\n\nDraft a note about the tap.");
+  assert.match((await user.chatContext({ format: "anthropic" })).system, /Okafor/);
+});
+
+test("a default session that another agent has is left to it, and its hits are still forgotten", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await engram.session(user.session().id, { user_id: user.id, agent_id: "shop" }).add("I like red shoes.");
+  const contents = async (session) => (await session.latest(5)).map((message) => message.content);
+
+  await user.add("My biopsy is on Monday.");
+  await user.session(undefined, { agent_id: "clinic" }).add("I take warfarin.");
+
+  assert.deepEqual(await contents(user.session()), ["My biopsy is on Monday."]);
+  assert.deepEqual(await contents(user.session(undefined, { agent_id: "clinic" })), ["I take warfarin."]);
+  assert.deepEqual(await contents(user.session(undefined, { agent_id: "shop" })), ["I like red shoes."]);
+  assert.equal(await user.session().forget((await user.search("red shoes")).results[0]), true);
+});
+
+for (const takesBodies of [true, false]) {
+  test(`a question is in the URL only for an older node: takes bodies ${takesBodies}`, async () => {
+    const urls = [];
+    const recording = (url, init) => {
+      urls.push(String(url));
+      const isRefused = !takesBodies && init.method === "POST" && String(url).includes("/context");
+      return isRefused ? Promise.resolve(new Response(null, { status: 405 })) : fetch(url, init);
+    };
+    const user = new Engram({ fetch: recording }).user(uniqueId("ann"));
+    await user.add("My biopsy is on Monday.");
+
+    assert.match((await user.context("biopsy", { max_tokens: "500" })).text, /Monday/);
+    assert.match((await user.session().context("biopsy")).text, /Monday/);
+    assert.equal(urls.filter((url) => url.includes("biopsy")).length, takesBodies ? 0 : 2);
+  });
+}

@@ -24,6 +24,7 @@ Design:
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
+from engram_client.asynchronous.files import AsyncFiles
 from engram_client.asynchronous.knowledge import AsyncKnowledge
 from engram_client.asynchronous.learning import AsyncLearning, AsyncNotes
 from engram_client.asynchronous.pagination import AsyncPages
@@ -45,6 +46,7 @@ from engram_client.errors import (
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
+from engram_client.synchronous.files import Files
 from engram_client.synchronous.knowledge import Knowledge
 from engram_client.synchronous.learning import Learning, Notes
 from engram_client.synchronous.pagination import Pages
@@ -58,6 +60,7 @@ __all__ = [
     "AsyncDocuments",
     "AsyncEngram",
     "AsyncEvents",
+    "AsyncFiles",
     "AsyncKnowledge",
     "AsyncLearning",
     "AsyncNotes",
@@ -70,6 +73,7 @@ __all__ = [
     "Engram",
     "EngramError",
     "Events",
+    "Files",
     "Filter",
     "InvalidError",
     "Knowledge",

@@ -69,7 +69,9 @@ class ApiCall(Generic[T]):
     is_stream: bool = False
     """The response is streamed: the caller reads the body in chunks."""
     read_timeout_s: float | None = None
-    """Read timeout; None: that of the attempt."""
+    """Timeout for sending the body, and for reading; None: that of the attempt."""
+    fallback: "ApiCall[T] | None" = None
+    """What is sent instead to an older node that does not have the route."""
 
     @property
     def target(self) -> str:
@@ -87,6 +89,8 @@ class ApiCall(Generic[T]):
 
 def truncate_query(query: str | None) -> str | None:
     """Cut a query to `QUERY_BYTES_MAX`, so that it fits into the request line: its beginning usually names the subject."""
+    if query is not None and not isinstance(query, str):
+        raise InvalidError(f"query is {query!r:.200}; it takes a text")
     encoded = quote_plus(query or "")
     if len(encoded) <= QUERY_BYTES_MAX:
         return query
@@ -111,9 +115,23 @@ def check_identifier(argument: str, value: object) -> str:
     Raises:
         InvalidError: It is not a `str`: many programs use numbers as ids.
     """
+    if value is None:  # "None" as an id would give all callers without one the same memory
+        raise InvalidError(f"{argument} is None; it takes a text")
     if not isinstance(value, str):
         raise InvalidError(f"{argument} is {value!r:.200}; it takes a text, such as {str(value)[:200]!r}")
     return value
+
+
+def refuse_bytes(argument: str, value: object) -> None:
+    """Refuse bytes where a text is expected: JSON would turn them into Base64, which no search finds.
+
+    Raises:
+        InvalidError: `value` is bytes.
+    """
+    if isinstance(value, bytes | bytearray | memoryview):
+        raise InvalidError(
+            f"{argument} is {len(value)} bytes; it takes a text: decode them, or pass a file to add_file"
+        )
 
 
 def format_time(time: datetime, argument: str = "at") -> str:

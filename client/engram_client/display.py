@@ -6,7 +6,7 @@ from html import escape
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
-    from engram_client.wire import DocumentHitView, HitView
+    from engram_client.wire import DocumentHitView, FileStored, FileView, HitView
 
 NO_HITS: Final = "(no hits)"
 
@@ -37,8 +37,22 @@ def context_as_html(text: str, tokens: int, max_tokens: int) -> str:
 
 
 def message_as_text(hit: "HitView") -> str:
-    """Return a hit with its date and role, like a memory in a context."""
-    return f"[{hit.timestamp[:10]}] {hit.role}: {hit.text}"
+    """Return a hit with its date and role, like a memory in a context; a passage with its file and page."""
+    if hit.file is not None:
+        return f"[{describe_passage(hit.file, hit.page, hit.heading)}] {hit.text}"
+    return f"[{hit.timestamp[:10]}] {_describe_origin(hit)}: {hit.text}"
+
+
+def describe_passage(file: str, page: int | None, heading: str | None = None) -> str:
+    """Return where a passage is, as contexts label it: by its page, or else by its heading."""
+    place = heading if page is None else f"page {page}"
+    return file if place is None else f"{file}, {place}"
+
+
+def describe_file(file: "FileView | FileStored") -> str:
+    """Return the format and the length of a file, and how many of its pages have no text."""
+    length = f"{file.text_bytes} bytes of text" if file.pages is None else f"{file.pages} page{'s' * (file.pages != 1)}"
+    return f"{file.format}, {length}" + (f", {file.pages_without_text} without text" if file.pages_without_text else "")
 
 
 def document_as_text(hit: "DocumentHitView") -> str:
@@ -48,7 +62,7 @@ def document_as_text(hit: "DocumentHitView") -> str:
 
 def message_columns(hit: "HitView") -> Mapping[str, str]:
     """Return the cells of a hit's table row, by heading."""
-    return {"score": f"{hit.score:.2f}", "date": hit.timestamp[:10], "role": hit.role, "text": hit.text}
+    return {"score": f"{hit.score:.2f}", "date": hit.timestamp[:10], "role": _describe_origin(hit), "text": hit.text}
 
 
 def document_columns(hit: "DocumentHitView") -> Mapping[str, str]:
@@ -73,6 +87,15 @@ def hits_as_html(rows: Sequence[Mapping[str, str]]) -> str:
     head = "".join(f'<th style="text-align: left">{heading}</th>' for heading in rows[0])
     body = "".join(f"<tr>{_render_cells(row)}</tr>" for row in rows)
     return f'<table class="{_NO_MATH_CLASSES}"><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>'
+
+
+def _describe_origin(hit: "HitView") -> str:
+    """Return the role of a message, the place of a passage, or else the kind of the hit."""
+    if hit.file is not None:
+        return describe_passage(hit.file, hit.page, hit.heading)
+    if hit.kind is None or hit.kind == "messages":
+        return hit.role
+    return hit.kind.removesuffix("s") + ("" if hit.current else " (not true now)")
 
 
 def _render_cells(row: Mapping[str, str]) -> str:

@@ -19,6 +19,7 @@ from google.genai.types import Content, Part
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.client_types import check_client_type
+from engram_client.display import describe_passage
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
@@ -84,7 +85,10 @@ class EngramMemoryService(BaseMemoryService):
         await _add_ignoring_conflicts(await self._resolve_session(app_name, user_id, None), pieces)
 
     async def search_memory(self, *, app_name: str, user_id: str, query: str) -> SearchMemoryResponse:
-        """Return what the node's model has noted from the messages between the user and this app, then the best matches among them."""
+        """Return what the node's model has noted from the messages between the user and this app, then the best matches among them.
+
+        Related passages of the user's and the app's files come last. They have no id, because they cannot be deleted alone.
+        """
         if not query.strip():
             return SearchMemoryResponse()
         context = await self._client.context(
@@ -101,7 +105,9 @@ class EngramMemoryService(BaseMemoryService):
         if notes:  # a profile is of all the user's apps, which ADK keeps apart
             session_ids = {each.session_id async for each in self._client.sessions(user_id=user_id, agent_id=app_name)}
             notes = [item for item in notes if item.session_id in session_ids]
-        return SearchMemoryResponse(memories=[await self._to_memory_entry(item) for item in (*notes, *items)])
+        memories = [await self._to_memory_entry(item) for item in (*notes, *items)]
+        passages = [item for section in context.sections if section.name == "files" for item in section.items]
+        return SearchMemoryResponse(memories=[*memories, *map(_passage_to_memory_entry, passages)])
 
     async def delete_memory(self, *, app_name: str, user_id: str, memory_id: str | None = None) -> None:
         """Erase a message or a note that `search_memory` found, if it is of this user and app; adding its session again does not restore it."""
@@ -137,6 +143,11 @@ class EngramMemoryService(BaseMemoryService):
             author=item.name or item.role,
             timestamp=item.timestamp,
         )
+
+
+def _passage_to_memory_entry(item: Item) -> MemoryEntry:
+    text = f"[{describe_passage(item.file or '', item.page, item.heading)}] {item.text}"
+    return MemoryEntry(content=Content(role="user", parts=[Part(text=text)]), author="file", timestamp=item.timestamp)
 
 
 async def _is_owned_by(session: AsyncSession, app_name: str, user_id: str) -> bool:

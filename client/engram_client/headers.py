@@ -31,7 +31,7 @@ def build_headers(key: str | None, tenant: str | None, extra: Mapping[str, str])
     """
     own = {"Accept-Encoding": "identity"}
     if key is not None:
-        own["Authorization"] = f"Bearer {_check_word('key', key)}"
+        own["Authorization"] = f"Bearer {_check_word('key', key.strip())}"
     if tenant is not None:
         own["Engram-Tenant"] = _check_word("tenant", tenant)
     if not isinstance(extra, Mapping):
@@ -54,5 +54,7 @@ def _check_extra_header(name: object, value: object) -> None:
 
 def _check_word(name: str, value: str) -> str:
     if not value or not value.isascii() or not value.isprintable() or " " in value:
-        raise InvalidError(f"{name} has {len(value)} characters; it takes printable ASCII without spaces")
+        raise InvalidError(
+            f"{name} is empty or has a space or an unusual character; it takes printable ASCII without spaces"
+        )
     return value

@@ -19,13 +19,23 @@ def new_id() -> str:
     return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
 
-def default_session_id(user_id: str) -> str:
-    """Return the id of the session that `user.add` writes to.
+class DefaultSessionId(str):
+    """The id of a default session. A request with it in its path asks the node for the default session of the key's own agent."""
 
-    It is a hash, because the ids of erased sessions are kept. Stored data and the TypeScript client depend on this formula.
+    __slots__ = ()
+
+
+def default_session_id(user_id: str, agent_id: str | None = None) -> DefaultSessionId:
+    """Return the id of the session that `user.add` writes to, or of the one that an agent has for the user.
+
+    It is a hash, because the ids of erased sessions are kept. Stored data, the node and the TypeScript client depend on this formula.
     """
-    digest = sha256(f"engram default session:{user_id}".encode(errors="replace")).hexdigest()
-    return f"user-{digest[:32]}"
+    agent_part = "" if agent_id is None else f".default-{_hash(f'engram default agent:{agent_id}')[:16]}"
+    return DefaultSessionId(f"user-{_hash(f'engram default session:{user_id}')[:32]}{agent_part}")
+
+
+def _hash(text: str) -> str:
+    return sha256(text.encode(errors="replace")).hexdigest()
 
 
 def is_generated_id(text: str) -> bool:

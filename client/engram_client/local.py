@@ -3,7 +3,6 @@
 The node ends with the program that started it, even if that is killed, because it stops when its standard input closes.
 """
 
-import contextlib
 import logging
 import os
 import shutil
@@ -19,6 +18,8 @@ from typing import IO, Final
 
 from engram_client.clock import monotonic_s
 from engram_client.errors import UnavailableError
+from engram_client.node_log import NodeLog
+from engram_hooks.local_node import NO_NODE_ON_WINDOWS
 
 ADDRESS_FILE: Final = "address"
 """The file in the data folder to which a node writes its URL."""
@@ -27,13 +28,18 @@ URL_MARKER: Final = " serves "
 """The text before the URL in the line that a node prints when it serves."""
 
 SETTING_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
-"""The environment variable that lists the names of the given settings, so that the node can report a misspelled one."""
+"""The environment variable that lists the names of the given settings, so that the node can tell them from the program's own variables."""
 
-JOIN_S_MAX: Final = 30.0
+TEMPORARY_FOLDER_VARIABLE: Final = "TEMPORARY_ENGRAM_FOLDER"
+"""The environment variable that has the node delete this folder when the program has ended, even by `kill -9`."""
+
+JOIN_S_MAX: Final = 60.0
 """How long a node that has locked the folder may take to write its URL."""
 
 STOP_S_MAX: Final = 15.0
-LOG_TAIL_LINES: Final = 15
+
+SettingValue = str | int | float | bool | os.PathLike[str] | None
+"""The value of a node's setting; None counts as not passed."""
 
 _log = logging.getLogger("engram_client")
 
@@ -41,34 +47,39 @@ _log = logging.getLogger("engram_client")
 class LocalNode:
     """The node of a data folder: started by this program, or by another one."""
 
-    def __init__(self, folder: Path | None, settings: Mapping[str, str], *, quiet: bool = True) -> None:
+    def __init__(self, folder: Path | None, settings: Mapping[str, SettingValue], *, quiet: bool = True) -> None:
         """`folder`: the data folder; None: a temporary one, which is deleted at the end.
 
         Unless `quiet`, the console's address is printed when the node starts, if standard error is a terminal or a notebook.
 
         Raises:
-            UnavailableError: The package of the node is not installed.
+            TypeError: A setting's value has a wrong type.
+            UnavailableError: The package of the node is not installed, or this is Windows.
         """
+        if sys.platform == "win32":
+            raise UnavailableError(NO_NODE_ON_WINDOWS)
         try:
             version("engram-server")
         except PackageNotFoundError:
             raise UnavailableError("a local node needs the package engram-server: pip install engram-server") from None
         self.url = ""
         """The node's URL; empty until `ensure_started`."""
-        self._settings = {"LOG_LEVEL": "warning", **settings, SETTING_NAMES_VARIABLE: ",".join(settings)}
+        given = {name: _format_setting(name, value) for name, value in settings.items() if value is not None}
+        self._settings = {**given, SETTING_NAMES_VARIABLE: ",".join(given)}
         self._quiet = quiet
         self._lock = threading.Lock()
         self._finalizers: list[weakref.finalize[..., LocalNode]] = []
         """Finalizers, which run in reverse order in `close`, or at the latest when the program ends."""
         self.folder = folder or Path(tempfile.mkdtemp(prefix="engram-"))
         if folder is None:
+            self._settings[TEMPORARY_FOLDER_VARIABLE] = str(self.folder.absolute())
             self._finalizers.append(weakref.finalize(self, _remove_temp_folder, self.folder, os.getpid()))
 
     def ensure_started(self, failed_url: str) -> str:
         """Return the node's URL, after `failed_url` did not answer: start the node, unless another thread has done so meanwhile.
 
         Raises:
-            UnavailableError: The node does not start; the message has the last lines of its log.
+            UnavailableError: The node does not start, or the folder's node has other settings; the message has the cause.
         """
         with self._lock:
             if self.url == failed_url:
@@ -86,29 +97,55 @@ class LocalNode:
     def _start_or_join(self) -> str:
         deadline_s = monotonic_s() + JOIN_S_MAX
         while True:
-            with tempfile.TemporaryFile() as log:
-                process = self._spawn(log)
-                url = _read_url(process)
-                if url:
-                    self._finalizers.append(weakref.finalize(self, _stop_process, process, os.getpid()))
-                    return url
-                _stop_process(process, os.getpid())
-                log_tail = _read_log_tail(log)
-            if "is locked" not in log_tail or monotonic_s() > deadline_s:
+            # A node publishes its settings before its address. If that was there before the attempt, the attempt has compared them.
+            earlier_url = self._read_address()
+            process = self._spawn()
+            assert process.stderr is not None, "it is a pipe"
+            log = NodeLog(process.stderr)
+            url = _read_url(process)
+            if url:
+                log.forward()
+                self._finalizers.append(weakref.finalize(self, _stop_process, process, log, os.getpid()))
+                return url
+            _stop_process(process, log, os.getpid())
+            log_tail = log.drain()
+            is_locked, running_url = "is locked" in log_tail, self._read_address()
+            if is_locked and running_url and running_url == earlier_url:
+                return running_url
+            # On a busy machine one attempt can outlast the deadline. A node that serves by now is still joined.
+            if not is_locked or (not running_url and monotonic_s() > deadline_s):
                 raise UnavailableError(f"the node of {self.folder} did not start:\n{log_tail}")
-            with contextlib.suppress(FileNotFoundError):  # the other node has not written it yet, or is stopping
-                return (self.folder / ADDRESS_FILE).read_text().strip()
 
-    def _spawn(self, log: IO[bytes]) -> subprocess.Popen[bytes]:
+    def _read_address(self) -> str:
+        """Return the URL of the folder's node; empty if there is none, or it is starting or stopping."""
+        try:
+            return (self.folder / ADDRESS_FILE).read_text().strip()
+        except OSError:
+            return ""
+
+    def _spawn(self) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-P", "-m", "engram", "serve", "--while-stdin", "--host", "127.0.0.1", "--port", "0"]
         return subprocess.Popen(  # noqa: S603 - the arguments are fixed
             [*command, "--data-dir", str(self.folder.absolute())],
-            env={**os.environ, **self._settings},
+            env={**os.environ, "LOG_LEVEL": "warning", "LOG_FORMAT": "json", **self._settings},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=log,
+            stderr=subprocess.PIPE,
             start_new_session=True,  # Ctrl-C is for the program, which may go on
         )
+
+
+def _format_setting(name: str, value: object) -> str:
+    """Return a setting's value as the text of an environment variable."""
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    if isinstance(value, float) and value.is_integer():
+        return str(int(value))
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if isinstance(value, str | int | float):
+        return str(value)
+    raise TypeError(f"the setting {name} takes a text, a number, a boolean or a path, not {type(value).__name__}")
 
 
 def _is_interactive(stream: IO[str] | None) -> bool:
@@ -128,12 +165,7 @@ def _read_url(process: subprocess.Popen[bytes]) -> str:
     return ""
 
 
-def _read_log_tail(log: IO[bytes]) -> str:
-    log.seek(0)
-    return "\n".join(log.read().decode(errors="replace").splitlines()[-LOG_TAIL_LINES:])
-
-
-def _stop_process(process: subprocess.Popen[bytes], owner_pid: int) -> None:
+def _stop_process(process: subprocess.Popen[bytes], log: NodeLog, owner_pid: int) -> None:
     """Stop a node by closing its standard input; do nothing in a fork, because the node belongs to the parent process."""
     if os.getpid() != owner_pid:
         return
@@ -147,6 +179,7 @@ def _stop_process(process: subprocess.Popen[bytes], owner_pid: int) -> None:
         process.kill()
         process.wait()
     process.stdout.close()
+    log.drain()
 
 
 def _remove_temp_folder(folder: Path, owner_pid: int) -> None:

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
 
 import msgspec
 
-from engram_client.call import encode_json
+from engram_client.call import encode_json, refuse_bytes
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.wire import NewMessage, Role
@@ -53,6 +53,7 @@ def prepare_message(message: MessageInput) -> PreparedMessage:
             message = NewMessage(role=role, content=content)
         case _:
             raise InvalidError(f"a message is {message!r:.200}; it takes (role, content), a mapping, or a NewMessage")
+    refuse_bytes("content", message.content if isinstance(message, NewMessage) else message.get("content"))
     caller_id = message.id if isinstance(message, NewMessage) else message.get("id")
     message_id = new_id() if caller_id is None else caller_id
     if caller_id is None:

@@ -1,14 +1,21 @@
 """The parameters of searches and contexts, and their calls over all sessions of a user or an agent. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
+from typing import Literal
 
 from engram_client import routes
-from engram_client.call import ApiCall, QueryValue, encode_json, format_time, make_json_reader, truncate_query
+from engram_client.call import ApiCall, QueryValue, Route, encode_json, format_time, make_json_reader, truncate_query
 from engram_client.wire import Context, SearchResults
 
 Owner = Mapping[str, str]
 """`user_id`, `agent_id` or both."""
+
+MemoryKind = Literal["messages", "facts", "statements", "notes", "files"]
+
+FilesMode = Literal["relevant", "always", "off"]
+"""Which passages of files a context has: those related to the query, the best ones in any case, or none."""
 
 _read_context = make_json_reader(Context)
 _read_search_results = make_json_reader(SearchResults)
@@ -20,7 +27,7 @@ def build_owner(user_id: str | None, agent_id: str | None) -> Owner:
 
 
 def build_search_params(
-    query: str, *, relevant_only: bool, now: datetime | None, **options: object
+    query: str, *, relevant_only: bool, history: bool, now: datetime | None, **options: object
 ) -> Mapping[str, object]:
     """Return the fields of a search request; `options` are sent as they are."""
     return {
@@ -28,6 +35,7 @@ def build_search_params(
         **options,
         "now": None if now is None else format_time(now, "now"),
         **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
+        **({"history": True} if history else {}),
     }
 
 
@@ -50,19 +58,37 @@ def build_owner_search_call(owner: Owner, params: Mapping[str, object], as_of: Q
 
 
 def build_owner_context_call(
-    owner: Owner, params: Mapping[str, QueryValue], *, without: object = None, turns: object = None
+    owner: Owner,
+    params: Mapping[str, QueryValue],
+    *,
+    without: object = None,
+    turns: object = None,
+    other_agent_ids: Sequence[str] = (),
 ) -> ApiCall[Context]:
-    """Return the call for a context from all sessions of an owner: a GET, which older nodes know too, unless it needs a body."""
-    if without is None and turns is None:
-        return ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})
+    """Return the call for a context from all sessions of an owner."""
+    call = ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})
+    options = {"without": without, "turns": turns, "other_agent_ids": other_agent_ids or None}
+    body_only = {name: value for name, value in options.items() if value is not None}
+    return move_question_into_body(call, routes.BUILD_CONTEXT_OF_OWNER, body_only)
+
+
+def move_question_into_body(
+    call: ApiCall[Context], post_route: Route, body_only: Mapping[str, object] | None = None
+) -> ApiCall[Context]:
+    """Return a GET for a context as a POST if it has a question, which proxies would log with the URL, or fields for a body."""
+    has_question = bool(str(call.query.get("query") or "").strip())
+    if not (has_question or body_only):
+        return call
     fields = {
         name: format_time(value, name) if isinstance(value, datetime) else value
-        for name, value in params.items()
-        if name != "as_of"
+        for name, value in call.query.items()
+        if value is not None and name not in {"as_of", "query"}
     }
-    return ApiCall(
-        route=routes.BUILD_CONTEXT_OF_OWNER,
-        read_response=_read_context,
-        query={"as_of": params.get("as_of")},
-        body=encode_json({**fields, **owner, "without": without, "turns": turns}),
+    question = str(call.query["query"]) if has_question else None
+    return replace(
+        call,
+        route=post_route,
+        query={"as_of": call.query.get("as_of")},
+        body=encode_json({"query": question, **fields, **(body_only or {})}),
+        fallback=None if body_only else call,
     )

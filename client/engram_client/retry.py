@@ -80,7 +80,7 @@ class RetryState:
         return httpx2.Timeout(
             connect=min(remaining_s, CONNECT_S_MAX),
             read=self._call.read_timeout_s or io_timeout_s,
-            write=io_timeout_s,
+            write=self._call.read_timeout_s or io_timeout_s,
             pool=remaining_s,
         )
 

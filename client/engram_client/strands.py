@@ -9,11 +9,11 @@ from strands.memory import AddMessagesContext, ExtractionConfig, MemoryEntry, Me
 from strands.types.content import Message
 
 from engram_client.client_types import check_client_type
-from engram_client.document_batches import SEARCH_LIMIT_MAX, check_results
+from engram_client.document_batches import OFFSET_MAX, SEARCH_LIMIT_MAX, check_results
 from engram_client.errors import ConflictError, DeniedError
 from engram_client.long_texts import document_texts, fit_query
-from engram_client.question_ranking import EXTRA_HITS, extract_terms, has_enough_statements, rank_statements_first
 from engram_client.synchronous.documents import SAFE_PAGE_SIZE, Documents
+from engram_client.terms import extract_terms
 from engram_client.wire import DocumentHitView, DocumentView
 
 DEFAULT_RESULTS_MAX: Final = 10
@@ -82,22 +82,20 @@ class EngramMemoryStore(MemoryStore):
         )
 
     def _search(self, query: str, count: int) -> list[DocumentHitView]:
-        query_terms, shared_word_min_score = extract_terms(query), SHARED_WORD_SHARE * self._min_score
+        query_terms, min_score = extract_terms(query), SHARED_WORD_SHARE * self._min_score
         hits: list[DocumentHitView] = []
-        offset, size = 0, min(count + EXTRA_HITS, SEARCH_LIMIT_MAX)
-        while True:
-            page = self._documents.search(query, top_k=size, offset=offset).results
-            for hit in page:
-                shares_word = not query_terms.isdisjoint(extract_terms(str(hit.value.get("text", ""))))
-                if (hit.score or 0) >= (shared_word_min_score if shares_word else self._min_score):
-                    hits.append(hit)
-            if (
-                len(page) < size
-                or (page[-1].score or 0) < shared_word_min_score
-                or has_enough_statements(query, hits, "text", count)
-            ):
-                return rank_statements_first(query, hits, "text")[:count]
+        offset, size = 0, min(count, SEARCH_LIMIT_MAX)
+        while len(hits) < count and offset <= OFFSET_MAX:
+            page = self._documents.search(query, top_k=size, offset=offset, min_score=min_score, questions_last=True)
+            hits += [
+                hit
+                for hit in page
+                if (hit.score or 0) >= self._min_score or query_terms & extract_terms(str(hit.value.get("text", "")))
+            ]
+            if len(page) < size:
+                break
             offset, size = offset + size, min(4 * size, SEARCH_LIMIT_MAX)
+        return hits[:count]
 
     def _store_memories(self, memories: Sequence[tuple[str, Mapping[str, Any]]]) -> None:
         values: dict[str, dict[str, Any]] = {}

@@ -1,4 +1,5 @@
 # Made from a node's OpenAPI document by tools/client_wire.py: change it there.
+# ruff: noqa: RUF012 - msgspec copies an empty default for each instance
 """What goes over the wire: requests and answers.
 
 Fields that a newer node adds are ignored, and those that an older one lacks are empty where that says something.
@@ -7,11 +8,12 @@ Fields that a newer node adds are ignored, and those that an older one lacks are
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Literal, overload
 
-from msgspec import Struct, field
+from msgspec import field
 from msgspec.structs import force_setattr
 
 from engram_client import display
 from engram_client.chat_messages import Turn as Turn  # noqa: PLC0414 - its name is known here
+from engram_client.results import Result
 
 if TYPE_CHECKING:
     Consistency = Literal["linearizable", "local"]
@@ -26,21 +28,21 @@ else:  # a newer node may say what this client does not know yet
     Turns = list[dict[str, Any]] | None
 
 
-class Login(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Login(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The credentials for a console login."""
 
     key: str
     """An API key or a token; after ten wrong ones in a minute the address gets 429 `too_many_tries`."""
 
 
-class Health(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Health(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The process is alive."""
 
     status: str = "ok"
     """Always `ok`."""
 
 
-class Ready(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Ready(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The node can serve requests. `waiting`, returned only with `waiting=true`: it can once other nodes are up."""
 
     status: str
@@ -51,7 +53,7 @@ class Ready(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """In a cluster: the number of its nodes."""
 
 
-class DependencyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DependencyView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The state of one dependency of the node."""
 
     name: str
@@ -64,7 +66,7 @@ class DependencyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Its state, for people."""
 
 
-class EntityPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EntityPage(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The relations of one entity."""
 
     entity_name: str
@@ -73,7 +75,7 @@ class EntityPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Outgoing relations first, then incoming ones."""
 
 
-class RelatedView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class RelatedView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An entity that another one is related to."""
 
     name: str
@@ -92,7 +94,7 @@ class RelatedView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether it is true at `valid_at`."""
 
 
-class PathView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class PathView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The path from one entity to another: empty if they are the same, null if there is none."""
 
     from_: str = field(name="from")
@@ -103,7 +105,7 @@ class PathView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The fewest edges that connect them, at most 6."""
 
 
-class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EdgeView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A relation between two entities that is or was valid."""
 
     from_: str = field(name="from")
@@ -127,7 +129,7 @@ class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The statements and messages that say it."""
 
 
-class Source(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Source(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The source of an edge: a client's statement, or a message."""
 
     statement_id: str | None = None
@@ -142,7 +144,7 @@ class Source(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The beginning of the message, or its words that say it."""
 
 
-class KnowledgeExport(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KnowledgeExport(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A whole knowledge graph, without pages."""
 
     session_id: str
@@ -153,7 +155,7 @@ class KnowledgeExport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The statements, as edges between entities."""
 
 
-class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EntityView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An entity that statements mention."""
 
     name: str
@@ -164,7 +166,7 @@ class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Always empty."""
 
 
-class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SharedKnowledgeView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The combined knowledge of all `Shared` sessions."""
 
     entities: "list[EntityView]" = []
@@ -175,7 +177,7 @@ class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True)
     """Sessions that were not read, because only 200 000 messages are."""
 
 
-class EntitySources(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EntitySources(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The sessions that mention an entity."""
 
     entity_name: str
@@ -184,14 +186,14 @@ class EntitySources(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Ids of sessions, sorted."""
 
 
-class ConflictList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ConflictList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Where shared sessions disagree."""
 
     conflicts: "list[ConflictView]" = []
     """One per subject and relation."""
 
 
-class ConflictView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ConflictView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Different objects for a subject and a relation that can have only one at a time."""
 
     from_: str = field(name="from")
@@ -204,7 +206,7 @@ class ConflictView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The statements that disagree."""
 
 
-class NewSession(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewSession(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A session to create."""
 
     session_id: str | None = None
@@ -217,7 +219,7 @@ class NewSession(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
 
 
-class SessionMade(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The session's id; with `Prefer: return=representation` all of a `SessionView`."""
 
     session_id: str
@@ -248,7 +250,7 @@ class SessionMade(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """With `preview`: the latest message."""
 
 
-class SessionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A session."""
 
     session_id: str
@@ -279,7 +281,7 @@ class SessionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """With `preview`: the latest message."""
 
 
-class Counts(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Counts(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How much a session holds."""
 
     messages: int
@@ -294,14 +296,14 @@ class Counts(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The messages that summaries cover."""
 
 
-class Work(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Work(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Messages that wait for background work."""
 
     embedding: int
     """Messages that wait for their vectors."""
 
 
-class GivenUp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class GivenUp(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Background work that was abandoned; the reason is in the session's history, as `WorkAbandoned`."""
 
     embedding: int
@@ -310,7 +312,7 @@ class GivenUp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """1: the conversation could not be summarized."""
 
 
-class LastSaid(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class LastSaid(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The latest message of a session, as a preview."""
 
     role: Role
@@ -323,7 +325,7 @@ class LastSaid(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When the message was said: the client's time, else when it was stored."""
 
 
-class SessionList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SessionList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of sessions."""
 
     sessions: "list[SessionView]" = []
@@ -332,7 +334,7 @@ class SessionList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class Outline(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Outline(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An overview of a session: sampled messages, and marks for other events."""
 
     messages: int
@@ -343,7 +345,7 @@ class Outline(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pinned facts, summaries and deletions: at most one of each kind per part."""
 
 
-class OutlinePoint(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OutlinePoint(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message of a session, and its position."""
 
     id: str
@@ -360,7 +362,7 @@ class OutlinePoint(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When the message was said: the client's time, else when it was stored."""
 
 
-class OutlineMark(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OutlineMark(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Something besides messages that happened to a session."""
 
     kind: str
@@ -371,14 +373,14 @@ class OutlineMark(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Log index of its event."""
 
 
-class VisibilityWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class VisibilityWanted(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Who may see what a session contributes to shared knowledge."""
 
     visibility: str
     """`Shared` or `Private`, in upper or lower case."""
 
 
-class NewMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message to append. Without `id` it gets one, which comes back in `Engram-Message-Id`."""
 
     role: Role
@@ -400,7 +402,7 @@ class NewMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`."""
 
 
-class SessionIfNew(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The attributes of the session, if this write creates it.
 
     An existing session keeps its attributes; another `user_id` or `agent_id` than its own is 409 `session_conflict`,
@@ -415,7 +417,7 @@ class SessionIfNew(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Your own labels: texts, numbers, booleans, null, or lists of the first three; at most 64 keys and 16 KiB."""
 
 
-class ChatMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ChatMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message as the chat APIs of OpenAI and Anthropic take and return them: kept whole, found by its texts.
 
     It may have any other field of theirs. A message that is a `NewMessage` is not one of these.
@@ -444,7 +446,7 @@ class ChatMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The call that this message is the result of."""
 
 
-class NewMessages(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewMessages(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Messages to append together: all of them or none."""
 
     messages: "list[NewMessage | ChatMessage]" = []
@@ -453,14 +455,14 @@ class NewMessages(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The owner and metadata of the session, if this write creates it."""
 
 
-class MessagesDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class MessagesDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The results of a batch, in its order."""
 
     messages: "list[Written]" = []
     """One result per message."""
 
 
-class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Written(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result for one message of a batch."""
 
     id: str
@@ -469,7 +471,7 @@ class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`duplicate`: the message was stored before, at `index`."""
 
 
-class MessageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message."""
 
     id: str
@@ -497,7 +499,7 @@ class MessageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     `timestamp`, `metadata` and `data`."""
 
 
-class MessageList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class MessageList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of messages."""
 
     messages: "list[MessageView]" = []
@@ -506,7 +508,7 @@ class MessageList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What changed after one log index, up to another."""
 
     session_id: str
@@ -542,7 +544,7 @@ class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """With `query`: how its context changed."""
 
 
-class Gone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Gone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A deleted item; its content is erased."""
 
     id: str
@@ -550,7 +552,7 @@ class Gone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Log index of the deletion."""
 
 
-class GotVectors(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class GotVectors(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message that was embedded, for the first time or again."""
 
     id: str
@@ -559,7 +561,7 @@ class GotVectors(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The embedding model."""
 
 
-class FactView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FactView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A pinned fact."""
 
     id: str
@@ -572,7 +574,7 @@ class FactView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When it was pinned."""
 
 
-class GotSummary(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class GotSummary(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A summary, and the messages that it replaces in the conversation."""
 
     id: str
@@ -583,7 +585,7 @@ class GotSummary(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The consecutive messages that it covers."""
 
 
-class ContextChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ContextChange(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How the context for a query changed."""
 
     query: str
@@ -598,7 +600,7 @@ class ContextChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Items that only the earlier context has."""
 
 
-class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Shown(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An item of a context, and where it comes from."""
 
     section: str
@@ -609,7 +611,7 @@ class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: int
 
 
-class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
 
     The last user message and the newest message are always included. If one of them does not fit, its beginning and end are
@@ -631,7 +633,8 @@ class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
     max_tokens: int
     """The budget of the request."""
     sections: "list[Part]" = []
-    """The sections of the text, with the source of each item."""
+    """The sections of the text, in its order, with the source of each item. Find one by its `name`, not by its
+    position, which varies."""
     omitted: "list[LeftOut]" = []
     """What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`."""
     index: int
@@ -641,7 +644,8 @@ class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
     messages: Turns = None
     """With `format=openai` or `anthropic`: the messages, ready to send."""
     degraded: bool = False
-    """True: the embedder was unavailable, so only words and times were compared."""
+    """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
+    because only the latest sessions of a wide scope could be searched, or because files were not indexed yet."""
     explain: "ContextExplained | None" = None
     """With `explain`: how the memories were chosen."""
 
@@ -664,7 +668,7 @@ class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return display.context_as_html(self.context, self.tokens, self.max_tokens)
 
 
-class Part(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Part(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A section of the text. `tokens` counts it within the text; all of them add up to the context's."""
 
     name: str
@@ -675,15 +679,15 @@ class Part(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What it shows."""
 
 
-class Item(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is shown, and where it comes from. `tokens` counts its text alone."""
 
     id: str
-    """The id of the message, fact, statement, note or summary."""
+    """The id of the message, fact, statement, note, summary or passage."""
     tokens: int
     """The length of its text in cl100k_base tokens."""
     session_id: str
-    """Empty: the item belongs to the user, not to a session."""
+    """Empty: the item belongs to the user or the agent, not to a session."""
     index: int
     """The log index at which it was written; 0 for today's date."""
     timestamp: str
@@ -704,13 +708,25 @@ class Item(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Of a note: the message that it comes from."""
     excerpt: str | None = None
     """With `explain`: its first 300 characters."""
+    file: str | None = None
+    """For a passage: the name of its file."""
+    page: int | None = None
+    """For a passage of a file with pages: its page, from 1."""
+    heading: str | None = None
+    """For a passage: the nearest heading above it."""
+    text: str | None = None
+    """For a passage: its text."""
+    user_id: str | None = None
+    """For a passage: the user who has the file."""
+    agent_id: str | None = None
+    """For a passage: the agent that has the file."""
 
 
-class LeftOut(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A piece that is not shown."""
 
     id: str
-    """The id of the message, fact, statement, note or summary."""
+    """The id of the message, fact, statement, note, summary or passage."""
     section: str
     """The section that it would be in."""
     tokens: int
@@ -724,7 +740,7 @@ class LeftOut(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """With `explain`: its first 300 characters."""
 
 
-class ContextExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How a context came about."""
 
     query: str | None = None
@@ -737,7 +753,7 @@ class ContextExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Milliseconds to `read` the session, to `search` and to `pack`."""
 
 
-class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message that the search offered as a memory."""
 
     id: str
@@ -776,7 +792,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The reasons for its rank in the search."""
 
 
-class MessageReference(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class MessageReference(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message of some session."""
 
     id: str
@@ -785,13 +801,13 @@ class MessageReference(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Its session."""
 
 
-class HitExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class HitExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The reasons for the rank of a hit."""
 
     rank: int
     """1: the best of the rows that fit the filter."""
     similarity: float | None = None
-    """Cosine of query and text; null without vectors."""
+    """Cosine of the query and the text, or its notes if they are nearer; null without vectors."""
     evidence: dict[str, float] = {}
     """`row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
     `episode`: BM25 of its episode."""
@@ -800,15 +816,26 @@ class HitExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     `identifier`, 0 if the query has none; and for the first ten hits the `reranker`, if there is one."""
     total: float
     """The sum of `lifts`; `score` is its logistic function."""
+    key: "KeyExplained | None" = None
+    """If a note gave the message a word of the query, or a higher `similarity`."""
 
 
-class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KeyExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The search key by which a message was found."""
+
+    note_id: str
+    """The note of the message that has the key."""
+    text: str
+    """The note's text, or the one of its cues that matches the query best."""
+
+
+class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What was searched, and what became of it."""
 
     sessions: int
     """The number of sessions searched."""
     messages: int
-    """The number of messages in them."""
+    """The number of messages in them; here and below, items of the other `kinds` count as messages."""
     filtered_out: int
     """Messages that do not fit the filter."""
     beyond_top_k: int
@@ -816,8 +843,8 @@ class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     below_min_score: int
     """The best hits that `min_score` left out."""
     took_ms: dict[str, float] = {}
-    """Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `filter`, `rank`,
-    `fetch` (texts) and `rerank`."""
+    """Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `lines` (indexes
+    of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`."""
     not_relevant: int = 0
     """The best hits that `relevant_only` left out."""
     sessions_left_out: int = 0
@@ -825,16 +852,12 @@ class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     messages_left_out: int = 0
     """The number of messages in those sessions."""
     chosen_by: str | None = None
-    """What the others were chosen by: `nearest` messages, then `latest`; or `latest` alone."""
+    """In a scope that is too wide: `nearest` if LanceDB helped to choose the sessions, else `latest`."""
 
 
-class ContextBody(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
+class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The parameters of `GET /sessions/{session_id}/context`."""
 
-    user_id: str | None = None
-    """Only sessions of this user."""
-    agent_id: str | None = None
-    """Only sessions of this agent."""
     query: str | None = None
     """What memories are searched for."""
     max_tokens: int | None = None
@@ -846,7 +869,8 @@ class ContextBody(Struct, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; default: the node's clock."""
     today: bool | None = None
-    """Adds the weekday and date; default: true if `now` is given without `as_of`."""
+    """Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
+    `+00:00`."""
     explain: bool | None = None
     """True: explains how the memories were chosen."""
     format: Format | None = None
@@ -855,13 +879,53 @@ class ContextBody(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """False: skips the node's reranker."""
     profile: bool | None = None
     """False: omits a model's notes about the user."""
+    files: str | None = None
+    """When to show passages of files; default `relevant`."""
+    scope: Scope | None = None
+    """Whose sessions memories come from; default `session`."""
+    summaries: bool | None = None
+    """False: omits the summaries of the session."""
+
+
+class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed."""
+
+    query: str | None = None
+    """What memories are searched for."""
+    max_tokens: int | None = None
+    """The budget in cl100k_base tokens; default 8000."""
+    similarity_threshold: float | None = None
+    """Omits memories with a lower cosine similarity."""
+    long_term_top_k: int | None = None
+    """The most memories to include; default: as many as are relevant and fit."""
+    now: str | None = None
+    """What `last week` in the query is relative to; default: the node's clock."""
+    today: bool | None = None
+    """Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
+    `+00:00`."""
+    explain: bool | None = None
+    """True: explains how the memories were chosen."""
+    format: Format | None = None
+    """`openai` and `anthropic` add `messages` for that API; default `text`."""
+    rerank: bool | None = None
+    """False: skips the node's reranker."""
+    profile: bool | None = None
+    """False: omits a model's notes about the user."""
+    files: str | None = None
+    """When to show passages of files; default `relevant`."""
+    user_id: str | None = None
+    """Only sessions of this user."""
+    agent_id: str | None = None
+    """Only sessions of this agent."""
+    other_agent_ids: list[str] | None = None
+    """Also the user's sessions with these agents, such as former names of this one; needs `user_id` and `agent_id`."""
     without: "ContextWithout | None" = None
     """What the caller has already."""
     turns: "ContextTurns | None" = None
     """Memories are whole turns; cannot be combined with `long_term_top_k`."""
 
 
-class ContextWithout(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ContextWithout(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What the caller has already. It is left out before the budget is spent; unknown ids are ignored."""
 
     sessions: list[str] | None = None
@@ -874,14 +938,14 @@ class ContextWithout(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The statements with these ids."""
 
 
-class ExcludedMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ExcludedMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message of a session."""
 
     session_id: str
     id: str
 
 
-class ContextTurns(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ContextTurns(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Asks for memories as whole turns, each a prompt with its final answer."""
 
     count: int | None = 2
@@ -890,7 +954,7 @@ class ContextTurns(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """True: only turns that are clearly related."""
 
 
-class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OwnersQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed."""
 
     query: str
@@ -900,7 +964,8 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; default: the node's clock."""
     filter: "Filter | None" = None
-    """Which messages may be found."""
+    """What may be found. A note has the role, name and metadata of its message; other kinds have none, so a filter on
+    those is refused with them."""
     min_score: float | None = None
     """Omits hits with a lower score."""
     explain: bool | None = False
@@ -912,6 +977,10 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     however far they are."""
     rerank: bool | None = True
     """False: skips the node's reranker."""
+    kinds: list[str] | None = None
+    """The kinds of memory that are ranked together; default: only `messages`."""
+    history: bool | None = False
+    """True: also finds statements that are not true at `now`, and notes that were replaced."""
     user_id: str | None = None
     """Only sessions of this user."""
     agent_id: str | None = None
@@ -920,7 +989,7 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """All sessions that the key may read."""
 
 
-class Filter(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Filter(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What a message must be to be found; everything that is given must hold.
 
     A comparison has fields and what to compare them with: `role`, `name`, `timestamp`, `agent_id`, `user_id`,
@@ -963,13 +1032,14 @@ class Filter(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Each key exists and has the given value."""
 
 
-class SearchResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SearchResults(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Hits, best first."""
 
     results: "list[HitView]" = []
-    """The messages found."""
+    """What was found."""
     degraded: bool = False
-    """True: the embedder was unavailable, so only words and times were compared."""
+    """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
+    because only the latest sessions of a wide scope could be searched, or because files were not indexed yet."""
     sessions_left_out: int = 0
     """Sessions not searched, as the scope is too wide."""
     explain: "ScopeExplained | None" = None
@@ -985,8 +1055,10 @@ class SearchResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     def __getitem__(self, position: int) -> "HitView": ...
     @overload
     def __getitem__(self, position: slice) -> "list[HitView]": ...
-    def __getitem__(self, position: int | slice) -> "HitView | list[HitView]":
-        return self.results[position]
+    @overload
+    def __getitem__(self, position: str) -> Any: ...
+    def __getitem__(self, position: int | slice | str) -> Any:
+        return super().__getitem__(position) if isinstance(position, str) else self.results[position]
 
     def __str__(self) -> str:
         return display.hits_as_text(self.results)
@@ -998,20 +1070,41 @@ class SearchResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return display.hits_as_html([display.message_columns(hit) for hit in self.results])
 
 
-class HitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A message that was found."""
+class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A message, a pinned fact, a statement, a note or a passage of a file that was found."""
 
     text: str
-    """The text of the message."""
+    """Its whole text; of a statement, subject, relation and object as in a context."""
     score: float
     """How well it matches the query."""
     id: str
     session_id: str
+    """The session that has it; empty for a file, and for a fact or a statement about the user."""
     role: Role
-    """Who wrote the message."""
+    """Who wrote the message, or that of a note; `system` for other kinds."""
     timestamp: str
-    """When the message was said: the client's time, else when it was stored."""
+    """When the message, or that of a note, was said: the client's time, else when it was stored. When a fact was
+    pinned; when a statement became true; when a file was stored."""
     index: int
+    kind: str | None = None
+    """Which of `kinds` it is; older nodes send none."""
+    source: "HitSource | None" = None
+    """Whose it is, and the message behind it."""
+    metadata: dict[str, str | int | float | bool | list[str | int | float | bool] | None] = {}
+    """The client's labels of the message, or of that of a note."""
+    passage: str | None = None
+    """Of a text of more than 500 characters: about as many around the query's words, or its beginning if it has none of
+    them."""
+    current: bool = True
+    """False, only with `history`: a statement that is not true at `now`, or a replaced note."""
+    valid_to: str | None = None
+    """When a statement ends, or a note was replaced."""
+    file: str | None = None
+    """For a passage of a file: the file's name."""
+    page: int | None = None
+    """Its page, if the file has pages."""
+    heading: str | None = None
+    """The nearest heading above it."""
     times: int = 1
     """How often this was said, maybe with other numbers; the latest is shown."""
     explain: "HitExplained | None" = None
@@ -1023,8 +1116,24 @@ class HitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
         printer.text(str(self))
 
+    def __hash__(self) -> int:
+        return hash((self.session_id, self.id))  # the generated one would fail on `metadata`
 
-class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
+
+class HitSource(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """Where a hit comes from. A field that does not apply is left out."""
+
+    user_id: str | None = None
+    """The user it belongs to."""
+    agent_id: str | None = None
+    """The agent of its session or file."""
+    session_id: str | None = None
+    """The session of that message; without one, the hit's own."""
+    message_id: str | None = None
+    """The message that it is, or that a note or a statement was taken from."""
+
+
+class SearchQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What to look for."""
 
     query: str
@@ -1034,7 +1143,8 @@ class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; default: the node's clock."""
     filter: "Filter | None" = None
-    """Which messages may be found."""
+    """What may be found. A note has the role, name and metadata of its message; other kinds have none, so a filter on
+    those is refused with them."""
     min_score: float | None = None
     """Omits hits with a lower score."""
     explain: bool | None = False
@@ -1046,11 +1156,30 @@ class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     however far they are."""
     rerank: bool | None = True
     """False: skips the node's reranker."""
+    kinds: list[str] | None = None
+    """The kinds of memory that are ranked together; default: only `messages`."""
+    history: bool | None = False
+    """True: also finds statements that are not true at `now`, and notes that were replaced."""
     scope: Scope | None = "session"
     """`agent` and `user` search all sessions of the session's agent or user."""
 
 
-class DocumentsDifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FilesQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What to look for, and in whose files: `user_id`, `agent_id` or both are needed."""
+
+    query: str
+    """What to look for."""
+    user_id: str | None = None
+    """The files of this user."""
+    agent_id: str | None = None
+    """The files of this agent."""
+    top_k: int | None = 10
+    """The most results."""
+    explain: bool | None = False
+    """True: explains the rank of each hit."""
+
+
+class DocumentsDifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What changed in a namespace after one log index, up to another."""
 
     namespace: list[str] = []
@@ -1069,7 +1198,7 @@ class DocumentsDifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=T
     """Documents that were deleted."""
 
 
-class ChangedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ChangedDocument(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was added, or has another value."""
 
     key: str
@@ -1084,7 +1213,7 @@ class ChangedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Null: it did not exist, or is not kept any more."""
 
 
-class DeletedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DeletedDocument(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was deleted; what it was is forgotten."""
 
     record: str
@@ -1093,7 +1222,7 @@ class DeletedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Log index of the deletion."""
 
 
-class EventHistory(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EventHistory(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of a session's events, in log order or the latest first."""
 
     events: "list[EventView]" = []
@@ -1104,7 +1233,7 @@ class EventHistory(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The page before this one, in the same order; null: it is the first."""
 
 
-class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An event. Its type determines which fields it has."""
 
     index: int
@@ -1189,7 +1318,7 @@ class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A hash of the id of a forgotten user."""
 
 
-class ChunkView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ChunkView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The part of a text that a vector stands for: the characters from `start` to before `end`."""
 
     start: int
@@ -1200,7 +1329,7 @@ class ChunkView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """With include=vectors: float16, little-endian, in Base64."""
 
 
-class NewDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewDocument(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The new state of a document."""
 
     value: dict[str, Any] = {}
@@ -1217,7 +1346,7 @@ class NewDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The agent that owns the namespace, if this write creates it."""
 
 
-class DocumentView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A document."""
 
     namespace: list[str] = []
@@ -1238,7 +1367,7 @@ class DocumentView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`expires_in_s` of the last put or touch."""
 
 
-class DocumentsQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentsQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Which documents to find."""
 
     prefix: list[str] = []
@@ -1251,13 +1380,18 @@ class DocumentsQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The most results."""
     offset: int = 0
     """How many results to skip."""
+    min_score: float | None = None
+    """With `query`: omits documents with a lower score."""
+    questions_last: bool | None = None
+    """With `query`: documents whose text only asks something come after those that state something, and get no higher
+    score than these. `min_score` applies before that."""
     user_id: str | None = None
     """Leaves out namespaces that have another owner."""
     agent_id: str | None = None
     """Leaves out namespaces that have another owner."""
 
 
-class DocumentFilter(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentFilter(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What the value of a document must be to be found; everything that is given must hold.
 
     A comparison has paths into the value and what to compare them with: any JSON for `eq`, `ne` and `in`.
@@ -1290,7 +1424,7 @@ class DocumentFilter(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A text that contains the given one, ignoring case."""
 
 
-class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentResults(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Documents, best first, or the last changed first."""
 
     results: "list[DocumentHitView]" = []
@@ -1308,8 +1442,10 @@ class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
     def __getitem__(self, position: int) -> "DocumentHitView": ...
     @overload
     def __getitem__(self, position: slice) -> "list[DocumentHitView]": ...
-    def __getitem__(self, position: int | slice) -> "DocumentHitView | list[DocumentHitView]":
-        return self.results[position]
+    @overload
+    def __getitem__(self, position: str) -> Any: ...
+    def __getitem__(self, position: int | slice | str) -> Any:
+        return super().__getitem__(position) if isinstance(position, str) else self.results[position]
 
     def __str__(self) -> str:
         return display.hits_as_text(self.results)
@@ -1321,7 +1457,7 @@ class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return display.hits_as_html([display.document_columns(hit) for hit in self.results])
 
 
-class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentHitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A document that was found."""
 
     namespace: list[str] = []
@@ -1350,7 +1486,7 @@ class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
         printer.text(str(self))
 
 
-class NamespaceList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NamespaceList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of namespaces, in order."""
 
     namespaces: list[list[str]] = []
@@ -1359,14 +1495,14 @@ class NamespaceList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class DocumentOps(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentOps(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The operations of one request: reads see the state before its writes."""
 
     ops: "list[DocumentOp]" = []
     """The operations."""
 
 
-class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentOp(Result, frozen=True, kw_only=True, omit_defaults=True):
     """One operation of a batch: exactly one field is set."""
 
     get: "DocumentName | None" = None
@@ -1383,7 +1519,7 @@ class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Lists namespaces; also needs the right `read`."""
 
 
-class DocumentName(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentName(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Identifies a document."""
 
     namespace: list[str] = []
@@ -1395,7 +1531,7 @@ class DocumentName(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Refused with `session_conflict` if the namespace has another owner."""
 
 
-class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class PutOp(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Give a document a value."""
 
     value: dict[str, Any] = {}
@@ -1417,7 +1553,7 @@ class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The required version; 0: it must not exist."""
 
 
-class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DeleteOp(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Forget a document with all its versions."""
 
     namespace: list[str] = []
@@ -1431,7 +1567,7 @@ class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The required version; 0: it must not exist."""
 
 
-class TouchOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TouchOp(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Give a document that expires a new expiry; its version and `updated_at` stay."""
 
     namespace: list[str] = []
@@ -1445,7 +1581,7 @@ class TouchOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Seconds after which it is forgotten."""
 
 
-class NamespacesQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NamespacesQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Which namespaces to list; `*` stands for any label."""
 
     prefix: list[str] = []
@@ -1464,14 +1600,14 @@ class NamespacesQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Leaves out namespaces that have another owner."""
 
 
-class DocumentsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DocumentsDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The results, in the order of the operations."""
 
     results: "list[OpResult]" = []
     """One result per operation."""
 
 
-class OpResult(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OpResult(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of one operation."""
 
     index: int | None = None
@@ -1486,7 +1622,7 @@ class OpResult(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why a write was refused; the other writes to its namespace are refused with it."""
 
 
-class OpProblem(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class OpProblem(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Why an operation was refused."""
 
     code: str
@@ -1495,14 +1631,122 @@ class OpProblem(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The reason, for people."""
 
 
-class FoundFacts(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FileStored(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A file that was uploaded."""
+
+    name: str
+    """Its name, which may have slashes."""
+    user_id: str | None = None
+    """The user who has it."""
+    agent_id: str | None = None
+    """The agent that has it."""
+    format: str
+    """What it was read as, such as `text`, `markdown`, `pdf` or `word`."""
+    size_bytes: int
+    """The size of the upload."""
+    text_bytes: int
+    """The size of its text in UTF-8."""
+    sha256: str
+    """The hash of the upload, in hexadecimal."""
+    pages: int | None = None
+    """The number of pages; null: its format has none."""
+    pages_without_text: int
+    """Pages that cannot be found, such as scanned ones."""
+    created_at: str
+    """When its first version was stored."""
+    updated_at: str
+    """When this version was stored."""
+    index: int
+    status: str
+    """`unchanged`: the file had these bytes already."""
+
+    def __str__(self) -> str:
+        return f"{self.name} ({display.describe_file(self)}): {self.status}"
+
+
+class FileList(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A page of files, sorted by name."""
+
+    files: "list[FileView]" = []
+    """The files on this page."""
+    next_cursor: str | None = None
+    """Pass it as `cursor` to get the next page; null on the last page."""
+
+
+class FileView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A file of a user or an agent."""
+
+    name: str
+    """Its name, which may have slashes."""
+    user_id: str | None = None
+    """The user who has it."""
+    agent_id: str | None = None
+    """The agent that has it."""
+    format: str
+    """What it was read as, such as `text`, `markdown`, `pdf` or `word`."""
+    size_bytes: int
+    """The size of the upload."""
+    text_bytes: int
+    """The size of its text in UTF-8."""
+    sha256: str
+    """The hash of the upload, in hexadecimal."""
+    pages: int | None = None
+    """The number of pages; null: its format has none."""
+    pages_without_text: int
+    """Pages that cannot be found, such as scanned ones."""
+    created_at: str
+    """When its first version was stored."""
+    updated_at: str
+    """When this version was stored."""
+    index: int
+
+    def __str__(self) -> str:
+        return f"{self.name} ({display.describe_file(self)})"
+
+
+class FileText(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A file with its text."""
+
+    name: str
+    """Its name, which may have slashes."""
+    user_id: str | None = None
+    """The user who has it."""
+    agent_id: str | None = None
+    """The agent that has it."""
+    format: str
+    """What it was read as, such as `text`, `markdown`, `pdf` or `word`."""
+    size_bytes: int
+    """The size of the upload."""
+    text_bytes: int
+    """The size of its text in UTF-8."""
+    sha256: str
+    """The hash of the upload, in hexadecimal."""
+    pages: int | None = None
+    """The number of pages; null: its format has none."""
+    pages_without_text: int
+    """Pages that cannot be found, such as scanned ones."""
+    created_at: str
+    """When its first version was stored."""
+    updated_at: str
+    """When this version was stored."""
+    index: int
+    page: int | None = None
+    """The page that `text` is; null: it is the whole file."""
+    text: str
+    """Plain text or Markdown; in a whole file, a form feed ends each page."""
+
+    def __str__(self) -> str:
+        return self.text
+
+
+class FoundFacts(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Facts of many sessions."""
 
     facts: "list[FoundFact]" = []
     """The facts found."""
 
 
-class FoundFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FoundFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A pinned fact, and whose it is."""
 
     id: str
@@ -1521,7 +1765,7 @@ class FoundFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The agent of its session."""
 
 
-class NewFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A fact to pin."""
 
     fact: str
@@ -1535,14 +1779,14 @@ class NewFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
 
 
-class FactList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FactList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A session's facts in the order of pinning."""
 
     facts: "list[FactView]" = []
     """The facts."""
 
 
-class NewStatements(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewStatements(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Statements to record together: all of them or none."""
 
     statements: "list[NewStatement]" = []
@@ -1551,7 +1795,7 @@ class NewStatements(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The owner and metadata of the session, if this write creates it."""
 
 
-class NewStatement(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewStatement(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Something that is true, or was: `subject` `relation` `object`, as in `user` `lives_in` `Porto`."""
 
     subject: str | None = ""
@@ -1576,14 +1820,14 @@ class NewStatement(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """In a statement about a user: the session of `message_id`."""
 
 
-class StatementsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class StatementsDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The results, in the order of the statements."""
 
     statements: "list[StatementDone]" = []
     """One result per statement."""
 
 
-class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class StatementDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of recording a statement."""
 
     id: str
@@ -1598,7 +1842,7 @@ class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Set if `beside` is not empty and `replaces` was omitted."""
 
 
-class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KnowledgeView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The knowledge of a session, as a graph."""
 
     session_id: str
@@ -1610,14 +1854,14 @@ class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class NewUserStatements(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewUserStatements(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Statements about a user to record together: all of them or none."""
 
     statements: "list[NewStatement]" = []
     """The statements."""
 
 
-class UserKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UserKnowledgeView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What is known of a user, in all sessions."""
 
     user_id: str
@@ -1629,7 +1873,7 @@ class UserKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class NoteList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NoteList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of notes, the last one recorded first."""
 
     notes: "list[NoteView]" = []
@@ -1638,7 +1882,7 @@ class NoteList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NoteView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A fact about the user that a model has noted from one message."""
 
     id: str
@@ -1648,6 +1892,8 @@ class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The category of the note."""
     quote: str
     """The words of the message that say it."""
+    cues: list[str] = []
+    """Model-written requests that need the note; they lead a search to its message."""
     session_id: str
     message_id: str
     timestamp: str
@@ -1665,7 +1911,7 @@ class NoteView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """False: the model failed its check, so the note is in no context."""
 
 
-class ReplacedNote(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ReplacedNote(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A note that another one has replaced."""
 
     id: str
@@ -1673,7 +1919,7 @@ class ReplacedNote(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the note said."""
 
 
-class NoteCorrection(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NoteCorrection(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What to change in a note; omitted fields stay."""
 
     text: str | None = None
@@ -1684,7 +1930,7 @@ class NoteCorrection(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The earlier note that it replaces; null: none."""
 
 
-class LearningStatus(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class LearningStatus(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The state of learning for a tenant."""
 
     model: str | None = None
@@ -1697,6 +1943,8 @@ class LearningStatus(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The tenant's extra instructions for the model."""
     excluded_kinds: list[str] = []
     """Notes of these kinds are not recorded."""
+    events: bool = True
+    """Whether events and plans get notes."""
     tokens_today: int
     """The model's tokens that the tenant has used today."""
     tokens_per_day: int | None = None
@@ -1705,9 +1953,17 @@ class LearningStatus(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """New messages that wait to be read; only the leader knows."""
     waiting_for: str | None = None
     """Why nothing can be read at the moment; only the leader knows."""
+    skipped_messages: int = 0
+    """Messages that the model kept failing on, in the sessions that the caller can read."""
+    skipped_by_reason: dict[str, int] = {}
+    """These messages by reason: `refused`, `timeout`, `too_long`, `unusable`, `failed`, `unknown`."""
+    dropped_notes: int = 0
+    """Notes that the checks dropped, in the same sessions."""
+    dropped_by_reason: dict[str, int] = {}
+    """These notes by reason: `form`, `quote`, `secret`, `duplicate`, `kind`, `excess`, `cue`, `group`."""
 
 
-class ModelCheckView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ModelCheckView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of the model's check."""
 
     status: str
@@ -1718,7 +1974,7 @@ class ModelCheckView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The most points with which a model passes."""
 
 
-class LearningSettingsChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class LearningSettingsChange(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What a tenant wants learned; omitted fields stay."""
 
     enabled: bool | None = None
@@ -1727,9 +1983,11 @@ class LearningSettingsChange(Struct, frozen=True, kw_only=True, omit_defaults=Tr
     """Extra instructions for the model, added after its rules."""
     excluded_kinds: list[str] | None = None
     """Notes of these kinds are not recorded."""
+    events: bool | None = None
+    """Whether events and plans get notes."""
 
 
-class LearningProgress(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class LearningProgress(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What a request to learn has achieved, and what is left."""
 
     notes: "list[NoteView]" = []
@@ -1742,9 +2000,11 @@ class LearningProgress(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Tokens needed for the pending messages."""
     waiting_for: str | None = None
     """Why nothing can be read at the moment."""
+    until: int | None = None
+    """With `skipped`: the value of `until` for repeating the request."""
 
 
-class Question(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Question(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A question about a user's memory."""
 
     question: str
@@ -1755,7 +2015,7 @@ class Question(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What `last week` is relative to; else the clock."""
 
 
-class AnswerView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class AnswerView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A model's answer from memory."""
 
     answer: str
@@ -1768,7 +2028,7 @@ class AnswerView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What the answer cost."""
 
 
-class CitationView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class CitationView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Words of the memory that an answer rests on."""
 
     quote: str
@@ -1785,7 +2045,7 @@ class CitationView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The time of the cited item."""
 
 
-class TokenUsageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TokenUsageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The tokens of a call of the model."""
 
     input_tokens: int
@@ -1794,7 +2054,7 @@ class TokenUsageView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Tokens that the model wrote."""
 
 
-class SessionQuestion(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SessionQuestion(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A question about a session's memory."""
 
     question: str
@@ -1807,7 +2067,7 @@ class SessionQuestion(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whose sessions memories come from."""
 
 
-class SummaryList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SummaryList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of summaries."""
 
     summaries: "list[SummaryView]" = []
@@ -1816,7 +2076,7 @@ class SummaryList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class SummaryView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SummaryView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A summary. Its messages can still be listed and found; only the conversation of a context shows it instead."""
 
     id: str
@@ -1841,14 +2101,14 @@ class SummaryView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The version of the summarizer's prompt."""
 
 
-class Consolidate(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Consolidate(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How to summarize."""
 
     again: bool = False
     """Also replace the existing summaries, as after a change of the summarizer."""
 
 
-class Consolidation(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Consolidation(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A session is being summarized."""
 
     status: str
@@ -1857,7 +2117,7 @@ class Consolidation(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How many messages are to be summarized, as of now."""
 
 
-class JobView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class JobView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The job that runs on this node, or the last one of this kind."""
 
     what: str | None = None
@@ -1884,7 +2144,7 @@ class JobView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why it failed."""
 
 
-class FindingView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FindingView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The first key that differs in a read model."""
 
     projection: str
@@ -1901,14 +2161,14 @@ class FindingView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How it differs."""
 
 
-class RebuildWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class RebuildWanted(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Which projection to drop and rebuild."""
 
     what: str
     """`projections`: the read models; `all`: one store after the other, Redis only if there is one."""
 
 
-class ReembedWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ReembedWanted(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
     embedder: str
@@ -1922,7 +2182,7 @@ class ReembedWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
     sent no key."""
 
 
-class MoveView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class MoveView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The progress of a re-embedding, as this node sees it."""
 
     state: str
@@ -1943,7 +2203,7 @@ class MoveView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why it is paused; it resumes by itself."""
 
 
-class Imported(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Imported(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of an import. Events are counted, except those of refused lines."""
 
     last_line: int
@@ -1966,9 +2226,12 @@ class Imported(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The first 100 of them."""
     index: int | None = None
     """The last log entry written; null: none was."""
+    not_taken_over: list[str] = []
+    """What `left_out` has of the source's state of learning: its settings, if the tenant has its own, its spending, and
+    the result of its model's check."""
 
 
-class ImportRefusal(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ImportRefusal(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A line that was left out."""
 
     line: int
@@ -1980,14 +2243,14 @@ class ImportRefusal(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The reason, for people."""
 
 
-class RecallList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class RecallList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Recalls, newest first."""
 
     recalls: "list[RecallView]" = []
     """The contexts and searches."""
 
 
-class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A context or a search that this node served. Repeated with `as_of` and `now`, it gives the same result, less what was forgotten."""
 
     request_id: str
@@ -2008,18 +2271,47 @@ class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     """The log index that it read at: a value for `as_of`."""
     now: str
-    """The time that the query was relative to: a value for `now`."""
+    """The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00` where
+    a time in UTC added the date to a context."""
     tokens: int | None = None
     """The length of the context; null for a search."""
     results: int
-    """The number of items in the context, or of messages found."""
+    """The number of items in the context, or of hits."""
     took_ms: float
     """The duration in milliseconds."""
     trace_id: str | None = None
     """The id of its trace; null: tracing is off."""
 
 
-class EventPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UsageView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A tenant's use of one node over time."""
+
+    node_id: int | None = None
+    """The node that has counted; null: it is in no cluster."""
+    counted_since: str
+    """When the node started; the steps before that are all 0."""
+    step_s: int
+    """The length of a step, in seconds."""
+    steps: "list[UsageStepView]" = []
+    """Oldest first; the last one is under way."""
+
+
+class UsageStepView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What a node did for a tenant in one minute, hour or day."""
+
+    start: str
+    """When the step begins."""
+    writes: int
+    """The messages, facts, statements and documents that were stored, including imported ones."""
+    recalls: int
+    """The contexts and searches that programs requested; those of a browser do not count."""
+    input_tokens: int
+    """The tokens that chat models read for notes, answers and summaries; estimated if their server reports none."""
+    output_tokens: int
+    """The tokens that they wrote."""
+
+
+class EventPage(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of the log as it was at `index`. Where `next_cursor` is null, the next events are after `index`."""
 
     events: "list[EventView]" = []
@@ -2030,7 +2322,7 @@ class EventPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Once `next_cursor` is null, pass this as `after` to get later events."""
 
 
-class ClusterView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ClusterView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The cluster, as one node knows it."""
 
     node_id: int
@@ -2066,7 +2358,7 @@ class ClusterView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The last 20 elections that this node has seen since it started, the latest first."""
 
 
-class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ClusterMember(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A member of the cluster; what only the leader knows is null elsewhere."""
 
     id: int
@@ -2091,7 +2383,7 @@ class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Whether its read models equal this node's; null: not known, or the digests are of different indexes."""
 
 
-class Refused(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Refused(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A node that this one cannot connect to, because one of the two rejects the other."""
 
     node_id: int
@@ -2100,7 +2392,7 @@ class Refused(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Why, such as another cluster or another disk."""
 
 
-class DigestsView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class DigestsView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What this node's read models were at one index: equal on every node whose digests are of the same index."""
 
     index: int
@@ -2108,7 +2400,7 @@ class DigestsView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """SHA-256 by the name of the read model."""
 
 
-class ElectionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ElectionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """An election whose outcome a node has seen."""
 
     term: int
@@ -2119,7 +2411,7 @@ class ElectionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When this node learned the outcome."""
 
 
-class NewLearner(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewLearner(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A node to add, at any address; the other nodes need no configuration for it."""
 
     node_id: int
@@ -2130,7 +2422,7 @@ class NewLearner(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Its address for clients; by default the one it advertises."""
 
 
-class Membership(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Membership(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The new set of voters."""
 
     members: list[int] = []
@@ -2141,27 +2433,27 @@ class Membership(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Learners to remove; the others stay."""
 
 
-class Transfer(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Transfer(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The node to transfer leadership to."""
 
     node_id: int | None = None
     """A voter; by default the most up-to-date one."""
 
 
-class Transferred(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Transferred(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The new leader."""
 
     leader_id: int
     """The node that leads now."""
 
 
-class SnapshotTaken(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class SnapshotTaken(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Where the log begins for a new follower."""
 
     base_index: int
 
 
-class NewKey(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NewKey(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A key to create."""
 
     name: str
@@ -2178,7 +2470,7 @@ class NewKey(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When the key expires; default: never."""
 
 
-class KeyMadeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KeyMadeView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A new key."""
 
     id: str
@@ -2204,16 +2496,18 @@ class KeyMadeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The day of its last use, in UTC; null: never."""
     key: str
     """The key itself: it is not shown again."""
+    ignored_fields: list[str] = []
+    """The fields of the request that the node does not know."""
 
 
-class KeyList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KeyList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The keys of a tenant, in order of creation."""
 
     keys: "list[KeyView]" = []
     """The keys, including revoked and expired ones."""
 
 
-class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class KeyView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A key, without its secret."""
 
     id: str
@@ -2239,14 +2533,14 @@ class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The day of its last use, in UTC; null: never."""
 
 
-class Rotation(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Rotation(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How to rotate a key."""
 
     overlap_s: int = 86400
     """Seconds for which the old key stays valid."""
 
 
-class Me(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Me(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The caller, and what the request's key may do."""
 
     mode: str
@@ -2268,7 +2562,7 @@ class Me(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """When the key or token expires; null: never."""
 
 
-class TenantList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TenantList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of tenants, in order of creation."""
 
     tenants: "list[TenantView]" = []
@@ -2277,7 +2571,7 @@ class TenantList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class TenantView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TenantView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A tenant, with its usage and its quotas."""
 
     name: str
@@ -2298,7 +2592,7 @@ class TenantView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """It is closed, and its remaining data is being deleted."""
 
 
-class Quotas(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Quotas(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The quotas of a tenant; null: no limit."""
 
     requests_per_s: int | None = None
@@ -2313,7 +2607,30 @@ class Quotas(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The most valid keys."""
 
 
-class UserList(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TenantStoredView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A tenant that was created or changed."""
+
+    name: str
+    """The tenant's name."""
+    made_at: str | None = None
+    """When it was created; null for the default tenant."""
+    sessions: int
+    """The number of its sessions."""
+    messages: int
+    """The number of its messages."""
+    bytes: int
+    """The size of its messages' text, in UTF-8."""
+    keys: int
+    """The number of its valid keys."""
+    limits: "Quotas"
+    """Its quotas."""
+    deleted: bool
+    """It is closed, and its remaining data is being deleted."""
+    ignored_fields: list[str] = []
+    """The fields of the request that the node does not know."""
+
+
+class UserList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A page of users, in no particular order."""
 
     users: "list[ListedUser]" = []
@@ -2322,13 +2639,13 @@ class UserList(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
-class ListedUser(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ListedUser(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A user in a list."""
 
     user_id: str
 
 
-class UserView(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UserView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A user."""
 
     user_id: str
@@ -2340,7 +2657,7 @@ class UserView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How much is stored."""
 
 
-class UserCounts(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UserCounts(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How much is kept of a user."""
 
     sessions: int
@@ -2351,9 +2668,11 @@ class UserCounts(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The facts of the user and of the user's sessions."""
     documents: int
     """The documents in the user's namespaces."""
+    files: int = 0
+    """The user's files; older nodes send no count."""
 
 
-class UserGone(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UserGone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What was forgotten with a user."""
 
     sessions: list[str] = []
@@ -2366,7 +2685,7 @@ class UserGone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Ids of the keys that were revoked: they were for this user only."""
 
 
-class UserFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class UserFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A fact to keep about a user."""
 
     fact: str
@@ -2378,7 +2697,7 @@ class UserFact(Struct, frozen=True, kw_only=True, omit_defaults=True):
     id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
 
 
-class Problem(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Problem(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What went wrong: RFC 9457 problem details."""
 
     type: str

@@ -53,6 +53,18 @@ for (const kind of ["user", "session"]) {
   });
 }
 
+test("a note that was found is erased, and its message stays", async () => {
+  const { user, session } = await createConversation("[home] I live in Oslo");
+  await user.learn();
+  const [hit] = await user.search("Oslo", { kinds: ["notes"] });
+  assert.match(String(hit), /\] note: Noted: I live in Oslo$/);
+
+  assert.deepEqual([await user.session().forget(hit), await session.forget(hit)], [true, false]);
+
+  assert.deepEqual(await listTexts(user.notes), []);
+  assert.equal((await session.message(hit.source.message_id)).content, "[home] I live in Oslo");
+});
+
 test("a session that does not exist has no notes, and answers from its user", async () => {
   const { user } = await createConversation("My boat is at the lake.");
   const session = engram.session(uniqueId("tuesday"), { user_id: user.id });
@@ -84,8 +96,8 @@ test("profile is sent only when it is false, and leaves the notes out", async ()
   await user.learn();
   const { client, urls } = createWatchedClient();
 
-  const withNotes = await client.context("dinner", { user_id: user.id, profile: true });
-  const without = await client.context("dinner", { user_id: user.id, profile: false });
+  const withNotes = await client.context(undefined, { user_id: user.id, profile: true });
+  const without = await client.context(undefined, { user_id: user.id, profile: false });
 
   assert.deepEqual([withNotes, without].map(({ context }) => context.includes("Noted:")), [true, false]);
   assert.deepEqual(urls.map((url) => new URL(url).searchParams.get("profile")), [null, "false"]);
@@ -102,6 +114,8 @@ test("settings change only where they are given, and again reads with the new on
   assert.deepEqual([model, enabled, instructions, excluded_kinds], ["fake-note-taker", true, "Be brief.", ["health"]]);
   assert.equal((await user.learn({ wait: 0 })).pending_messages, 0);
   assert.equal((await user.learn({ wait: 0, again: true })).pending_messages, 1);
+  const skipped = await user.learn({ wait: 0, skipped: true, until: 1 });
+  assert.deepEqual([skipped.pending_messages, skipped.until, (await engram.learning.status()).skipped_messages], [0, 1, 0]);
 });
 
 test("learn and answer outlast the timeouts of the client and of an attempt", async () => {

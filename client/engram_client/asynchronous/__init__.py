@@ -1,7 +1,7 @@
 """The asynchronous client. The synchronous client is generated from it: `python -m tools.generate_sync_client`.
 
 * `client` is the entry point. It returns lightweight handles, which send no request until a method is called: `session`, `user`,
-  `documents`, `knowledge`, `learning`, `graph` and `administration`.
+  `documents`, `files`, `knowledge`, `learning`, `graph` and `administration`.
 * All handles share one `transport`, which owns the connections, retries calls, and tracks the highest log index seen, so that reads
   see the client's own writes.
 * `pagination`, `events` and `backup_export` handle results that take several requests or are streamed.

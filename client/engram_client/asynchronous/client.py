@@ -14,6 +14,7 @@ from engram_client.asynchronous.administration import AsyncAdmin
 from engram_client.asynchronous.backup_export import stream_download, upload_export
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
+from engram_client.asynchronous.files import AsyncFiles
 from engram_client.asynchronous.graph import AsyncSharedGraph
 from engram_client.asynchronous.learning import AsyncLearning
 from engram_client.asynchronous.pagination import AsyncPages
@@ -29,10 +30,13 @@ from engram_client.call import (
 )
 from engram_client.errors import InvalidError
 from engram_client.headers import build_headers
+from engram_client.hints import build_attribute_error, refuse_search_options
 from engram_client.identifiers import new_id
-from engram_client.local import LocalNode
+from engram_client.local import LocalNode, SettingValue
 from engram_client.node_pool import strip_credentials
 from engram_client.owner_queries import (
+    FilesMode,
+    MemoryKind,
     build_context_params,
     build_owner,
     build_owner_context_call,
@@ -62,6 +66,7 @@ DEFAULT_URL: Final = "http://127.0.0.1:3000"
 _CALL_HINTS: Final = {
     **dict.fromkeys(("add", "remember"), 'engram.user("ann").add("...")'),
     "add_all": 'engram.user("ann").add_all(messages)',
+    "add_file": 'engram.user("ann").add_file(path), or engram.files(agent_id="shop").add(path)',
     "pin": 'engram.user("ann").pin(fact)',
     "recall": 'engram.user("ann").context(query)',
     **dict.fromkeys(
@@ -138,15 +143,17 @@ class AsyncEngram:
 
     @classmethod
     def local(
-        cls, folder: str | Path | None = None, *, redact: bool = False, quiet: bool = False, **settings: str
+        cls, folder: str | Path | None = None, *, redact: bool = False, quiet: bool = False, **settings: SettingValue
     ) -> Self:
         """Return a client of a local node, which the first call starts, and which ends with this program.
 
         Data is stored in `folder`; without one it is deleted at the end. If another program has started a node for the folder,
-        that one is shared. `settings` are those of a node, by their names: `EMBEDDER="minilm"`. In a terminal or a notebook
+        that one is shared, unless its settings differ from `settings`. These are a node's, by their names: `EMBEDDER="minilm"`.
+        The node's warnings go to the logger `engram_client`. In a terminal or a notebook
         the console's address is printed to standard error when the node starts, unless `quiet`.
 
         Raises:
+            TypeError: A setting's value is no text, number, boolean or path.
             UnavailableError: The package of the node, engram-server, is not installed.
         """
         engram = cls(DEFAULT_URL, redact=redact)
@@ -175,9 +182,7 @@ class AsyncEngram:
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
         def __getattr__(self, name: str) -> Never:
-            message = f"{type(self).__name__!r} object has no attribute {name!r}"
-            hint = _CALL_HINTS.get(name)
-            raise AttributeError(f"{message}; call {hint}" if hint else message, name=name, obj=self)
+            raise build_attribute_error(self, name, _CALL_HINTS)
 
     async def __aenter__(self) -> Self:
         return self
@@ -233,27 +238,34 @@ class AsyncEngram:
         *,
         user_id: str | None = None,
         agent_id: str | None = None,
+        kinds: Sequence[MemoryKind] | None = None,
         top_k: int = 10,
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         min_score: float | None = None,
         relevant_only: bool = False,
+        history: bool = False,
         now: datetime | None = None,
         as_of: AsOf = None,
         explain: bool = False,
+        **unknown: Never,
     ) -> SearchResults:
         """Return the messages that fit a question best, of all sessions of a user, an agent, or both; best first.
 
-        `relevant_only` leaves out hits that have nothing to do with the question, so there may be none.
+        `kinds` names what is ranked together: "messages", "facts", "statements", "notes" and "files". `history` adds statements and
+        notes that are no longer true. `relevant_only` leaves out hits that have nothing to do with the question, so there may be none.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
+        refuse_search_options(unknown)
         params = build_search_params(
             query,
+            kinds=kinds,
             top_k=top_k,
             filter=filter,
             min_score=min_score,
             relevant_only=relevant_only,
+            history=history,
             now=now,
             explain=explain,
         )
@@ -272,25 +284,32 @@ class AsyncEngram:
         now: datetime | None = None,
         today: bool | None = None,
         profile: bool = True,
+        files: FilesMode | None = None,
         as_of: AsOf = None,
         explain: bool = False,
         without: ContextWithout | Mapping[str, Any] | None = None,
         turns: ContextTurns | Mapping[str, Any] | None = None,
+        other_agent_ids: Sequence[str] = (),
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
-        `today` says whether it begins with the weekday and date; by default it does if `now` is given without `as_of`.
+        `today` says whether it begins with the weekday and date; by default it does if `now` is given; with `as_of`, unless
+        `now` is in UTC.
         `profile=False` leaves out what a model has noted about the user.
+        `files` is "relevant" (the node's default) for passages of files that are related to the query, "always" or "off".
         `without` names what you have already, as in `{"sessions": ["s1"]}`; `turns={"count": 2}` asks for whole turns as memories.
+        `other_agent_ids` adds the user's sessions with these agents.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
-            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+            similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
-        call = build_owner_context_call(build_owner(user_id, agent_id), params, without=without, turns=turns)
+        call = build_owner_context_call(
+            build_owner(user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
+        )
         return await self._transport.request(call)
 
     def sessions(
@@ -311,6 +330,16 @@ class AsyncEngram:
         The first write creates the namespace, for this user and agent: it is forgotten with them.
         """
         return AsyncDocuments(self._transport, namespace, build_owner(user_id, agent_id))
+
+    def files(self, *, user_id: str | None = None, agent_id: str | None = None) -> AsyncFiles:
+        """Return the files of a user, or those that an agent has for all its users, without sending a request.
+
+        With both ids only `search` works, and covers the files of both.
+
+        Raises:
+            InvalidError: Neither `user_id` nor `agent_id` is given.
+        """
+        return AsyncFiles(self._transport, build_owner(user_id, agent_id))
 
     def user(self, user_id: str) -> AsyncUser:
         """Return a user without sending a request. Begin with its `add`, `context` and `search`."""

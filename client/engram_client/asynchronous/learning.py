@@ -116,7 +116,7 @@ class AsyncLearning:
         self._transport = transport
 
     async def status(self) -> LearningStatus:
-        """Return the model, which is None if the node has none, the settings, and today's tokens.
+        """Return the model, which is None if the node has none, the settings, today's tokens, and what was skipped or dropped.
 
         Raises:
             NotFoundError: The node is of a version without learning.
@@ -129,6 +129,7 @@ class AsyncLearning:
         enabled: bool | None = None,
         instructions: str | None = None,
         excluded_kinds: Collection[str] | None = None,
+        events: bool | None = None,
     ) -> LearningStatus:
         """Change the settings that are given, and return the new state. Existing notes stay.
 
@@ -138,14 +139,23 @@ class AsyncLearning:
         if isinstance(excluded_kinds, str):
             raise InvalidError(f"excluded_kinds is {excluded_kinds!r:.200}; it takes a list, such as ['health']")
         kinds = None if excluded_kinds is None else list(excluded_kinds)
-        body = encode_json(_without_none({"enabled": enabled, "instructions": instructions, "excluded_kinds": kinds}))
+        changes = {"enabled": enabled, "instructions": instructions, "excluded_kinds": kinds, "events": events}
+        body = encode_json(_without_none(changes))
         return await self._transport.request(
             ApiCall(route=routes.CHANGE_LEARNING, read_response=_read_status, body=body)
         )
 
 
 def build_learn_call(
-    route: Route, path_id: str, owner: Mapping[str, str], *, wait: int, again: bool, after: int | None
+    route: Route,
+    path_id: str,
+    owner: Mapping[str, str],
+    *,
+    wait: int,
+    again: bool,
+    after: int | None,
+    skipped: bool,
+    until: int | None,
 ) -> ApiCall[LearningProgress]:
     """Return the call that has unread messages read. A retry is free: the node reads a message once.
 
@@ -158,7 +168,7 @@ def build_learn_call(
         route=route,
         read_response=_read_progress,
         path_params=[path_id],
-        query={"wait": wait, "again": again or None, "after": after},
+        query={"wait": wait, "again": again or None, "after": after, "skipped": skipped or None, "until": until},
         owner=owner,
         read_timeout_s=wait + LEARN_MARGIN_S,
     )

@@ -46,7 +46,6 @@ from engram_client.mem0_documents import (
     view_note_as_document,
 )
 from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
-from engram_client.question_ranking import EXTRA_HITS, has_enough_statements, rank_statements_first
 from engram_client.wire import DocumentHitView, DocumentView
 
 INDEXED_FIELDS = ["data"]
@@ -161,15 +160,8 @@ class AsyncMem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k, threshold)
         where = await self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        hits: list[DocumentHitView] = []
-        async for page in self._search_pages(where, top_k + EXTRA_HITS, "search", question):
-            above_threshold = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
-            hits += above_threshold
-            if len(above_threshold) < len(page) or has_enough_statements(question, hits, "data", top_k):
-                break
-        return self._wrap_results(
-            [to_mem0_item(hit, hit.score) for hit in rank_statements_first(question, hits, "data")[:top_k]]
-        )
+        hits = await self._fetch_memories(where, top_k, "search", question, threshold)
+        return self._wrap_results([to_mem0_item(hit, hit.score) for hit in hits])
 
     async def get_all(
         self,
@@ -184,7 +176,7 @@ class AsyncMem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k)
         where = await self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        return self._wrap_results([to_mem0_item(hit) for hit in await self._fetch_latest(where, top_k, "list")])
+        return self._wrap_results([to_mem0_item(hit) for hit in await self._fetch_memories(where, top_k, "list")])
 
     async def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
@@ -232,7 +224,7 @@ class AsyncMem0Store:
         if location is None or memory is None:
             raise _not_found_error(memory_id)
         if SESSION_FIELD in memory.value:
-            await self._erase_hits([memory, *await self._find_repeats(location)])
+            await self._erase_hits([memory, *await self._find_repeats(location)], with_repeats=True)
         else:
             await self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
@@ -253,7 +245,7 @@ class AsyncMem0Store:
             ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
         where = await self._build_filter(filters, show_expired=True, deletes=True)
-        while hits := await self._fetch_latest(where, BATCH_OPS_MAX, "delete"):
+        while hits := await self._fetch_memories(where, BATCH_OPS_MAX, "delete"):
             await self._erase_hits(hits)
         return {"message": "Memories deleted successfully!"}
 
@@ -305,8 +297,8 @@ class AsyncMem0Store:
 
         Repeats are kept: "yes", or an earlier address, can say something new.
         """
-        plain = {new_id(): payload for payload in payloads}
         session_id = derive_session_id(self._collection, payloads[0])
+        plain = {new_id(): payload for payload in await self._learner.drop_history(session_id, payloads)}
         linked: dict[str, Payload] = {key: {**payload, SESSION_FIELD: session_id} for key, payload in plain.items()}
         # Documents first: deletions find messages through them.
         check_results(await documents.batch([_build_put(*each) for each in linked.items()]))
@@ -377,16 +369,24 @@ class AsyncMem0Store:
                 )
         return where
 
-    async def _fetch_latest(self, where: MemoryFilter, limit: int, purpose: Purpose) -> list[DocumentHitView]:
+    async def _fetch_memories(
+        self,
+        where: MemoryFilter,
+        limit: int,
+        purpose: Purpose,
+        query: str | None = None,
+        min_score: float | None = None,
+    ) -> list[DocumentHitView]:
+        """Return the memories that fit a query best; without one, those that changed last."""
         hits: list[DocumentHitView] = []
-        async for page in self._search_pages(where, max(limit, 1), purpose):
+        async for page in self._search_pages(where, max(limit, 1), purpose, query, min_score):
             hits += page
             if len(hits) >= limit:
                 break
         return hits[:limit]
 
     async def _search_pages(
-        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None = None
+        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None, min_score: float | None
     ) -> AsyncIterator[list[DocumentHitView]]:
         """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
@@ -394,7 +394,15 @@ class AsyncMem0Store:
         notes = AsyncMem0Notes(self.client)
         offset, size = 0, min(first_size, SEARCH_LIMIT_MAX)
         while offset <= OFFSET_MAX:
-            hits = (await documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
+            page = await documents.search(
+                query,
+                filter=where.prefilter,
+                top_k=size,
+                offset=offset,
+                min_score=min_score,
+                questions_last=query is not None,
+            )
+            hits = page.results
             memories = await notes.expand([hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose)
             yield [memory for memory in memories if where.matches(memory)]
             if len(hits) < size:
@@ -403,8 +411,8 @@ class AsyncMem0Store:
             offset, size = offset + size, min(4 * size, SEARCH_LIMIT_MAX)
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
-    async def _erase_hits(self, hits: Sequence[DocumentHitView]) -> None:
-        finished = await AsyncMem0Notes(self.client).erase(hits)
+    async def _erase_hits(self, hits: Sequence[DocumentHitView], *, with_repeats: bool = False) -> None:
+        finished = await AsyncMem0Notes(self.client).erase(hits, with_repeats=with_repeats)
         deletions = [{"delete": {"namespace": hit.namespace, "key": split_key(hit.key)[0]}} for hit in finished]
         check_results(await self.client.documents().batch(deletions))
 

@@ -1,15 +1,16 @@
 """One conversation: its messages, pinned facts, searches and contexts."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, Never
 
 import httpx2
 
 from engram_client import routes
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.graph import SESSION_GRAPH_ROUTES, AsyncGraph
+from engram_client.asynchronous.hits import forget_other_kind
 from engram_client.asynchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
 from engram_client.asynchronous.pagination import AsyncPages
@@ -26,17 +27,22 @@ from engram_client.call import (
     ignore_response,
     make_json_reader,
     make_page_reader,
+    refuse_bytes,
     truncate_query,
 )
 from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.identifiers import new_id
+from engram_client.hints import refuse_search_options
+from engram_client.identifiers import DefaultSessionId, new_id
 from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
 from engram_client.owner_queries import (
+    FilesMode,
+    MemoryKind,
     Owner,
     build_context_params,
     build_owner_context_call,
     build_owner_search_call,
     build_search_params,
+    move_question_into_body,
 )
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.wire import (
@@ -92,16 +98,17 @@ class AsyncSession:
 
     def __init__(self, transport: AsyncTransport, session_id: str, owner: Mapping[str, object]) -> None:
         """`owner`: `user_id`, `agent_id` and `metadata` for the session, if a write creates it."""
-        self.session_id = check_identifier("session_id", session_id)
+        self._path_id = check_identifier("session_id", session_id)
+        self.session_id = str(session_id) if isinstance(session_id, DefaultSessionId) else session_id
         self._transport = transport
         self._owner = {name: value for name, value in owner.items() if value is not None}
         self._owner_ids = {**self._owner_for_scope("user"), **self._owner_for_scope("agent")}
         self.knowledge = AsyncKnowledge(
-            transport, SESSION_KNOWLEDGE_ROUTES, self.session_id, self._owner_fields(), self._owner_ids
+            transport, SESSION_KNOWLEDGE_ROUTES, self._path_id, self._owner_fields(), self._owner_ids
         )
-        self.graph = AsyncGraph(transport, SESSION_GRAPH_ROUTES, self.session_id, owner=self._owner_ids)
+        self.graph = AsyncGraph(transport, SESSION_GRAPH_ROUTES, self._path_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
-        self.notes = AsyncNotes(transport, SESSION_NOTE_ROUTES, self.session_id, self._owner_ids)
+        self.notes = AsyncNotes(transport, SESSION_NOTE_ROUTES, self._path_id, self._owner_ids)
         """What a model has noted from the messages of this session."""
 
     async def add(
@@ -129,7 +136,7 @@ class AsyncSession:
             id=id,
             name=name,
             timestamp=None if at is None else format_time(at),
-            metadata=None if metadata is None else dict(metadata),
+            metadata=dict(metadata) if isinstance(metadata, Mapping) else metadata,
             data=data,
         )
         return (await self.add_all([message]))[0]
@@ -157,7 +164,7 @@ class AsyncSession:
         call = ApiCall(
             route=routes.ADD_MESSAGES,
             read_response=_read_written_messages,
-            path_params=[self.session_id],
+            path_params=[self._path_id],
             body=encode_json({"messages": [each.encoded for each in batch], **self._owner_fields()}),
             written_ids=[each.message_id for each in batch],
         )
@@ -202,16 +209,22 @@ class AsyncSession:
     async def forget(self, message_id: str | MessageView | Written | HitView) -> bool:
         """Erase a message from every file, and return whether it was there. Its id cannot be used again.
 
-        It takes the id, or what `add`, `messages` or `search` returned; a hit can be of another session of the same owner.
+        It takes the id, or what `add`, `messages` or `search` returned; a hit can be of another session of the same owner,
+        and can be a fact, a statement or a note.
         """
         message = message_id
         if isinstance(message, SearchResults):
             raise InvalidError("forget takes one message, not all search results; call it once for each hit")
+        if isinstance(message, HitView) and message.kind not in {None, "messages"}:
+            return await forget_other_kind(
+                self._transport, message, self._owner_for_scope("user") or self._owner_for_scope("agent")
+            )
         identifier = message.id if isinstance(message, MessageView | Written | HitView) else message
         call = self._build_call(routes.DELETE_MESSAGE, was_deleted, identifier)
-        if isinstance(message, HitView) and message.session_id != self.session_id:
-            owner = self._owner_for_scope("user") or self._owner_for_scope("agent")
-            call = replace(call, path_params=[message.session_id, identifier], owner=owner)
+        if isinstance(message, HitView):  # its session id is the real one, which a default session's need not be
+            call = replace(call, path_params=[message.session_id, identifier])
+            if message.session_id != self.session_id:
+                call = replace(call, owner=self._owner_for_scope("user") or self._owner_for_scope("agent"))
         return await self._transport.delete(call)
 
     async def pop(self) -> MessageView | None:
@@ -240,11 +253,12 @@ class AsyncSession:
             ConflictError: `id` is taken by another fact, or the session belongs to someone else.
             NotFoundError: There is no fact `replaces`.
         """
+        refuse_bytes("fact", fact)
         fact_id = new_id() if id is None else id
         call = ApiCall(
             route=routes.PIN_FACT,
             read_response=read_fact_id,
-            path_params=[self.session_id],
+            path_params=[self._path_id],
             body=encode_json({"fact": fact, "id": fact_id, "replaces": replaces, **self._owner_fields()}),
             written_ids=[fact_id],
         )
@@ -267,27 +281,34 @@ class AsyncSession:
         self,
         query: str,
         *,
+        kinds: Sequence[MemoryKind] | None = None,
         top_k: int = 10,
         scope: Scope = "session",
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         min_score: float | None = None,
         relevant_only: bool = False,
+        history: bool = False,
         now: datetime | None = None,
         as_of: AsOf = None,
         explain: bool = False,
+        **unknown: Never,
     ) -> SearchResults:
         """Return the messages that fit a question best, best first.
 
         `scope` says which sessions are searched: this one, or all of its `agent` or `user`. `now` is what "last week" is
         relative to, in the time zone of its offset. `relevant_only` leaves out hits that have nothing to do with the question,
-        so there may be none. docs/api.md describes `filter`, and docs/routes.md `explain`.
+        so there may be none. `kinds` and `history` are those of `engram.search`.
+        docs/api.md describes `filter`, and docs/routes.md `explain`.
         """
+        refuse_search_options(unknown)
         params = build_search_params(
             query,
+            kinds=kinds,
             top_k=top_k,
             filter=filter,
             min_score=min_score,
             relevant_only=relevant_only,
+            history=history,
             now=now,
             explain=explain,
         )
@@ -313,6 +334,8 @@ class AsyncSession:
         now: datetime | None = None,
         today: bool | None = None,
         profile: bool = True,
+        files: FilesMode | None = None,
+        summaries: bool = True,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
@@ -320,15 +343,20 @@ class AsyncSession:
 
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
-        by default it does if `now` is given without `as_of`. `profile=False` leaves out what a model has noted about the user.
+        by default it does if `now` is given; with `as_of`, unless `now` is in UTC. `profile=False` leaves out what a model has
+        noted about the user, and `summaries=False` the summaries of a long session. `files` is that of `engram.context`.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
-            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+            similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
-        call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, "scope": scope})
+        call = self._build_call(
+            routes.GET_CONTEXT,
+            _read_context,
+            query={**params, "scope": scope, "summaries": None if summaries else False},
+        )
         try:
-            return await self._transport.request(call)
+            return await self._transport.request(move_question_into_body(call, routes.BUILD_CONTEXT))
         except NotFoundError as error:
             _reraise_unless_session_missing(error)
         owner = self._owner_for_scope(scope)
@@ -343,7 +371,15 @@ class AsyncSession:
             messages=None if format == "text" else [],
         )
 
-    async def learn(self, *, wait: int = 30, again: bool = False, after: int | None = None) -> LearningProgress:
+    async def learn(
+        self,
+        *,
+        wait: int = 30,
+        again: bool = False,
+        after: int | None = None,
+        skipped: bool = False,
+        until: int | None = None,
+    ) -> LearningProgress:
         """Have the node's model read the unread messages of this session now. The arguments are those of a user's `learn`.
 
         Raises:
@@ -352,7 +388,14 @@ class AsyncSession:
         """
         return await self._transport.request(
             build_learn_call(
-                routes.LEARN_SESSION, self.session_id, self._owner_ids, wait=wait, again=again, after=after
+                routes.LEARN_SESSION,
+                self._path_id,
+                self._owner_ids,
+                wait=wait,
+                again=again,
+                after=after,
+                skipped=skipped,
+                until=until,
             )
         )
 
@@ -366,7 +409,7 @@ class AsyncSession:
         """
         fields = {"question": question, "max_tokens": max_tokens}
         call = build_answer_call(
-            routes.ANSWER_FOR_SESSION, self.session_id, self._owner_ids, {**fields, "scope": scope}, now
+            routes.ANSWER_FOR_SESSION, self._path_id, self._owner_ids, {**fields, "scope": scope}, now
         )
         try:
             return await self._transport.request(call)
@@ -431,7 +474,7 @@ class AsyncSession:
     def _build_call(self, route: Route, read: Callable[[httpx2.Response], T], *ids: str, **options: Any) -> ApiCall[T]:
         """Return a call about this session that the node refuses if the session has another owner."""
         return ApiCall(
-            route=route, read_response=read, path_params=[self.session_id, *ids], owner=self._owner_ids, **options
+            route=route, read_response=read, path_params=[self._path_id, *ids], owner=self._owner_ids, **options
         )
 
     def _owner_for_scope(self, scope: Scope) -> Owner:

@@ -5,6 +5,7 @@ import random
 import threading
 from collections.abc import Mapping, Sequence
 from functools import partial
+from http import HTTPStatus
 from typing import Final, Generic, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
@@ -16,6 +17,7 @@ from engram_client.call import ApiCall, make_json_reader
 from engram_client.clock import monotonic_s
 from engram_client.concurrency import async_connection_owner, async_run_blocking, async_sleep
 from engram_client.errors import StrangerError
+from engram_client.identifiers import DefaultSessionId
 from engram_client.local import LocalNode
 from engram_client.log_position import LogPosition
 from engram_client.node_pool import LOOPBACK, NodePool, url_origin
@@ -47,6 +49,7 @@ POOL_LIMITS: Final = httpx2.Limits(max_connections=100, max_keepalive_connection
 """Idle connections are closed before the minute after which many load balancers drop them."""
 
 MIN_INDEX_CLUSTER_HEADER: Final = "Engram-Min-Index-Cluster"
+DEFAULT_SESSION_HEADER: Final = "Engram-Default-Session"
 
 _read_cluster = make_json_reader(ClusterView)
 _log = logging.getLogger("engram_client")
@@ -135,6 +138,9 @@ class AsyncTransport:
             response = await self._send_once(call, node, retry.attempt_timeout(monotonic_s()))
             if isinstance(response, httpx2.Response) and response.status_code in SUCCESS_STATUSES:
                 return CallOutcome(self._handle_success(call, node, response), retry.may_have_applied)
+            if call.fallback is not None and _is_unknown_method(response):
+                call = call.fallback
+                continue
             wait_s = await self._handle_failure(retry, response)
             waited_s = monotonic_s() - started_s
             should_warn = wait_s > 0 and not has_warned and (retry.is_unstarted or waited_s > WARN_AFTER_S)
@@ -267,6 +273,8 @@ class AsyncTransport:
         headers = {} if self._owns_http else dict(self._headers)  # our connections have them
         if call.body is not None:
             headers["Content-Type"] = "application/json"
+        if call.path_params and isinstance(call.path_params[0], DefaultSessionId):
+            headers[DEFAULT_SESSION_HEADER] = "true"
         if not call.route.is_write:
             headers |= self._read_headers
             seen_index, cluster = self._position
@@ -295,3 +303,7 @@ class AsyncTransport:
             verify=self._verify,
             trust_env=any(each.hostname not in LOOPBACK for each in parts),
         )
+
+
+def _is_unknown_method(response: httpx2.Response | httpx2.RequestError) -> bool:
+    return isinstance(response, httpx2.Response) and response.status_code == HTTPStatus.METHOD_NOT_ALLOWED

@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import hashlib
 import os
 import sys
 from collections.abc import Sequence
@@ -16,9 +15,11 @@ from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import MemoryTools
 from engram_client.version import __version__
 from engram_hooks.files import HookError
-from engram_hooks.hook import is_turned_off
-from engram_hooks.node import SERVER_MISSING, is_server_installed, wait_for_node
-from engram_hooks.scope import find_repository, get_user
+from engram_hooks.ids import build_tools_session_id
+from engram_hooks.local_node import find_obstacle
+from engram_hooks.names import list_names
+from engram_hooks.node import wait_for_node
+from engram_hooks.scope import find_repository, get_user, is_turned_off
 
 try:
     from mcp.server.transport_security import TransportSecuritySettings
@@ -49,7 +50,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with suppress(KeyboardInterrupt):
         try:
             asyncio.run(_serve(options))
-        except EngramError as error:
+        except (EngramError, HookError) as error:
             sys.stderr.write(f"engram-mcp: {error}\n")
             return 1
     return 0
@@ -75,7 +76,15 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="FOLDER",
         help="use the node that serves this folder, and start it if none does; needs engram-server; ENGRAM_URL is ignored",
     )
-    parser.add_argument(
+    # Over HTTP there is no authentication, so anybody could read the folder.
+    access = parser.add_mutually_exclusive_group()
+    access.add_argument(
+        "--files",
+        type=_parse_folder,
+        metavar="FOLDER",
+        help="offer the tool add_file, which stores files below this folder in the memory, except hidden ones",
+    )
+    access.add_argument(
         "--http",
         type=_parse_address,
         nargs="?",
@@ -92,6 +101,13 @@ def _build_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--prefix", default="", help="prefix for the tool names, such as memory_")
     return parser
+
+
+def _parse_folder(value: str) -> Path:
+    folder = Path(os.path.abspath(os.path.expanduser(value)))  # noqa: PTH100, PTH111 - a link keeps its own name
+    if not value or not folder.is_dir():  # an unset variable must not mean the current folder
+        raise argparse.ArgumentTypeError(f"{value!r} is not a folder")
+    return folder
 
 
 def _parse_address(value: str) -> tuple[str, int]:
@@ -112,14 +128,21 @@ def _find_hooks_node() -> str:
 
 def _open_storage(options: argparse.Namespace) -> MemoryStorage:
     if options.repository:
-        repository, user = find_repository("."), get_user()
-        if repository is None or is_turned_off():
+        repository, user = None if is_turned_off() else find_repository("."), get_user()
+        if repository is None:
             raise InvalidError("memory is turned off here, by ENGRAM_HOOKS or `git config engram.off`")
-        if not os.environ.get("ENGRAM_URL") and not is_server_installed():
+        if not os.environ.get("ENGRAM_URL") and (obstacle := find_obstacle()):
             # Only a warning: hooks that are installed elsewhere may start the node.
-            sys.stderr.write(f"engram-mcp: {SERVER_MISSING}\n")
-        session_id = f"mcp-{hashlib.sha256(os.fsencode(f'{user} {repository}')).hexdigest()[:12]}"
-        return MemoryStorage(session_id, user, agent_id=repository, find_url=_find_hooks_node, redact=True)
+            sys.stderr.write(f"engram-mcp: {obstacle}\n")
+        others = {name: build_tools_session_id(user, name) for name in list_names(repository)[1:]}
+        return MemoryStorage(
+            build_tools_session_id(user, repository),
+            user,
+            agent_id=repository,
+            other_agents=others,
+            find_url=_find_hooks_node,
+            redact=True,
+        )
     if options.local is not None:
         LocalNode(
             options.local, {}
@@ -133,7 +156,7 @@ def _open_storage(options: argparse.Namespace) -> MemoryStorage:
 
 async def _serve(options: argparse.Namespace) -> None:
     async with _open_storage(options) as storage:
-        server = build_server(MemoryTools(storage), prefix=options.prefix)
+        server = build_server(MemoryTools(storage), prefix=options.prefix, files_folder=options.files)
         if options.http is None:
             await server.run_stdio_async()
             return

@@ -76,8 +76,16 @@ def strip_line_prefix(line_text: str) -> str:
 
 def format_memory_line(reference: str, day: str, speaker: str, text: str) -> str:
     """Return a memory as lists show it. Its further lines are indented, so that none looks like a memory of its own."""
-    indented = "\n  ".join(text.splitlines())
-    return f"[{reference}] {day} {speaker}: {indented}"
+    return f"[{reference}] {day} {speaker}: {_indent(text)}"
+
+
+def format_passage_line(label: str, text: str) -> str:
+    """Return a passage of a file as lists show it, indented like a memory."""
+    return _indent(f"[{label}] {text}")
+
+
+def _indent(text: str) -> str:
+    return "\n  ".join(text.splitlines())
 
 
 def format_local_date(timestamp: str) -> str:

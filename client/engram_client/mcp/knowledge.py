@@ -11,7 +11,7 @@ from engram_client.wire import EdgeView, StatementDone
 TRUE_NOW: Final = "true now"
 
 USER_SCOPE: Final = "~"
-"""In place of a session in the ids of statements: they are about the user, in every conversation."""
+"""In place of a session in the ids of facts and statements that are about the user, in every conversation."""
 
 USER: Final = "user"
 
@@ -45,13 +45,13 @@ def format_edge(edge: EdgeView) -> str:
     return _format_statement(edge.from_, edge.relationship_type, edge.to)
 
 
-def format_validity(edge: EdgeView, now: datetime) -> str:
+def format_validity(valid_from: str, valid_to: str | None, now: datetime, *, is_current: bool) -> str:
     """Return `true now`, `true until 2026-05-01` or `true from 2027-01-01 on`."""
-    if edge.current:
+    if is_current:
         return TRUE_NOW
-    if edge.valid_to is None or datetime.fromisoformat(edge.valid_from) > now:
-        return f"true from {format_local_date(edge.valid_from)} on"
-    return f"true until {format_local_date(edge.valid_to)}"
+    if valid_to is None or datetime.fromisoformat(valid_from) > now:
+        return f"true from {format_local_date(valid_from)} on"
+    return f"true until {format_local_date(valid_to)}"
 
 
 def find_edge_by_statement(statement_id: str, edges: Sequence[EdgeView]) -> EdgeView | None:
@@ -79,7 +79,7 @@ def format_statement_result(
     elif own_edge is None:
         lines.append("That is not true now.")
     elif not is_current:
-        validity = format_validity(own_edge, now)
+        validity = format_validity(own_edge.valid_from, own_edge.valid_to, now, is_current=False)
         lines.append(f"That {'was' if 'until' in validity else 'is'} {validity}.")
     if result.beside and not is_current:
         lines.append(f"True now: {', '.join(result.beside)}.")

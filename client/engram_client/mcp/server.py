@@ -1,4 +1,4 @@
-"""The MCP server: six tools, three resources and two prompts.
+"""The MCP server: six tools and an optional one for files, three resources and two prompts.
 
 The descriptions say when to call a tool, not how it works: the usual failure is that the model does not call it. All of them are in the
 model's context with every request, so they are short.
@@ -6,6 +6,7 @@ model's context with every request, so they are short.
 
 from collections.abc import Awaitable, Callable
 from functools import wraps
+from pathlib import Path
 from typing import Annotated, Any, Final, ParamSpec
 
 from mcp.server.caching import CacheHint
@@ -40,10 +41,10 @@ INSTRUCTIONS: Final = (
 
 LOAD_CONTEXT_DESCRIPTION: Final = (
     "Call this once when a conversation begins, and when it turns to something else: "
-    "returns pinned facts, a summary and the memories that matter now."
+    "returns pinned facts, a summary, and the memories and passages of files that matter now."
 )
 RECALL_DESCRIPTION: Final = (
-    "Call this before you answer from memory or say that you don't know: finds what was said, kept or pinned in any conversation. "
+    "Call this before you answer from memory or say that you don't know: finds what was said, kept or pinned in any conversation, and passages of files. "
     "Ask in plain words. Without a query: pinned facts and what was kept, newest first, for when the user wants to see it."
 )
 REMEMBER_DESCRIPTION: Final = (
@@ -59,7 +60,12 @@ KNOW_DESCRIPTION: Final = (
     "who does what. Every context then has the new value, and not the old one. For what happened, and why, use remember."
 )
 FORGET_DESCRIPTION: Final = (
-    "Erases a memory, a pinned fact or what is known for good: when the user asks for it, or it was wrong."
+    "Erases a memory, a pinned fact or what is known for good: when the user asks for it, or it was wrong. "
+    "The id file:NAME erases that whole file."
+)
+ADD_FILE_DESCRIPTION: Final = (
+    "Call this when the user wants a file kept in memory, or it has changed: recall and load_context then find its passages. "
+    "It reads only below {folder}."
 )
 
 HOUR_MS: Final = 3_600_000
@@ -109,7 +115,7 @@ class _ToolHandlers:
         until: Annotated[OptionalText, _optional_text_field("Last day")] = None,
         limit: Annotated[int, *_bounded_number_field(1, 50, 8)] = 8,
         before: Annotated[OptionalText, _optional_text_field("Without a query: id after which to continue")] = None,
-        id: Annotated[OptionalText, _optional_text_field("Of one memory, to read it whole")] = None,  # noqa: A002 - what models call it
+        id: Annotated[OptionalText, _optional_text_field("Of one memory, or a file and page, to read it whole")] = None,  # noqa: A002 - what models call it
     ) -> str:
         if reference := clean_optional(id):
             return await self._memory.read_by_id(reference)
@@ -176,8 +182,8 @@ class _Server(MCPServer):
             raise ToolError(f"Error executing tool {name}: {problems}") from error.__cause__
 
 
-def build_server(memory: MemoryTools, *, prefix: str = "") -> MCPServer:
-    """Return a server for a memory. `prefix` goes before the names of its tools."""
+def build_server(memory: MemoryTools, *, prefix: str = "", files_folder: Path | None = None) -> MCPServer:
+    """Return a server for a memory. `prefix` goes before the names of its tools. With `files_folder`, `add_file` reads below it."""
     server = _Server(
         "engram",
         title="engram: memory",
@@ -196,6 +202,8 @@ def build_server(memory: MemoryTools, *, prefix: str = "") -> MCPServer:
         log_level="WARNING",
     )
     _add_tools(server, _ToolHandlers(memory), prefix)
+    if files_folder is not None:
+        _add_file_tool(server, memory, files_folder, prefix)
     _add_resources(server, memory)
     _add_prompts(server, prefix)
     return server
@@ -220,6 +228,19 @@ def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
             annotations=hints,
             structured_output=False,  # else each answer would come twice
         )
+
+
+def _add_file_tool(server: MCPServer, memory: MemoryTools, folder: Path, prefix: str) -> None:
+    async def add_file(path: Annotated[Text, Field(description="Of one file; absolute, or from that folder")]) -> str:
+        return await memory.files.add(folder, path)
+
+    server.add_tool(
+        _with_error_conversion(add_file, lambda error: ToolError(str(error))),
+        name=f"{prefix}add_file",
+        description=ADD_FILE_DESCRIPTION.format(folder=folder),
+        annotations=ToolAnnotations(destructive_hint=True, idempotent_hint=True, open_world_hint=False),
+        structured_output=False,
+    )
 
 
 def _add_resources(server: MCPServer, memory: MemoryTools) -> None:

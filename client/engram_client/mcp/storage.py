@@ -1,7 +1,7 @@
 """Where `engram-mcp` stores memories: in one session of one user, on a running node or on a local one that it starts."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
@@ -24,17 +24,22 @@ class MemoryStorage:
         url: str | None = None,
         folder: Path | None = None,
         agent_id: str | None = None,
+        other_agents: Mapping[str, str] | None = None,
         find_url: Callable[[], str] | None = None,
         redact: bool = False,
     ) -> None:
         """`url`: as for the client. `folder` instead: the local node of this data folder, which is started if none runs.
 
         `find_url` instead: returns the current address of a node that may move; it may block. `agent_id`: only the user's
-        sessions with this agent are read. `redact`: as for the client.
+        sessions with this agent are read, and those with `other_agents`, which has for each the session that was written to under that name.
+        `redact`: as for the client.
         """
         self.session_id = session_id
         self.user_id = user_id
         self.agent_id = agent_id
+        self.other_agents: Mapping[str, str] = {}
+        """Those of the given ones that have sessions; known once there is a client."""
+        self._given_agents = other_agents or {}
         self._url = url
         self._find_url = find_url
         self._redact = redact
@@ -71,6 +76,11 @@ class MemoryStorage:
                 )
                 try:
                     await client.create_session(self.session_id, user_id=self.user_id, agent_id=self.agent_id)
+                    self.other_agents = {
+                        agent_id: session_id
+                        for agent_id, session_id in self._given_agents.items()
+                        if await anext(aiter(client.sessions(user_id=self.user_id, agent_id=agent_id)), None)
+                    }
                 except ConflictError as error:
                     await client.aclose()
                     raise ConflictError(

@@ -6,15 +6,18 @@ import warnings
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from itertools import accumulate
 from secrets import token_hex
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, get_args
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.asynchronous.knowledge import AsyncKnowledge
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.asynchronous.user import AsyncUser
+from engram_client.display import describe_passage
 from engram_client.errors import ConflictError, InvalidError, NotFoundError, TooLargeError
 from engram_client.long_texts import fit_query
 from engram_client.mcp.arguments import ALL_TIME, TimeRange, clean_optional, local_now, parse_date_range
+from engram_client.mcp.files import FileReference, FileTools
 from engram_client.mcp.formatting import (
     SECTIONS,
     MemoryLocation,
@@ -22,6 +25,7 @@ from engram_client.mcp.formatting import (
     format_memory_id,
     format_memory_line,
     format_omitted_note,
+    format_passage_line,
     format_text_page,
     insert_memory_ids,
     join_within_limit,
@@ -40,9 +44,9 @@ from engram_client.mcp.knowledge import (
     normalize_subject,
     rename_fields_in_error,
 )
-from engram_client.mcp.ranking import rank_hits_and_facts
 from engram_client.mcp.storage import MemoryStorage
-from engram_client.wire import Context, EdgeView, MessageView, NoteView
+from engram_client.owner_queries import MemoryKind
+from engram_client.wire import Context, EdgeView, HitView, MessageView, NoteView
 
 EMPTY_MEMORY_TEXT: Final = "Nothing is remembered yet."
 
@@ -73,11 +77,14 @@ EXCERPT_CHARACTERS: Final = 300
 
 SAME_TEXTS_MAX: Final = 10
 
-_STATEMENT_ID: Final = re.compile(rf"\[?{USER_SCOPE}/(m[0-9a-f]{{{2 * ID_BYTES}}})\]?")
+ALL_KINDS: Final[Sequence[MemoryKind]] = get_args(MemoryKind)
+KINDS_WITHOUT_FILES: Final[Sequence[MemoryKind]] = [kind for kind in ALL_KINDS if kind != "files"]
+
+_STATEMENT_ID: Final = re.compile(rf"\[?({USER_SCOPE}/)?(m[0-9a-f]{{{2 * ID_BYTES}}})\]?")
 
 
 class MemoryRecord(NamedTuple):
-    """A memory, a pinned fact, a statement or a note."""
+    """A memory, a pinned fact, a statement, a note or a passage of a file."""
 
     location: MemoryLocation
     timestamp: str
@@ -85,6 +92,9 @@ class MemoryRecord(NamedTuple):
     text: str
     source: MemoryLocation | None = None
     """Of a note: its message."""
+    is_statement: bool = False
+    passage_label: str | None = None
+    """Of a passage: its file and page."""
 
 
 class MemoryTools:
@@ -92,12 +102,15 @@ class MemoryTools:
 
     def __init__(self, storage: MemoryStorage) -> None:
         self._storage = storage
+        self.files = FileTools(storage)
         self._remember_lock = asyncio.Lock()
         """Models call tools in parallel, also twice with the same text."""
 
     async def load_context(self, about: str | None, max_tokens: int) -> str:
         """Return the facts, the summary and the memories for a subject that fit into a token budget, and ids of others."""
-        context = await self._fetch_context(about, max_tokens - max_tokens // 20 - NOTE_TOKENS)
+        stated = await self._describe_own_statements(about, max_tokens // 4)
+        stated_tokens = int(len(stated.encode()) / PREFIX_BYTES_PER_TOKEN)
+        context = await self._fetch_context(about, max_tokens - max_tokens // 20 - NOTE_TOKENS - stated_tokens)
         omitted_count = sum(each.reason == "budget" for each in context.omitted)
         omitted = [*await self._fetch_omitted_facts(context), *_truncated_or_omitted_memories(context)]
         note = format_omitted_note(
@@ -106,7 +119,9 @@ class MemoryTools:
             bytes_max=NOTE_TOKENS + max_tokens // 10,
         )  # an id has about two bytes per token
         text = insert_memory_ids(context.context, self._build_id_prefixes(context))
-        if not any(section.items for section in context.sections if section.name != "today"):
+        if stated:
+            text = f"{text}\n\n{stated}".lstrip()
+        elif not any(section.items for section in context.sections if section.name != "today"):
             explanation = await self._explain_empty_result(
                 f"fits into {max_tokens} tokens" if omitted_count else "fits"
             )
@@ -119,31 +134,32 @@ class MemoryTools:
             return await self._list_newest(time_range, limit, before)
         if before is not None:
             raise InvalidError("before continues a list of the newest memories: leave out query, or before")
-        facts = [
-            *await self._fetch_notes(time_range),
-            *await self._fetch_pinned_facts(time_range),
-            *await self._fetch_statements(time_range, related_to=query),
-        ]
-        hits = await self._search_messages(query, limit, time_range, relevant_only=True)
-        candidates = [*hits, *facts]
-        order = rank_hits_and_facts(query, [hit.text for hit in hits], [fact.text for fact in facts])
-        matches = [candidates[index] for index in order[:limit]]
+        matches = await self._search_all_kinds(query, limit, time_range)
         others: list[MemoryRecord] = []
         if (
             time_range != ALL_TIME and len(matches) < limit
         ):  # "what happened?" matches nothing, and asks for all of that time
-            nearest = [*await self._search_messages(query, limit, time_range), *reversed(facts)]
+            nearest = await self._search(query, limit, time_range, KINDS_WITHOUT_FILES)
             others = [each for each in nearest if each not in matches][: limit - len(matches)]
         included = [*matches, *others]
         if not included:
             return await self._explain_empty_result("fits", hint=LIST_HINT)
-        note = _format_recall_note(len(others), sum(fact not in included for fact in facts))
+        facts = [
+            *await self._fetch_notes(time_range),
+            *await self._fetch_pinned_facts(time_range),
+            *await self._fetch_statements(time_range),
+        ]
+        note = _format_recall_note(
+            len(others), len({each.location for each in facts} - {each.location for each in included})
+        )
         return join_within_limit([*map(self._format_line, included)], note)
 
     async def read_by_id(self, reference: str) -> str:
-        """Return a memory or a fact whole; of a long one a part, and the id that continues it."""
-        reference, start = split_id_and_offset(reference)
-        record = await self._find_by_id_or_text(reference)
+        """Return a memory, a fact, a file or its page whole; of a long one a part, and the id that continues it."""
+        memory_id, start = split_id_and_offset(reference)
+        record = await self._find_memory_or_file(memory_id, reference)
+        if isinstance(record, FileReference):
+            return await self.files.read(record)
         return format_text_page(
             self._format_line(record._replace(text="")), self._format_id(record.location), record.text, start
         )
@@ -192,7 +208,8 @@ class MemoryTools:
         for name, text in (("what", what), ("value", value)):
             if clean_optional(text) is None:
                 raise InvalidError(f"{name} is blank; it takes what is true, as in what='lives in', value='Porto'")
-        knowledge, subject = await self._get_user_knowledge(), normalize_subject(about)
+        holder_id, subject = (await self._list_statement_holders())[0], normalize_subject(about)
+        knowledge = (await self._get_holder(holder_id)).knowledge
         try:
             with warnings.catch_warnings():  # the answer tells the model when several values are true
                 warnings.filterwarnings("ignore", category=UserWarning, module=__name__)
@@ -202,25 +219,29 @@ class MemoryTools:
         except InvalidError as error:
             raise InvalidError(rename_fields_in_error(error.detail)) from error
         confirmation = format_statement_confirmation(
-            self._format_id(MemoryLocation(USER_SCOPE, result.id)), subject, what, value
+            self._format_id(MemoryLocation(holder_id, result.id)), subject, what, value
         )
         return format_statement_result(
             confirmation, what, result, await knowledge.history(subject=subject), local_now(), replaces=replaces
         )
 
     async def forget(self, reference: str) -> str:
-        """Erase a memory, a pinned fact, a statement or a note."""
+        """Erase a memory, a pinned fact, a statement, a note or a whole file."""
         try:
-            record = await self._find_by_id_or_text(reference)
+            record = await self._find_memory_or_file(reference, reference)
         except NotFoundError:
             match = _STATEMENT_ID.fullmatch(reference.strip())
-            if match is None:
+            if match is None or not (match[1] or self._storage.agent_id):
                 raise
-            is_erased = await (await self._get_user_knowledge()).forget(
-                match[1]
-            )  # one with an empty period is in no list
+            holder = await self._get_holder(USER_SCOPE if match[1] else self._storage.session_id)
+            is_erased = await holder.knowledge.forget(match[2])  # one with an empty period is in no list
         else:
+            if isinstance(record, FileReference):
+                return await self.files.forget(record)
+            answer = await self._find_answer(record)
             is_erased = await self._erase(record)
+            if is_erased and answer is not None:
+                return f"Erased for good. The answer to it stays, and may repeat it: [{self._format_id(answer)}]."
             if is_erased and record.source is not None:
                 return f"The note is erased. The message that it came from stays: [{self._format_id(record.source)}]."
         return "Erased for good." if is_erased else "Nothing was erased: there is no memory with this id."
@@ -240,16 +261,23 @@ class MemoryTools:
             NotFoundError: There is none with this id, or it is another user's, which no id from a model may open.
         """
         client = await self._storage.get_client()
-        session = client.session(
-            session_id or self._storage.session_id, user_id=self._storage.user_id, agent_id=self._storage.agent_id
-        )
-        with suppress(ConflictError):
-            if (
-                session.session_id == self._storage.session_id
-                or (await session.view()).user_id == self._storage.user_id
-            ):
-                return session
+        for agent_id in (self._storage.agent_id, *self._storage.other_agents):
+            session = client.session(
+                session_id or self._storage.session_id, user_id=self._storage.user_id, agent_id=agent_id
+            )
+            with suppress(ConflictError, NotFoundError):
+                if (
+                    session.session_id == self._storage.session_id
+                    or (await session.view()).user_id == self._storage.user_id
+                ):
+                    return session
         raise NotFoundError(f"there is no session {session_id!r} of this user", code="session_not_found")
+
+    async def _get_holder(self, session_id: str) -> AsyncSession | AsyncUser:
+        """Return a session as `_get_session` does, or for USER_SCOPE the user, who has facts and statements, too."""
+        if session_id == USER_SCOPE:
+            return (await self._storage.get_client()).user(self._storage.user_id)
+        return await self._get_session(session_id)
 
     async def _get_reader(self) -> tuple[AsyncSession | AsyncEngram, dict[str, Any]]:
         """Return what searches the user's sessions, or only those with the storage's agent, and the arguments that say so."""
@@ -260,6 +288,8 @@ class MemoryTools:
     async def _fetch_context(self, about: str | None, max_tokens: int) -> Context:
         """Return a context that fits into a budget together with the ids and dates of its memories, which the node does not count."""
         reader, scope = await self._get_reader()
+        if self._storage.other_agents:
+            scope["other_agent_ids"] = list(self._storage.other_agents)
         budget = max_tokens - max_tokens // 10
         context = await reader.context(about, max_tokens=budget, now=local_now(), explain=True, **scope)
         for _ in range(LOAD_ATTEMPTS - 1):
@@ -277,7 +307,7 @@ class MemoryTools:
         """Return the id and the date of each fact and message that has a line in a context, by section."""
         return {
             section.name: [
-                f"[{self._format_id(MemoryLocation(item.session_id, item.id))}] {format_local_date(item.timestamp)} "
+                f"[{self._format_id(MemoryLocation(item.session_id or USER_SCOPE, item.id))}] {format_local_date(item.timestamp)} "
                 + (f"{PINNED}: " if section.name == "core" else "")
                 for item in section.items
                 if item.excerpt
@@ -289,7 +319,7 @@ class MemoryTools:
     async def _find_same_day_duplicate(self, text: str, at: datetime) -> MemoryRecord | None:
         """Return the memory of this session and day that has this text. On another day the same words may be another event."""
         day = format_local_date(at.isoformat())
-        for each in await self._search_messages(text, SAME_TEXTS_MAX, parse_date_range(day, day)):
+        for each in await self._search(text, SAME_TEXTS_MAX, parse_date_range(day, day)):
             if each.location.session_id == self._storage.session_id and each.text.strip() == text.strip():
                 return each
         return None
@@ -305,6 +335,7 @@ class MemoryTools:
         if len(notes) > LISTED_NOTES_MAX:
             lines.append(f"({len(notes) - LISTED_NOTES_MAX} older notes are not shown: a query finds them.)")
         lines += map(self._format_line, notes[-LISTED_NOTES_MAX:])
+        lines += [] if before else await self.files.format_list(time_range)
         listed_count, note, oldest = 0, "", ""
         async for message in self._messages_older_than(before):
             if not time_range.contains(message.timestamp):
@@ -336,18 +367,24 @@ class MemoryTools:
         context = await client.context(
             user_id=self._storage.user_id,
             agent_id=self._storage.agent_id,
+            other_agent_ids=list(self._storage.other_agents),
             max_tokens=UNLIMITED_TOKENS,
             long_term_top_k=0,
             explain=True,
         )
         items = [item for section in context.sections if section.name == "core" for item in section.items]
         full_texts: dict[tuple[str, str], str] = {}
-        for session_id in {item.session_id for item in items if len(item.excerpt or "") == EXCERPT_CHARACTERS}:
-            full_texts |= {(session_id, each.id): each.fact for each in await client.session(session_id).facts()}
+        for holder_id in {
+            item.session_id or USER_SCOPE for item in items if len(item.excerpt or "") == EXCERPT_CHARACTERS
+        }:
+            full_texts |= {
+                (holder_id, each.id): each.fact for each in await (await self._get_holder(holder_id)).facts()
+            }
         return [
             MemoryRecord(location, item.timestamp, PINNED, full_texts.get(location, item.excerpt or ""))
             for item in items
-            if time_range.contains(item.timestamp) and (location := MemoryLocation(item.session_id, item.id))
+            if time_range.contains(item.timestamp)
+            and (location := MemoryLocation(item.session_id or USER_SCOPE, item.id))
         ]
 
     async def _fetch_notes(self, time_range: TimeRange = ALL_TIME) -> list[MemoryRecord]:
@@ -361,18 +398,49 @@ class MemoryTools:
             _record_from_note(note) for note in reversed(notes) if note.trusted and time_range.contains(note.timestamp)
         ]
 
-    async def _get_user_knowledge(self) -> AsyncKnowledge:
-        client = await self._storage.get_client()
-        return client.user(self._storage.user_id).knowledge
+    async def _list_statement_holders(self) -> list[str]:
+        """Return where statements are, first where new ones go: with an agent, such as a repository, they are only for that one."""
+        await self._storage.get_client()
+        own = [] if self._storage.agent_id is None else [self._storage.session_id, *self._storage.other_agents.values()]
+        return [*own, USER_SCOPE]
+
+    async def _describe_own_statements(self, about: str | None, max_tokens: int) -> str:
+        """Return the section of the statements for the agent, which the node's context lacks; those on the subject first."""
+        statements = [] if self._storage.agent_id is None else await self._fetch_statements()
+        own = [each for each in reversed(statements) if each.location.session_id != USER_SCOPE]
+        lines = [
+            self._format_line(each) for each in sorted(own, key=lambda each: not shares_word(about or "", each.text))
+        ]
+        sizes = accumulate(len(line.encode()) / PREFIX_BYTES_PER_TOKEN for line in lines)
+        kept = [line for line, size in zip(lines, sizes, strict=True) if size <= max_tokens]
+        note = [f"(Not shown: {len(lines) - len(kept)}. {LIST_HINT})"] if len(kept) < len(lines) else []
+        return "\n".join(["True now in this repository:", *kept, *note]) if lines else ""
+
+    async def _find_answer(self, record: MemoryRecord) -> MemoryLocation | None:
+        """Return the answer that follows a user's message. The session of the tools has none."""
+        if record.speaker != "user" or record.location.session_id == self._storage.session_id:
+            return None
+        session = await self._get_session(record.location.session_id)
+        following = None
+        async for message in session.messages(order="desc"):
+            if message.id == record.location.memory_id:
+                break
+            following = message
+        return MemoryLocation(session.session_id, following.id) if following and following.role == "assistant" else None
 
     async def _fetch_statements(self, time_range: TimeRange = ALL_TIME, *, related_to: str = "") -> list[MemoryRecord]:
         """Return the user's current statements, and past or future ones that share a word with `related_to`."""
-        knowledge = await self._get_user_knowledge()
-        return [
-            _record_from_edge(edge)
-            for edge in await (knowledge.history() if related_to else knowledge.ask())
-            if time_range.contains(edge.valid_from) and (edge.current or shares_word(related_to, format_edge(edge)))
-        ]
+        records: list[MemoryRecord] = []
+        for holder_id in await self._list_statement_holders():
+            with suppress(NotFoundError):  # the tools were not used under that name
+                knowledge = (await self._get_holder(holder_id)).knowledge
+                records += [
+                    _record_from_edge(edge, holder_id)
+                    for edge in await (knowledge.history() if related_to else knowledge.ask())
+                    if time_range.contains(edge.valid_from)
+                    and (edge.current or shares_word(related_to, format_edge(edge)))
+                ]
+        return records
 
     async def _fetch_omitted_facts(self, context: Context) -> list[tuple[MemoryLocation, str]]:
         """Return the pinned facts that did not fit into a context. It has only their ids, so sessions and texts are looked up."""
@@ -386,11 +454,14 @@ class MemoryTools:
         total = sum(
             [
                 each.counts.messages
-                async for each in client.sessions(user_id=self._storage.user_id, agent_id=self._storage.agent_id)
+                for agent_id in (self._storage.agent_id, *self._storage.other_agents)
+                async for each in client.sessions(user_id=self._storage.user_id, agent_id=agent_id)
             ]
         )
         total += len(await self._fetch_pinned_facts()) + len(await self._fetch_statements())
-        return f"Nothing {what}, of {total} memories. {hint}".rstrip() if total else EMPTY_MEMORY_TEXT
+        file_count = len(await self.files.list_all())
+        stored = f"{total} memories" + (f" and {file_count} files" if file_count else "")
+        return f"Nothing {what}, of {stored}. {hint}".rstrip() if total or file_count else EMPTY_MEMORY_TEXT
 
     async def _get_by_location(self, location: MemoryLocation) -> MemoryRecord:
         """Return the memory, pinned fact, statement or note at a location.
@@ -398,21 +469,18 @@ class MemoryTools:
         Raises:
             NotFoundError: There is none.
         """
-        if location.session_id == USER_SCOPE:
-            if edge := find_edge_by_statement(location.memory_id, await (await self._get_user_knowledge()).history()):
-                return _record_from_edge(edge)
-            raise NotFoundError(f"nothing is known as {location.memory_id!r}", code="statement_not_found")
-        session = await self._get_session(location.session_id)
-        for fact in await session.facts():
+        holder = await self._get_holder(location.session_id)
+        for fact in await holder.facts():
             if fact.id == location.memory_id:
                 return MemoryRecord(location, fact.pinned_at, PINNED, fact.fact)
-        try:
-            return _record_from_message(session.session_id, await session.message(location.memory_id))
-        except NotFoundError:
-            for note in await self._fetch_notes():
-                if note.location == location:
-                    return note
-            raise
+        if isinstance(holder, AsyncSession):
+            with suppress(NotFoundError):
+                return _record_from_message(holder.session_id, await holder.message(location.memory_id))
+            if note := next((each for each in await self._fetch_notes() if each.location == location), None):
+                return note
+        if edge := find_edge_by_statement(location.memory_id, await holder.knowledge.history()):
+            return _record_from_edge(edge, location.session_id)
+        raise NotFoundError(f"there is no memory {location.memory_id!r}", code="message_not_found")
 
     async def _find_by_id_or_text(self, reference: str) -> MemoryRecord:
         """Return the memory that a model names by its id, or by its text.
@@ -432,6 +500,23 @@ class MemoryTools:
             raise InvalidError(f"several memories say this: {ids}; name one of them by its id")
         return matches[0]
 
+    async def _find_memory_or_file(self, memory_reference: str, file_reference: str) -> MemoryRecord | FileReference:
+        """Return a memory as `_find_by_id_or_text` does, or else a file."""
+        try:
+            return await self._find_by_id_or_text(memory_reference)
+        except NotFoundError:
+            if file := await self.files.find(file_reference):
+                return file
+            raise
+
+    async def _search_all_kinds(self, query: str, count: int, time_range: TimeRange) -> list[MemoryRecord]:
+        try:
+            return await self._search(query, count, time_range, ALL_KINDS, relevant_only=True)
+        except InvalidError as error:
+            if not error.detail.startswith("kinds"):  # an older node has no files
+                raise
+        return await self._search(query, count, time_range, KINDS_WITHOUT_FILES, relevant_only=True)
+
     async def _find_by_text(self, text: str) -> list[MemoryRecord]:
         """Return the facts and memories with exactly this text."""
         if not text:
@@ -440,32 +525,44 @@ class MemoryTools:
             *await self._fetch_notes(),
             *await self._fetch_pinned_facts(),
             *await self._fetch_statements(related_to=text),
-            *await self._search_messages(text, SAME_TEXTS_MAX),
+            *await self._search(text, SAME_TEXTS_MAX),
         ]
         return [each for each in candidates if each.text.strip() == text]
 
-    async def _search_messages(
-        self, query: str, count: int, time_range: TimeRange = ALL_TIME, *, relevant_only: bool = False
+    async def _search(
+        self,
+        query: str,
+        count: int,
+        time_range: TimeRange = ALL_TIME,
+        kinds: Sequence[MemoryKind] = ("messages",),
+        *,
+        relevant_only: bool = False,
     ) -> list[MemoryRecord]:
-        """Return the memories that fit a question best."""
+        """Return what fits a question best. Statements of other times are among it, as their lines say when they are true."""
         reader, scope = await self._get_reader()
-        hits = await reader.search(
-            fit_query(query),
-            top_k=count,
-            **scope,
-            filter=time_range.filter,
-            relevant_only=relevant_only,
-            now=local_now(),
-        )
-        return [
-            MemoryRecord(MemoryLocation(hit.session_id, hit.id), hit.timestamp, hit.role, hit.text)
-            for hit in hits.results
+        scopes = [scope, *(scope | {"agent_id": each} for each in self._storage.other_agents)]
+        hits = [
+            hit
+            for each in scopes
+            for hit in await reader.search(
+                fit_query(query),
+                kinds=kinds,
+                top_k=count,
+                **each,
+                filter=time_range.filter,
+                relevant_only=relevant_only,
+                history=True,
+                now=local_now(),
+            )
         ]
+        if len(scopes) > 1:  # each search also has what is about the user
+            hits = sorted({(hit.session_id, hit.id): hit for hit in hits}.values(), key=lambda hit: -hit.score)[:count]
+        return [_record_from_hit(hit) for hit in hits if hit.current or hit.kind == "statements"]
 
     async def _replace_pinned_fact(self, fact: str, old: MemoryLocation) -> str:
         """Replace a pinned fact atomically."""
-        session = await self._get_session(old.session_id)
-        location = MemoryLocation(old.session_id, await session.pin(fact, id=_new_memory_id(), replaces=old.memory_id))
+        holder = await self._get_holder(old.session_id)
+        location = MemoryLocation(old.session_id, await holder.pin(fact, id=_new_memory_id(), replaces=old.memory_id))
         return f"Pinned as [{self._format_id(location)}]{'' if location == old else '; the old one is erased'}."
 
     async def _erase_replaced(self, old: MemoryRecord | None) -> str:
@@ -476,19 +573,22 @@ class MemoryTools:
 
     async def _erase(self, record: MemoryRecord) -> bool:
         """Erase a memory, a fact, a statement or a note, and return whether it was still there."""
-        if record.location.session_id == USER_SCOPE:
-            knowledge = await self._get_user_knowledge()
-            edge = find_edge_by_statement(record.location.memory_id, await knowledge.history())
-            return edge is not None and await knowledge.forget(edge)
-        session = await self._get_session(record.location.session_id)
+        holder, memory_id = await self._get_holder(record.location.session_id), record.location.memory_id
+        if record.is_statement:
+            edge = find_edge_by_statement(memory_id, await holder.knowledge.history())
+            return edge is not None and await holder.knowledge.forget(edge)
         if record.speaker == NOTED:
-            return await session.notes.forget(record.location.memory_id)
-        return await (session.unpin if record.speaker == PINNED else session.forget)(record.location.memory_id)
+            return await holder.notes.forget(memory_id)
+        if record.speaker == PINNED or isinstance(holder, AsyncUser):
+            return await holder.unpin(memory_id)
+        return await holder.forget(memory_id)
 
     def _format_id(self, location: MemoryLocation) -> str:
         return format_memory_id(location, self._storage.session_id)
 
     def _format_line(self, record: MemoryRecord) -> str:
+        if record.passage_label is not None:
+            return format_passage_line(record.passage_label, record.text)
         return format_memory_line(
             self._format_id(record.location), format_local_date(record.timestamp), record.speaker, record.text
         )
@@ -498,22 +598,32 @@ def _record_from_message(session_id: str, message: MessageView) -> MemoryRecord:
     return MemoryRecord(MemoryLocation(session_id, message.id), message.timestamp, message.role, message.content)
 
 
+def _record_from_hit(hit: HitView) -> MemoryRecord:
+    location = MemoryLocation(hit.session_id or USER_SCOPE, hit.id)
+    if hit.file is not None:
+        return MemoryRecord(
+            location, hit.timestamp, "", hit.text, passage_label=describe_passage(hit.file, hit.page, hit.heading)
+        )
+    if hit.kind == "statements":
+        validity = format_validity(hit.timestamp, hit.valid_to, local_now(), is_current=hit.current)
+        return MemoryRecord(location, hit.timestamp, validity, hit.text, is_statement=True)
+    speaker = PINNED if hit.kind == "facts" else NOTED if hit.kind == "notes" else hit.role
+    return MemoryRecord(location, hit.timestamp, speaker, hit.text)
+
+
 def _record_from_note(note: NoteView) -> MemoryRecord:
     source = MemoryLocation(note.session_id, note.message_id)
     return MemoryRecord(MemoryLocation(note.session_id, note.id), note.timestamp, NOTED, note.text, source)
 
 
-def _record_from_edge(edge: EdgeView) -> MemoryRecord:
-    return MemoryRecord(
-        MemoryLocation(USER_SCOPE, edge.id or ""),
-        edge.valid_from,
-        format_validity(edge, local_now()),
-        format_edge(edge),
-    )
+def _record_from_edge(edge: EdgeView, session_id: str = USER_SCOPE) -> MemoryRecord:
+    validity = format_validity(edge.valid_from, edge.valid_to, local_now(), is_current=edge.current)
+    location = MemoryLocation(session_id, edge.id or "")
+    return MemoryRecord(location, edge.valid_from, validity, format_edge(edge), is_statement=True)
 
 
 def _format_recall_note(by_time_count: int, omitted_facts_count: int) -> str:
-    """Return the last line of `recall`. Facts are matched by words alone, so the model must learn that there are others."""
+    """Return the last line of `recall`. A fact can matter without matching the query, so the model must learn that there are others."""
     notes: list[str] = []
     if by_time_count:
         notes.append(f"Of that time, but no match for the query: the last {by_time_count}.")
@@ -526,7 +636,7 @@ def _truncated_or_omitted_memories(context: Context) -> Iterator[tuple[MemoryLoc
     """Yield the location and excerpt of each memory that a context truncated, or omitted because of its token budget."""
     for section in context.sections:
         for item in section.items:
-            if item.left_out_tokens:
+            if item.left_out_tokens and item.file is None:
                 yield MemoryLocation(item.session_id, item.id), item.excerpt or ""
     for each in context.explain.candidates if context.explain else ():
         if each.outcome == "budget":

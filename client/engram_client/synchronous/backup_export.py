@@ -66,4 +66,5 @@ def _add_results(total: Imported | None, new: Imported) -> Imported:
         return new
     counts = {name: getattr(total, name) + getattr(new, name) for name in _COUNT_FIELDS}
     index = total.index if new.index is None else new.index
-    return replace(new, **counts, refusals=[*total.refusals, *new.refusals], index=index)
+    not_taken_over = sorted({*total.not_taken_over, *new.not_taken_over})
+    return replace(new, **counts, refusals=[*total.refusals, *new.refusals], index=index, not_taken_over=not_taken_over)

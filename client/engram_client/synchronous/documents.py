@@ -131,13 +131,25 @@ class Documents:
         filter: DocumentFilter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         top_k: int = 10,
         offset: int = 0,
+        min_score: float | None = None,
+        questions_last: bool = False,
         as_of: AsOf = None,
     ) -> DocumentResults:
         """Return the documents that best match a query, best first; without a query, the most recently changed ones.
 
-        `filter` restricts the values: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`.
+        `filter` restricts the values: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`. With a query, `min_score` leaves out
+        weak hits, and `questions_last` puts documents that only ask something after those that state something.
         """
-        params = {"prefix": self.namespace, "query": query or None, "filter": filter, "limit": top_k, "offset": offset}
+        params: dict[str, object] = {
+            "prefix": self.namespace,
+            "query": query or None,
+            "filter": filter,
+            "limit": top_k,
+            "offset": offset,
+        }
+        params |= {
+            name: value for name, value in (("min_score", min_score), ("questions_last", questions_last)) if value
+        }
         call = ApiCall(
             route=routes.SEARCH_DOCUMENTS,
             read_response=_read_search_results,

@@ -44,7 +44,6 @@ from engram_client.mem0_documents import (
     view_note_as_document,
 )
 from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
-from engram_client.question_ranking import EXTRA_HITS, has_enough_statements, rank_statements_first
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.mem0_notes import Mem0Learner, Mem0Notes, Purpose, erase_messages
@@ -160,15 +159,8 @@ class Mem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k, threshold)
         where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        hits: list[DocumentHitView] = []
-        for page in self._search_pages(where, top_k + EXTRA_HITS, "search", question):
-            above_threshold = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
-            hits += above_threshold
-            if len(above_threshold) < len(page) or has_enough_statements(question, hits, "data", top_k):
-                break
-        return self._wrap_results(
-            [to_mem0_item(hit, hit.score) for hit in rank_statements_first(question, hits, "data")[:top_k]]
-        )
+        hits = self._fetch_memories(where, top_k, "search", question, threshold)
+        return self._wrap_results([to_mem0_item(hit, hit.score) for hit in hits])
 
     def get_all(
         self,
@@ -183,7 +175,7 @@ class Mem0Store:
         top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k)
         where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
-        return self._wrap_results([to_mem0_item(hit) for hit in self._fetch_latest(where, top_k, "list")])
+        return self._wrap_results([to_mem0_item(hit) for hit in self._fetch_memories(where, top_k, "list")])
 
     def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
@@ -231,7 +223,7 @@ class Mem0Store:
         if location is None or memory is None:
             raise _not_found_error(memory_id)
         if SESSION_FIELD in memory.value:
-            self._erase_hits([memory, *self._find_repeats(location)])
+            self._erase_hits([memory, *self._find_repeats(location)], with_repeats=True)
         else:
             self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
@@ -252,7 +244,7 @@ class Mem0Store:
             ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
         where = self._build_filter(filters, show_expired=True, deletes=True)
-        while hits := self._fetch_latest(where, BATCH_OPS_MAX, "delete"):
+        while hits := self._fetch_memories(where, BATCH_OPS_MAX, "delete"):
             self._erase_hits(hits)
         return {"message": "Memories deleted successfully!"}
 
@@ -304,8 +296,8 @@ class Mem0Store:
 
         Repeats are kept: "yes", or an earlier address, can say something new.
         """
-        plain = {new_id(): payload for payload in payloads}
         session_id = derive_session_id(self._collection, payloads[0])
+        plain = {new_id(): payload for payload in self._learner.drop_history(session_id, payloads)}
         linked: dict[str, Payload] = {key: {**payload, SESSION_FIELD: session_id} for key, payload in plain.items()}
         # Documents first: deletions find messages through them.
         check_results(documents.batch([_build_put(*each) for each in linked.items()]))
@@ -374,16 +366,24 @@ class Mem0Store:
                 )
         return where
 
-    def _fetch_latest(self, where: MemoryFilter, limit: int, purpose: Purpose) -> list[DocumentHitView]:
+    def _fetch_memories(
+        self,
+        where: MemoryFilter,
+        limit: int,
+        purpose: Purpose,
+        query: str | None = None,
+        min_score: float | None = None,
+    ) -> list[DocumentHitView]:
+        """Return the memories that fit a query best; without one, those that changed last."""
         hits: list[DocumentHitView] = []
-        for page in self._search_pages(where, max(limit, 1), purpose):
+        for page in self._search_pages(where, max(limit, 1), purpose, query, min_score):
             hits += page
             if len(hits) >= limit:
                 break
         return hits[:limit]
 
     def _search_pages(
-        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None = None
+        self, where: MemoryFilter, first_size: int, purpose: Purpose, query: str | None, min_score: float | None
     ) -> Iterator[list[DocumentHitView]]:
         """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
@@ -391,7 +391,15 @@ class Mem0Store:
         notes = Mem0Notes(self.client)
         offset, size = 0, min(first_size, SEARCH_LIMIT_MAX)
         while offset <= OFFSET_MAX:
-            hits = (documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
+            page = documents.search(
+                query,
+                filter=where.prefilter,
+                top_k=size,
+                offset=offset,
+                min_score=min_score,
+                questions_last=query is not None,
+            )
+            hits = page.results
             memories = notes.expand([hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose)
             yield [memory for memory in memories if where.matches(memory)]
             if len(hits) < size:
@@ -400,8 +408,8 @@ class Mem0Store:
             offset, size = offset + size, min(4 * size, SEARCH_LIMIT_MAX)
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
-    def _erase_hits(self, hits: Sequence[DocumentHitView]) -> None:
-        finished = Mem0Notes(self.client).erase(hits)
+    def _erase_hits(self, hits: Sequence[DocumentHitView], *, with_repeats: bool = False) -> None:
+        finished = Mem0Notes(self.client).erase(hits, with_repeats=with_repeats)
         deletions = [{"delete": {"namespace": hit.namespace, "key": split_key(hit.key)[0]}} for hit in finished]
         check_results(self.client.documents().batch(deletions))
 

@@ -21,6 +21,9 @@ from engram_client.wire import DocumentHitView, NewMessage, NoteView
 STATUS_TTL_S: Final = 10.0
 """How long the answer to "does the node learn?" is reused."""
 
+HISTORY_MESSAGES_MIN: Final = 2
+"""One message that equals the last one is no history: a second "yes" can say something new."""
+
 Purpose = Literal["list", "search", "delete"]
 
 _log = logging.getLogger("engram_client")
@@ -46,6 +49,19 @@ class Mem0Learner:
                 self._is_available = status.model is not None and status.enabled and not has_failed
             self._expires_at_s = monotonic_s() + STATUS_TTL_S
         return self._is_available
+
+    def drop_history(self, session_id: str, payloads: Sequence[Payload]) -> Sequence[Payload]:
+        """Return payloads without the first ones that the session ends with: some programs add the whole chat at every turn."""
+        if len(payloads) <= HISTORY_MESSAGES_MIN:
+            return payloads
+        try:
+            latest = self._client.session(session_id).latest(len(payloads) - 1)
+        except (DeniedError, NotFoundError):
+            return payloads
+        stored = [(message.role, message.content) for message in latest]
+        added = [(message.role, message.content) for message in (_build_message("", each, None) for each in payloads)]
+        counts = range(len(stored), HISTORY_MESSAGES_MIN - 1, -1)
+        return payloads[next((count for count in counts if stored[-count:] == added[:count]), 0) :]
 
     def learn(self, payloads: dict[str, Payload], *, timestamp: str | None, wait_s: int) -> list[tuple[str, Payload]]:
         """Write payloads, given by their keys, to their session; return the keys and payloads of their notes.
@@ -119,18 +135,22 @@ class Mem0Notes:
                 expanded.append(hit)
         return expanded
 
-    def erase(self, hits: Sequence[DocumentHitView]) -> list[DocumentHitView]:
+    def erase(self, hits: Sequence[DocumentHitView], *, with_repeats: bool) -> list[DocumentHitView]:
         """Erase the notes and messages among expanded hits; return the hits whose documents are to be erased.
 
-        A message goes with its last note, or searches would return its text in place of the note.
+        A message goes with its last note, or searches would return its text in place of the note. `with_repeats`: a note must not
+        live on in other messages that say it again.
         """
         keys = {hit.key for hit in hits}
         message_ids: defaultdict[str, set[str]] = defaultdict(set)
         finished: list[DocumentHitView] = []
         for hit in hits:
             key, note_id = split_key(hit.key)
-            if note_id and any(f"{key}.{note.id}" not in keys for note in self.of_message(key, hit.value)):
+            notes = self.of_message(key, hit.value) if note_id else []
+            has_others = any(f"{key}.{note.id}" not in keys for note in notes)
+            if note_id and (has_others or with_repeats):
                 self._client.session(hit.value[SESSION_FIELD]).notes.forget(note_id)
+            if has_others:
                 continue
             finished.append(hit)
             if SESSION_FIELD in hit.value:

@@ -1,16 +1,19 @@
 # Made from asynchronous/user.py by tools/generate_sync_client.py: change it there.
 """A user: messages, searches, contexts, facts and statements across that user's sessions, and the deletion of everything."""
 
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Never
+from typing import TYPE_CHECKING, Any, Final, Never
 
 from engram_client import routes
-from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader
+from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, refuse_bytes
 from engram_client.errors import InvalidError
+from engram_client.hints import build_attribute_error, refuse_search_options
 from engram_client.identifiers import default_session_id, new_id
 from engram_client.message_batches import MessageInput
 from engram_client.owner_queries import (
+    FilesMode,
+    MemoryKind,
     build_context_params,
     build_owner,
     build_owner_context_call,
@@ -20,10 +23,12 @@ from engram_client.owner_queries import (
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.facts import unpin_fact
+from engram_client.synchronous.files import Files
 from engram_client.synchronous.knowledge import USER_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.learning import USER_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
+from engram_client.uploads import FileSource
 from engram_client.wire import (
     AnswerView,
     Context,
@@ -31,6 +36,7 @@ from engram_client.wire import (
     ContextWithout,
     FactList,
     FactView,
+    FileStored,
     Filter,
     Format,
     LearningProgress,
@@ -40,6 +46,17 @@ from engram_client.wire import (
     UserView,
     Written,
 )
+
+_CALL_HINTS: Final = {
+    "get_all": "user.session().messages(), user.facts() or user.notes.list()",
+    "delete": "user.session().forget(hit) for one message, or user.unpin(fact)",
+    "delete_all": "user.forget()",
+    "update": "user.add(correction), or user.pin(fact, replaces=fact_id)",
+}
+"""Methods that users of mem0 expect, and the calls that do that work."""
+
+CHAT_MEMORIES_MAX: Final = 20
+"""As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one."""
 
 _read_facts = make_json_reader(FactList)
 _read_deleted_user = make_json_reader(UserGone)
@@ -56,22 +73,30 @@ class User:
         """What is known of the user, in all sessions."""
         self.notes = Notes(transport, USER_NOTE_ROUTES, self.user_id, {})
         """What a model has noted about the user, in all sessions."""
+        self.files = Files(transport, {"user_id": self.user_id})
+        """The user's files."""
+
+    if not TYPE_CHECKING:  # type checkers would accept any attribute
+
+        def __getattr__(self, name: str) -> Never:
+            raise build_attribute_error(self, name, _CALL_HINTS)
 
     def session(
         self, session_id: str | None = None, *, agent_id: str | None = None, metadata: Mapping[str, Any] | None = None
     ) -> Session:
         """Return a session that the user owns, without sending a request; without an id, the default session that `add` writes to.
 
-        Session ids are shared by all users, so make them unique.
+        Session ids are shared by all users, so make them unique. Each agent has its own default session: that of `agent_id`, or
+        else of the agent that the key is limited to. Its id on the node is in `view()`.
 
         Raises:
-            InvalidError: `agent_id` or `metadata` is given without an id.
+            InvalidError: `metadata` is given without an id.
         """
-        if session_id is None and (agent_id is not None or metadata is not None):
-            raise InvalidError("the default session takes no agent_id or metadata; pass a session_id with them")
+        if session_id is None and metadata is not None:
+            raise InvalidError("the default session takes no metadata; pass a session_id with it")
         return Session(
             self._transport,
-            default_session_id(self.user_id) if session_id is None else session_id,
+            default_session_id(self.user_id, agent_id) if session_id is None else session_id,
             {"user_id": self.user_id, "agent_id": agent_id, "metadata": metadata},
         )
 
@@ -93,29 +118,40 @@ class User:
         """Add messages to the user's default session, in order. They are given as for a session's `add_all`."""
         return self.session().add_all(messages)
 
+    def add_file(self, file: FileSource, *, name: str | None = None) -> FileStored:
+        """Store a file, so that the user's contexts have the passages that fit. Arguments and errors are those of `user.files.add`."""
+        return self.files.add(file, name=name)
+
     def search(
         self,
         query: str,
         *,
         agent_id: str | None = None,
+        kinds: Sequence[MemoryKind] | None = None,
         top_k: int = 10,
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         min_score: float | None = None,
         relevant_only: bool = False,
+        history: bool = False,
         now: datetime | None = None,
         as_of: AsOf = None,
         explain: bool = False,
+        **unknown: Never,
     ) -> SearchResults:
-        """Return the messages of all the user's sessions that fit a query best, best first; none for an unknown user.
+        """Return the user's messages, or other `kinds` of memory, that fit a query best, best first; none for an unknown user.
 
-        The options are those of `engram.search`. `user.session().forget(hit)` erases a hit, whichever session it is in.
+        The options are those of `engram.search`. `user.session().forget(hit)` erases a hit, whichever session it is in;
+        a file is erased only as a whole, by `user.files.forget(hit.file)`.
         """
+        refuse_search_options(unknown)
         params = build_search_params(
             query,
+            kinds=kinds,
             top_k=top_k,
             filter=filter,
             min_score=min_score,
             relevant_only=relevant_only,
+            history=history,
             now=now,
             explain=explain,
         )
@@ -134,22 +170,55 @@ class User:
         now: datetime | None = None,
         today: bool | None = None,
         profile: bool = True,
+        files: FilesMode | None = None,
         as_of: AsOf = None,
         explain: bool = False,
         without: ContextWithout | Mapping[str, Any] | None = None,
         turns: ContextTurns | Mapping[str, Any] | None = None,
+        other_agent_ids: Sequence[str] = (),
     ) -> Context:
-        """Return what a model should know to answer `query`: facts, statements, standing instructions and related messages.
+        """Return what a model should know to answer `query`: facts, statements, standing instructions, related messages and passages.
 
         It covers all the user's sessions, and is empty for an unknown user. The options are those of `engram.context`. For a context
-        that also has the running conversation, call `user.session().context(scope="user")`.
+        that also has the running conversation, call `user.chat_context()`.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
-            similarity_threshold=similarity_threshold, profile=profile, as_of=as_of, explain=explain,
+            similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
-        call = build_owner_context_call(build_owner(self.user_id, agent_id), params, without=without, turns=turns)
+        call = build_owner_context_call(
+            build_owner(self.user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
+        )
         return self._transport.request(call)
+
+    def chat_context(
+        self,
+        *,
+        format: Format = "openai",  # noqa: A002 - as the API calls it
+        max_tokens: int = 8000,
+        long_term_top_k: int | None = CHAT_MEMORIES_MAX,
+        now: datetime | None = None,
+        today: bool | None = None,
+        profile: bool = True,
+        files: FilesMode | None = None,
+        as_of: AsOf = None,
+        explain: bool = False,
+    ) -> Context:
+        """Return the `messages` for a model that answers the message last added with `add`.
+
+        They have what is recalled from all the user's conversations, and then the latest turns, those of earlier days with their date.
+        Both parts are limited, however long it gets. With `format="anthropic"`, also pass `system` to the model. The options are
+        those of a session's `context`.
+
+            user.add(question)
+            messages = user.chat_context().messages
+            reply = openai.chat.completions.create(model=MODEL, messages=messages).choices[0].message
+            user.add(reply.content, role="assistant")
+        """
+        return self.session().context(
+            scope="user", summaries=False, format=format, max_tokens=max_tokens, long_term_top_k=long_term_top_k,
+            now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
+        )  # fmt: skip
 
     def view(self) -> UserView:
         """Return the counts of what is stored for the user.
@@ -170,6 +239,7 @@ class User:
             ConflictError: `id` is taken by another fact.
             NotFoundError: There is no fact `replaces`.
         """
+        refuse_bytes("fact", fact)
         fact_id = new_id() if id is None else id
         call = ApiCall(
             route=routes.PIN_USER_FACT,
@@ -192,18 +262,29 @@ class User:
         )
         return (self._transport.request(call)).facts
 
-    def learn(self, *, wait: int = 30, again: bool = False, after: int | None = None) -> LearningProgress:
+    def learn(
+        self,
+        *,
+        wait: int = 30,
+        again: bool = False,
+        after: int | None = None,
+        skipped: bool = False,
+        until: int | None = None,
+    ) -> LearningProgress:
         """Have the node's model read the user's unread messages now, also old and imported ones; repeat while some are pending.
 
         It returns after `wait` seconds at most (0 to 50; 0 only counts), whatever the client's timeout. `again` also reads messages
         that were read with another model or other settings. The result has the notes recorded meanwhile, or after the log index `after`.
+        `skipped` reads only the messages that the model failed on; repeat that call with the `until` of its result.
 
         Raises:
             ConflictError: The node has no model (`no_model`), or the tenant has turned it off (`learning_off`).
             NotFoundError: Nothing is stored for the user.
         """
         return self._transport.request(
-            build_learn_call(routes.LEARN_USER, self.user_id, {}, wait=wait, again=again, after=after)
+            build_learn_call(
+                routes.LEARN_USER, self.user_id, {}, wait=wait, again=again, after=after, skipped=skipped, until=until
+            )
         )
 
     def answer(self, question: str, *, max_tokens: int = 4000, now: datetime | None = None) -> AnswerView:
@@ -225,7 +306,7 @@ class User:
         return stream_download(self._transport, routes.GET_EXPORT, {"after": after, "user_id": self.user_id})
 
     def forget(self, *args: Never, **kwargs: Never) -> UserGone:
-        """Erase all sessions, facts and documents of the user from every file; return what was erased.
+        """Erase all sessions, facts, documents and files of the user from the disk; return what was erased.
 
         If an agent continues to write to an erased session, it is created anew. It belongs to the user again only if the agent passes
         the user's id.
