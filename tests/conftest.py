@@ -15,6 +15,7 @@ from blockbuster import BlockBuster, blockbuster_ctx
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 import engram  # noqa: F401  first of all: it sets what C libraries read from the environment when they are imported
+from tests.deadlines import DEADLINE_S
 from tests.server_process import ServerProcess, find_free_port
 
 # A property is judged by what it finds, not by how busy the machine is: no deadline.
@@ -129,6 +130,14 @@ def poller() -> None:
         aio.init_grpc_aio()
 
     asyncio.run(start())
+
+
+@pytest.fixture(scope="session", autouse=True)
+def long_search_timeout() -> Iterator[None]:
+    """Let searches in this process wait for LanceDB: on a busy machine they would time out, and search only the latest sessions."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("engram.projections.lance.feed.SEARCH_TIMEOUT_S", DEADLINE_S)
+        yield
 
 
 @pytest.fixture

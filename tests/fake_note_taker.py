@@ -1,7 +1,7 @@
 """A scripted chat model for tests of learning, on a real socket and in a thread of its own.
 
-It notes each `[KIND] words` in a user's message, up to the next `[` or the end; `[KIND replaces WORD] words` replaces the known note that
-has WORD. So "[home] I live in Oslo" gives the note "Noted: I live in Oslo", with the edge `lives_in` Oslo. It answers a question with
+It notes each `[KIND] words` in a user's message, up to the next `[` or the end; `[KIND replaces WORD] words` replaces the known notes that
+have WORD. So "[home] I live in Oslo" gives the note "Noted: I live in Oslo", with the edge `lives_in` Oslo. It answers a question with
 the first line of memory that has the question's last word, and passes the model's check unless `fails_check` is set.
 """
 
@@ -92,7 +92,7 @@ def _find_notes(prompt: str) -> list[dict[str, Any]]:
             "quote": words.strip(),
             "text": f"Noted: {words.strip()}",
             "kind": kind,
-            "replaces": next((int(position) for position, text in known if replaced and replaced in text), 0),
+            "replaces": [int(position) for position, text in known if replaced and replaced in text],
             "relation": "lives_in" if kind == "home" else "",
             "object": words.split()[-1] if kind == "home" else "",
         }
@@ -108,7 +108,8 @@ def _pass_check(prompt: str) -> list[dict[str, Any]]:
         if case.expected and prompt.endswith(f"[1] User: {turn.user_text}"):
             text = f"{turn.assistant_text} {turn.user_text}".strip()[-300:]
             replaces = max(expected.replaces for expected in case.expected)
-            return [{"message": 1, "quote": turn.user_text, "text": text, "kind": "other", "replaces": replaces}]
+            note = {"message": 1, "quote": turn.user_text, "text": text, "kind": "other", "replaces": replaces}
+            return [note | {"cues": ["suggest something suitable"]}]
     return []
 
 

@@ -4,10 +4,12 @@ Each wheel of `make dist` is installed into its own fresh environment with the n
 use the pinned versions, so only this check notices when a new version of a library breaks engram.
 """
 
+import json
 import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 import venv
 import zipfile
 from collections.abc import Mapping, Sequence
@@ -20,6 +22,7 @@ from tests.client.test_pages import run as run_program
 from tests.docs.test_http_walk import walk
 from tests.docs.test_tutorial import PAGES as FIRST_PAGES
 from tests.docs.test_tutorial import check_page
+from tests.file_formats.samples import build_docx, build_pdf
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PINS = PROJECT / "requirements" / "runtime.txt"
@@ -57,6 +60,7 @@ def main() -> None:
             for page in CLIENT_PAGES:
                 run_program(page, node.url, folder, client)
             print_step("the client's pages do what they say")
+            check_parsers(node.url)
             assert node.stop() == 0, node.log
 
 
@@ -78,6 +82,19 @@ def check_licences(wheel: Path) -> None:
     assert [name for name, words in LICENCES.items() if words not in texts] == []
     assert [name for name in BUNDLED if name not in texts] == []
     print_step("its licences are declared, and their texts are in it")
+
+
+def check_parsers(url: str) -> None:
+    """Check that the installed node reads a file with each of its parser libraries."""
+    sentence = "Cats are allowed."
+    files = {"lease.pdf": build_pdf([sentence]), "lease.docx": build_docx([sentence]), "lease.html": sentence.encode()}
+    for name, data in files.items():
+        address = f"{url}/files/{name}?user_id=ann"
+        upload = urllib.request.Request(address, data, {"Content-Type": "application/octet-stream"}, method="PUT")
+        urllib.request.urlopen(upload).close()
+        with urllib.request.urlopen(address) as response:
+            assert json.load(response)["text"].strip() == sentence, name
+    print_step("it reads a PDF, a Word document and a web page")
 
 
 def install(folder: Path, wheel: Path) -> Path:

@@ -59,10 +59,10 @@ class TestGeneratedPages:
     @pytest.mark.parametrize(
         "usage",
         [
-            "engram diff [--url URL] (--session ID | --namespace LABELS) [--from INDEX|TIME]\n",
+            "engram diff [--url URL | --data-dir FOLDER] (--session ID | --namespace LABELS)\n",
             "engram import FILE... [--url URL | --data-dir FOLDER] [--on-conflict stop|skip]\n",
             "engram cluster transfer [ID] [--url URL] [--key-file FILE]\n",
-            "engram cluster recover [--others-are-lost]\n",
+            "engram cluster recover [--data-dir FOLDER] [--others-are-lost]\n",
         ],
     )
     def test_usage_of_a_command_does_not_depend_on_the_terminal(

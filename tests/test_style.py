@@ -27,12 +27,17 @@ IN_REAL_TIME = [path for path in TESTS if "simulation" not in path.parts]
 FUNCTION_LINES_MAX = 50
 
 LATE_IMPORTS = {
-    "client/engram_hooks/node.py": "subprocess takes a tenth of a hook's time to import, and Windows has no fcntl",
+    "client/engram_hooks/git.py": "subprocess takes a tenth of a hook's time to import, and only Windows needs it",
+    "client/engram_hooks/local_node.py": "subprocess and signal take a tenth of a hook's time to import, and most hooks need neither",
+    "client/engram_hooks/ids.py": "hashlib takes a twentieth of a hook's time to import, and no prompt needs it",
+    "client/engram_hooks/open_turn.py": "most prompts need no transcript read, and each module delays them",
+    "client/engram_hooks/recall.py": "only a conversation's start needs the overview, and each module delays a prompt",
     "client/engram_hooks/http_request.py": "ssl takes a tenth of a hook's time to import, and most hooks need none",
     "engram/__main__.py": "it must be able to end, when told to, while everything is imported",
     "engram/cli/registry.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
     "engram/cli/dispatch.py": "an HTTP client takes half a second to import, which --help need not wait for",
     "engram/cli/argument_types.py": "cryptography takes a tenth of a second to import, and few arguments are about it",
+    "engram/file_formats/legacy_encodings.py": "the detector of encodings takes a twentieth of a second to import, and few files need it",
     "engram/inference/pretrained/model_files.py": "the model hub's client takes half a second to import, and most nodes never do",
     "engram/inference/remote/lazy_client.py": "openai takes half a second to import, and most nodes never do",
     "engram/recall/documents/lance_fields.py": "the tokenizer takes 5 MB of the process for LanceDB, and many nodes have no documents",

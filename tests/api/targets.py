@@ -8,6 +8,7 @@ IDS = {
     "user_id": "ann",
     "namespace": "notes",
     "key": "k",
+    "file_name": "lease.txt",
     "statement_id": "st1",
     "note_id": "n1",
     "name": "acme",

@@ -22,7 +22,10 @@ CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
 
 pytestmark = [
     pytest.mark.node,
-    pytest.mark.skipif(CHROMIUM is None, reason="NOT CHECKED: what pages may do in a browser; needs chromium"),
+    pytest.mark.skipif(
+        CHROMIUM is None,
+        reason="NOT CHECKED: what pages may do in a browser; needs chromium (Debian: apt-get install chromium)",
+    ),
 ]
 
 REBOUND = "memory.rebound.example"

@@ -19,10 +19,12 @@ from engram.api.server import HttpServer
 from engram.errors import NoLeaderError, NotLeaderError, TimedOutError
 from engram.events import MessageAppended
 from engram.import_export.export_format import ExportHeader, ExportWriter
+from engram.log.wire.grpc_io import MESSAGE_BYTES_MAX
 from tests.api import targets
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock, running_node
 from tests.api.wire import exchange, read_response, request
+from tests.file_formats.samples import build_pdf
 
 WRITES = [route for route in ROUTES if route.writes]
 APART = {"/cluster/init", "/console/login", "/console/logout"}
@@ -64,6 +66,8 @@ def test_all_non_get_routes_are_writes_except_search_and_cluster_init() -> None:
         "rotate_key",
         "put_tenant",
         "delete_tenant",
+        "put_file",
+        "delete_file",
         "put_document",
         "delete_document",
         "change_documents",
@@ -123,7 +127,7 @@ async def test_a_read_is_served_locally(
     for route in READS:
         with subtests.test(route=route.operation_id):
             if route.method == "GET":
-                query = {"user_id": "ann"} if route.path == "/context" else {}
+                query = {"user_id": "ann"} if route.path.startswith(("/context", "/files")) else {}
                 query = {"from": "Ann", "to": "Bob"} if route.path.endswith("/path") else query
                 response = await http.request(method, target(route), params=query, allow_redirects=False)
             else:
@@ -245,6 +249,21 @@ async def test_a_write_that_cannot_be_redirected_is_forwarded(
     assert (len(behind_a_balancer.entries), node.entries) == (2, [])
 
 
+@pytest.mark.node
+async def test_a_file_beyond_the_size_of_a_message_between_nodes_is_forwarded_as_its_text(
+    behind_a_balancer: Node, node: Node, http: ClientSession
+) -> None:
+    pdf = build_pdf(["Cats are allowed."]).replace(b"trailer", b"%" + b"x" * MESSAGE_BYTES_MAX + b"\ntrailer")
+
+    stored = await (await http.put("/files/a%2Flease.pdf?user_id=ann", data=BytesIO(pdf))).json()
+    repeated = await (await http.put("/files/a%2Flease.pdf?user_id=ann", data=BytesIO(pdf))).json()
+    without_owner = await (await http.put("/files/lease.txt", data=b"Some text.")).json()
+
+    assert (stored["name"], stored["pages"], stored["size_bytes"]) == ("a/lease.pdf", 1, len(pdf))
+    assert (stored["status"], repeated["status"], without_owner["code"]) == ("created", "unchanged", "invalid_value")
+    assert (len(behind_a_balancer.entries), node.entries) == (1, [])
+
+
 def build_export(lines: int) -> bytes:
     """Return an export with a message a line, of 3 KB each."""
     writer = ExportWriter()
@@ -341,6 +360,19 @@ async def test_a_write_with_a_key_is_forwarded_and_authorized_by_the_leader(
     assert leading.entries[-1][0].by is not None
     assert (refused.status, (await refused.json())["code"]) == (401, "unauthenticated")
     assert (keyless.status, (await keyless.json())["code"]) == (401, "unauthenticated")
+
+
+async def test_a_follower_parses_no_file_without_a_key(keyed_leader: tuple[Node, str], http: ClientSession) -> None:
+    leading, key = keyed_leader
+    image = b"\x89PNG\r\n\x1a\n" + bytes(100)
+
+    refused = await http.put("/files/a.png?user_id=ann", data=image, headers={"X-API-Key": "wrong"})
+    stored = await http.put(
+        "/files/a.txt?user_id=ann", data=b"Some text.", headers={"X-API-Key": key, "Engram-Tenant": "default"}
+    )
+
+    assert (refused.status, stored.status) == (401, 200)
+    assert leading.entries[-1][0].by is not None
 
 
 async def test_a_forwarded_write_is_not_forwarded_again(

@@ -18,7 +18,9 @@ def served(node: Node, host: str, *, stop_s: float = 1) -> HttpServer:
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "::1", "[::1]"])
 async def test_it_listens_on_names_and_on_addresses_of_both_families(node: Node, host: str) -> None:
     if ":" in host and not socket.has_ipv6:
-        pytest.skip("no IPv6 here")
+        pytest.skip(
+            "NOT CHECKED: this Python was built without IPv6; try another: make clean test PYTHON=/path/to/python"
+        )
     server = served(node, host)
     await server.start()
     try:

@@ -126,9 +126,10 @@ def run_nginx(folder: Path, ports_by_cell: Mapping[str, Sequence[int]]) -> Itera
     )
     user = f"user root {grp.getgrgid(0).gr_name};" if os.geteuid() == 0 else ""  # its default may not exist
     main = f"{user} daemon off; master_process off; pid {folder}/pid; error_log stderr; events {{}}"
-    (folder / "nginx.conf").write_text(f"{main}\nhttp {{ access_log off; {temporary}\n{cells}}}\n")
+    (folder / "nginx.conf").write_text(f"{main}\nhttp {{ access_log {folder}/access.log; {temporary}\n{cells}}}\n")
     with run_server(["nginx", "-e", "stderr", "-c", str(folder / "nginx.conf")], folder, f"http://{address}"):
         yield f"http://{address}"
+    assert (folder / "access.log").read_text() == "", "nginx has logged URLs, which can have users' questions"
 
 
 class BackupJob:

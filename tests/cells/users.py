@@ -6,7 +6,7 @@ from engram_client import Engram
 
 
 def write_user(engram: Engram, user_id: str) -> None:
-    """Write sessions, facts, documents and statements, and delete one of most kinds again."""
+    """Write sessions, facts, documents, files and statements, and delete one of most kinds again."""
     user = engram.user(user_id)
     user.pin(f"{user_id} is allergic to peanuts.")
     user.unpin(user.pin("A mistake."))
@@ -25,6 +25,9 @@ def write_user(engram: Engram, user_id: str) -> None:
     documents.put("home", {"city": "Lisbon"})
     documents.put("draft", {"text": "gone"})
     documents.delete("draft")
+    for name, text in (("lease.txt", b"No pets."), ("lease.txt", b"Cats are allowed."), ("draft.txt", b"Gone.")):
+        user.add_file(text, name=name)
+    user.files.forget("draft.txt")
 
 
 def read_user(engram: Engram, user_id: str) -> dict[str, Any]:
@@ -39,6 +42,7 @@ def read_user(engram: Engram, user_id: str) -> dict[str, Any]:
         "statements": sorted((edge.relationship_type, edge.to, edge.current) for edge in user.knowledge.history()),
         "notes": sorted((note.id, note.text) for note in user.notes.list()),
         "documents": [(found.key, found.value) for found in engram.documents("notes", user_id).search().results],
+        "files": [(file.name, user.files.read(file).text) for file in user.files.list()],
     }
     for session_id, view in sessions.items():
         session = engram.session(session_id)

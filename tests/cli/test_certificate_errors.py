@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engram.cli.node_client import RemoteError, stream_get
+from engram.cli.node_client import RemoteError, open_client
 from engram_client import AsyncEngram
 from engram_client.errors import StrangerError
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
@@ -43,7 +43,7 @@ async def test_certificate_error_states_its_reason(
     url = f"https://{HOST}:{server.port}"
     try:
         with pytest.raises(RemoteError, match=of_command):
-            async with stream_get(url, "/export"):
+            async with open_client(url) as node, node.stream("/export"):
                 pass
         async with await asyncio.to_thread(AsyncEngram, url) as client:
             with pytest.raises(StrangerError, match=of_client):

@@ -15,6 +15,7 @@ from urllib.parse import parse_qsl, urlencode
 
 import pytest
 
+from engram.cli.demo.sample_log import SAMPLE_MARK, read_samples
 from tests.server_process import PROJECT, STOP_S_MAX
 
 pytestmark = pytest.mark.node
@@ -73,10 +74,45 @@ def test_first_link_shows_a_message_with_its_correction(demo: Demo) -> None:
     assert re.search(r"allergic to peanuts.*it's cashews", context_of(demo.links[0]), re.DOTALL)
 
 
+def test_first_link_recalls_only_messages_about_leo(demo: Demo) -> None:
+    memories = context_of(demo.links[0]).partition("Memories:\n")[2].splitlines()
+
+    assert memories
+    assert [line for line in memories if not re.search("Leo|cashews", line, re.IGNORECASE)] == []
+
+
+def test_every_sample_note_is_stored_and_marked(demo: Demo) -> None:
+    notes = [
+        note
+        for user in ("ann", "kenji", "marta")
+        for note in get_json(f"{demo.url}/users/{user}/notes?history=true")["notes"]
+    ]
+
+    assert sorted(note["id"] for note in notes) == sorted(note.id for sample in read_samples() for note in sample.notes)
+    assert {note["model"] for note in notes} == {SAMPLE_MARK}
+
+
+def test_each_user_has_marked_traces_that_found_something(demo: Demo) -> None:
+    for user in ("ann", "kenji", "marta"):
+        traces = get_json(f"{demo.url}/recalls?user_id={user}")["recalls"]
+
+        samples = [trace for trace in traces if trace["request_id"].startswith(SAMPLE_MARK)]
+
+        assert samples
+        assert all(trace["results"] for trace in samples)
+
+
 def test_time_travel_link_shows_the_earlier_home(demo: Demo) -> None:
     homes = [re.findall(r"lives in: (\w+)", context_of(link)) for link in demo.links[1:3]]
 
-    assert homes == [["Oslo"], ["Porto"]]
+    assert homes == [["Dublin"], ["Porto"]]
+
+
+def test_file_link_shows_a_passage_of_the_lease_and_the_others_none(demo: Demo) -> None:
+    contexts = [context_of(link) for link in demo.links[:4]]
+
+    assert re.search(r"Files:\n- \[lease\.md.*may keep one cat", contexts[3])
+    assert ["Files:" in context for context in contexts] == [False, False, False, True]
 
 
 @pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGTERM])

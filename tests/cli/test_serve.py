@@ -144,16 +144,17 @@ def test_a_node_ends_with_its_standard_input(tmp_path: Path) -> None:
 def test_node_dumps_thread_stacks_on_signal_and_on_abort(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         os.kill(server.pid, signal.SIGUSR1)
+        asyncio.run(until(lambda: 'engram/__main__.py", line' in server.log, within_s=60))
         with urllib.request.urlopen(f"{server.url}/health") as response:
             health = response.status
-        stack_dump = server.log  # the signal came before the request
         os.kill(server.pid, signal.SIGABRT)  # as the C library does when it finds its memory damaged
+        asyncio.run(until(lambda: "Fatal Python error: Aborted" in server.log, within_s=60))
         code = server.stop()
 
-    assert 'engram/__main__.py", line' in stack_dump
     assert health == 200
-    assert code == -signal.SIGABRT
-    assert "Fatal Python error: Aborted" in server.log.removeprefix(stack_dump)
+    assert "most recent call first" in server.log.partition("Fatal Python error: Aborted")[2]
+    # A dying process cannot take the GIL, so reading the frames of a running thread may end it before the abort does.
+    assert code in {-signal.SIGABRT, -signal.SIGSEGV, -signal.SIGBUS}
 
 
 @pytest.mark.node
@@ -411,7 +412,9 @@ def test_closed_output_pipe_is_not_an_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.node
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no /dev/full")
+@pytest.mark.skipif(
+    not Path("/dev/full").exists(), reason="NOT CHECKED: there is no /dev/full (Linux: mknod -m 666 /dev/full c 1 7)"
+)
 def test_unwritable_output_is_reported_in_one_line(tmp_path: Path) -> None:
     with Path("/dev/full").open("wb") as full:
         result = subprocess.run(

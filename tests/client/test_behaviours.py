@@ -1,7 +1,8 @@
 """The behaviours that all clients share, by the Python client; client-ts/test/behaviours.test.mjs runs the same list.
 
 `behaviours.json` has for each a list of calls, and what each returns (`gives`, `says`, `counts`) or how it fails. `faults` are what
-happens to its requests to a real node; `nodes` are nodes in its place that answer as told. `$id` stands for the session's id.
+happens to its requests to a real node; `nodes` are nodes in its place that answer as told. `$id` stands for the session's id,
+and `$hit` for the best hit of the last search that had one. `prints` is a part of a result as text.
 """
 
 import json
@@ -94,29 +95,32 @@ def matches_expected(actual: Any, expected: Any) -> bool:
 
 
 def run_step(targets: Mapping[str, object], step: Json) -> Any:
-    """Return what a call returns, as plain values."""
+    """Return what a call returns."""
     target, method, *then = step["call"].split(".")
     result = getattr(targets[target], method)(*step.get("with", ()), **step.get("named", {}))
     if "take" in step:
         result = list(islice(result, step["take"]))
     for each in then:
         result = getattr(result, each)()
-    return None if isinstance(result, engram_client.Session) else msgspec.to_builtins(result)
+    return result
 
 
-def check(step: Json, call: Callable[[], Any]) -> None:
-    """Make a call and check what came of it."""
+def check(step: Json, call: Callable[[], Any]) -> Any:
+    """Make a call, check what came of it, and return its result."""
     if "fails" in step:
         with pytest.raises(getattr(engram_client, step["fails"])) as failed:
             call()
         assert step.get("says", "") in str(failed.value)
         assert step.get("code") in {None, failed.value.code}
         assert list(getattr(failed.value, "ids", ())) == step.get("ids", [])
-        return
-    actual = call()
+        return None
+    result = call()
+    actual = None if isinstance(result, engram_client.Session) else msgspec.to_builtins(result)
     assert "gives" not in step or matches_expected(actual, step["gives"]), actual
     assert step.get("says", "") in json.dumps(actual)
     assert "counts" not in step or len(actual) == step["counts"]
+    assert "prints" not in step or step["prints"] in str(result)
+    return result
 
 
 @pytest.mark.parametrize("planned", BEHAVIOURS, ids=[each["name"] for each in BEHAVIOURS])
@@ -130,11 +134,15 @@ def test_client_passes_the_shared_behaviour_suite(planned: Json, node: ServerPro
             "other": engram.session(session_id, user_id="x"),
             "next": engram.session(f"{session_id} next", user_id=session_id),
             "user": engram.user(session_id),
+            "user_knowledge": engram.user(session_id).knowledge,
+            "session_knowledge": engram.session(session_id, user_id=session_id).knowledge,
             "documents": engram.documents("behaviours", str(uuid.uuid4())),
         }
+        words = {"$id": session_id, "$many": many, "$long": LONG}
         for step in planned["do"]:
-            whole = fill_placeholders(step, {"$id": session_id, "$many": many, "$long": LONG})
-            check(whole, partial(run_step, targets, whole))
+            whole = fill_placeholders(step, words)
+            if hits := getattr(check(whole, partial(run_step, targets, whole)), "results", None):
+                words["$hit"] = hits[0]
 
     assert planned.get("requests") in {None, len(sent)}
     assert re.search(planned.get("asked", ""), "".join(request.url.host for request in sent))

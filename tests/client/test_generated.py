@@ -14,7 +14,7 @@ SOURCES = "".join(path.read_text() for path in generate_sync_client.PACKAGE.rglo
 
 UNUSED = {
     *("CONSOLE", "CONSOLE_ASSET", "FIND_FACTS", "GET_OUTLINE", "LIST_RECALLS", "SWAGGER_PAGE", "SWAGGER_ASSET"),
-    *("HEALTH", "METRICS", "OPENAPI"),
+    *("HEALTH", "METRICS", "OPENAPI", "GET_USAGE"),
     *("CREATE_KEY", "LIST_KEYS", "GET_KEY", "REVOKE_KEY", "ROTATE_KEY", "GET_ME"),
     *("LIST_TENANTS", "PUT_TENANT", "GET_TENANT", "DELETE_TENANT", "LOG_IN", "LOG_OUT"),
 }

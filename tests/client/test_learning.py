@@ -48,6 +48,21 @@ def test_notes_are_listed_by_kind_words_page_and_time(ann: User, chat: Session) 
     assert ann.notes.list().page(limit=1).next_cursor is not None
 
 
+def test_skipped_messages_are_counted_and_read_again(
+    learning_engram: Engram, ann: User, chat: Session, note_taker: FakeNoteTaker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(note_taker, "override", lambda prompt: 400 if "poison" in prompt else None)
+        written = chat.add("[likes] poison")
+        chat.learn()
+    status, earlier = learning_engram.learning.status(), chat.learn(skipped=True, until=written.index)
+
+    progress = ann.learn(skipped=True)
+
+    assert (status.skipped_by_reason, earlier.notes, earlier.until) == ({"refused": 1}, [], written.index)
+    assert [note.quote for note in progress.notes] == ["poison"]
+
+
 def test_a_correction_changes_only_what_it_names(ann: User, chat: Session) -> None:
     [note] = chat.learn(after=chat.add("[home replaces Oslo] I live in Porto").index).notes
 
@@ -161,3 +176,32 @@ def test_a_node_without_a_model_says_so(engram: Engram, session: Session) -> Non
     assert (engram.learning.status().model, session.notes.list().all()) == (None, [])
     with pytest.raises(ConflictError, match="no_model"):
         session.learn()
+
+
+ALL_KINDS = ["messages", "facts", "statements", "notes"]
+
+
+def test_a_hit_of_any_kind_is_erased_and_nothing_else_with_its_id(ann: User, chat: Session) -> None:
+    chat.add("We sailed to Bergen", id="same")
+    for holder, thing in ((ann, "boat"), (chat, "tent")):
+        holder.pin(f"Owns a {thing}", id="same")
+        holder.knowledge.state("needs", thing, id="same")
+        holder.knowledge.state("needs", thing)
+    hits = ann.search("anything", kinds=ALL_KINDS[1:])
+
+    erased = [chat.forget(hit) for hit in hits]
+
+    assert erased == [True] * 6 == [not chat.forget(hit) for hit in set(hits)]
+    assert [hit.kind for hit in ann.search("anything", kinds=ALL_KINDS)] == ["messages", "messages"]
+    assert "fact: Owns a boat" in str(hits)
+
+
+def test_a_fact_about_another_user_is_not_erased(learning_engram: Engram, chat: Session, session_id: str) -> None:
+    ben = learning_engram.user(f"ben {session_id}")
+    ben.pin("Owns a boat")
+    [hit] = ben.search("boat", kinds=["facts"])
+
+    with pytest.raises(ConflictError):
+        chat.forget(hit)
+
+    assert len(ben.facts()) == 1

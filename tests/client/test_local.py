@@ -1,5 +1,6 @@
 """A node that is started by the program that needs it."""
 
+import io
 import os
 import pty
 import signal
@@ -14,6 +15,7 @@ import pytest
 
 from engram_client import AsyncEngram, Engram, UnavailableError
 from engram_client.client_types import to_sync_client
+from engram_client.node_log import NodeLog
 from tests.cluster.waiting import wait_until
 from tests.server_process import PROJECT
 
@@ -83,6 +85,16 @@ async def test_two_programs_share_a_node_and_one_outlives_the_other(
 
 
 @pytest.mark.node
+def test_a_node_that_serves_is_joined_however_long_the_attempt_took(
+    other: subprocess.Popen[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("engram_client.local.JOIN_S_MAX", 0.0)
+
+    with Engram.local(tmp_path) as engram:
+        assert [each.content for each in engram.session("s").messages()] == ["from another program"]
+
+
+@pytest.mark.node
 async def test_a_node_ends_with_its_program_however_that_ends(other: subprocess.Popen[bytes], tmp_path: Path) -> None:
     other.send_signal(signal.SIGKILL)
 
@@ -100,6 +112,58 @@ def test_a_misspelt_setting_is_named_with_a_guess(tmp_path: Path) -> None:
         pytest.raises(UnavailableError, match="did you mean EMBEDDER"),
     ):
         engram.session("s").add("Hi")
+
+
+@pytest.mark.node
+def test_an_apps_settings_are_left_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("LOG_FORMAT", "%(asctime)s %(message)s")
+    (tmp_path / ".env").write_text("NODE_ID=web-1\nLANCE_DB_PATH=vectors\nLOG_LEVEL=VERBOSE\n")
+    for _ in range(2):
+        with Engram.local("memory", EMBEDDER="builtin") as engram:
+            assert engram.session("s").add("Hi").status == "created"
+    assert sorted(path.name for path in tmp_path.iterdir()) == [".env", "memory"]
+    assert not caplog.records
+
+
+@pytest.mark.node
+def test_a_node_with_other_settings_is_not_joined(tmp_path: Path, caplog) -> None:
+    with Engram.local(tmp_path, SHORT_TERM_COUNT=5, KNOWLEDGE_CHECK=False, HF_HOME=tmp_path, RERANKER=None) as first:
+        first.session("s").add("Hi")
+        with Engram.local(tmp_path, SHORT_TERM_COUNT="5") as same:
+            assert same.console_url == first.console_url
+        with (
+            Engram.local(tmp_path, SHORT_TERM_COUNT=6.0) as other,
+            pytest.raises(UnavailableError, match="SHORT_TERM_COUNT is '5' there, but '6' here"),
+        ):
+            other.session("s").add("Hello")
+    assert not caplog.records
+
+
+def test_a_setting_of_a_wrong_type_is_named() -> None:
+    with pytest.raises(TypeError, match=r"ENGRAM_HOSTS takes .* not list"):
+        Engram.local(ENGRAM_HOSTS=["a.example"])
+
+
+@pytest.mark.node
+def test_the_nodes_warnings_reach_the_programs_log(tmp_path: Path, caplog) -> None:
+    with Engram.local(tmp_path, EMBEDDER="builtin", EMBEDDING_MODEL="other") as engram:
+        engram.session("s").add("Hi")
+    assert [(record.name, record.levelname, record.getMessage()) for record in caplog.records] == [
+        (
+            "engram_client",
+            "WARNING",
+            "local node: EMBEDDING_MODEL is set, but EMBEDDER is 'builtin', which has one model",
+        )
+    ]
+
+
+def test_a_repeated_warning_is_logged_once(caplog) -> None:
+    lines = [f'{{"level":"warning","message":"refused","status":401,"attempt":{number}}}' for number in range(3)]
+    log = NodeLog(io.BytesIO("\n".join([*lines, "[1]", "plain text"]).encode()))
+    log.forward()
+    log.drain()
+    assert caplog.messages == ["local node: refused status=401 attempt=0", "local node: [1]", "local node: plain text"]
 
 
 @pytest.mark.node
@@ -159,3 +223,19 @@ def test_only_a_terminal_is_told_the_console_address(
 
         assert lines == ["the quiet one has started", f"engram console: {engram.console_url}"]
     assert capsys.readouterr() == ("", "")
+
+
+@pytest.mark.node
+async def test_a_temporary_folder_is_deleted_after_its_program_was_killed(tmp_path: Path) -> None:
+    async def is_deleted() -> bool:
+        return not any(name.startswith("engram-") for name in os.listdir(tmp_path))  # noqa: PTH208
+
+    command = [sys.executable, "-c", WRITES_AND_WAITS.replace("sys.argv[1]", "")]
+    environ = {**ENVIRON, "TMPDIR": str(tmp_path)}
+    with subprocess.Popen(command, env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:  # noqa: ASYNC220
+        assert program.stdout.readline() == b"written\n"
+        assert not await is_deleted()
+
+        program.kill()
+
+    await wait_until(is_deleted, "the folder is deleted", within_s=60)

@@ -67,6 +67,26 @@ def test_search_has_current_notes_and_what_the_model_missed(memory: Memory) -> N
     ]
 
 
+def test_whole_chat_that_is_added_at_every_turn_is_stored_once(memory: Memory, learning_engram: Engram) -> None:
+    chat: list[dict[str, str]] = []
+    for turn in range(3):
+        chat += [{"role": "user", "content": f"[likes] song {turn}"}, {"role": "assistant", "content": "Fine."}]
+        added = memory.add(chat, user_id="ann")
+
+    assert texts(added) == ["Noted: song 2"]
+    note = learning_engram.user("ann").notes.list().all()[0]
+    assert len(learning_engram.session(note.session_id).latest(20)) == len(chat)
+
+
+def test_a_deleted_note_does_not_return_as_its_repeat(memory: Memory) -> None:
+    [note_id] = add(memory, "[diet] I am vegan")
+    add(memory, "As I said: [diet] I am vegan")
+
+    memory.delete(note_id)
+
+    assert texts(memory.get_all(user_id="ann")) == []
+
+
 def test_filters_apply_to_notes(memory: Memory) -> None:
     vegan, _ = add(memory, TWO_FACTS, metadata={"via": "chat"})
     add(memory, "[work] I am a nurse", agent_id="coach")

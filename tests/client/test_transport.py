@@ -5,8 +5,10 @@ import json
 import logging
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx2
 import pytest
@@ -188,7 +190,7 @@ def test_the_caller_learns_why_nothing_answers(caplog: pytest.LogCaptureFixture)
 
     with Engram(url, key="secret", timeout_s=0.2) as engram, pytest.raises(UnavailableError, match=url):
         engram.session("s").context("Where does Ann live?")
-    assert "GET /sessions/{}/context: " in caplog.text
+    assert "POST /sessions/{}/context: " in caplog.text
     assert "secret" not in caplog.text
     assert "Ann" not in caplog.text
 
@@ -205,7 +207,7 @@ def test_response_of_another_program_raises_stranger_error() -> None:
     [
         ({"url": "localhost:3000"}, "url is 'localhost:3000'; it takes http://HOST:PORT"),
         ({"url": []}, "url is empty"),
-        ({"key": "two words"}, "key has 9 characters"),
+        ({"key": "two words"}, "key is empty or has a space"),
         ({"timeout_s": 0}, "timeout_s is 0"),
     ],
 )
@@ -301,6 +303,50 @@ def test_a_forked_process_opens_connections_of_its_own(node: ServerProcess, sess
     assert sorted(written) == sorted(
         ["before", *(f"{who} {number}" for who in ("parent", "child") for number in range(30))]
     )
+
+
+FORKING_IN_TURNS = """
+import os, sys
+from engram_client import Engram
+
+session = Engram(sys.argv[1]).session("s")
+session.add("before", id="m")
+if child := os.fork():
+    os.waitpid(child, 0)
+session.add("after", id="m")
+os._exit(0)
+"""
+
+
+@pytest.mark.slow
+def test_a_child_does_not_use_its_parents_connection() -> None:
+    """Processes that share a connection mix up their responses only now and then, so this looks at the ports."""
+    client_ports: list[int] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_POST(self) -> None:
+            client_ports.append(self.client_address[1])
+            self.rfile.read(int(self.headers["Content-Length"]))
+            body = b'{"messages": [{"id": "m", "index": 1, "status": "created"}]}'
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Engram-Index", "1")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        command = [sys.executable, "-c", FORKING_IN_TURNS, f"http://127.0.0.1:{server.server_port}"]
+        try:
+            subprocess.run(command, env={"PYTHONPATH": str(PROJECT / "client")}, check=True, timeout=60)
+        finally:
+            server.shutdown()
+
+    before, child, _ = client_ports
+    assert child != before
 
 
 def test_a_client_may_be_used_in_one_event_loop_after_another(node: ServerProcess, session_id: str) -> None:

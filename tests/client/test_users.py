@@ -1,4 +1,5 @@
 import inspect
+import re
 from datetime import UTC, datetime, timedelta
 
 import msgspec
@@ -115,6 +116,7 @@ def test_an_unknown_user_has_an_empty_context_and_no_hits(engram: Engram, sessio
 
 def test_the_id_of_the_default_session_never_changes(engram: Engram) -> None:
     assert engram.user("ann").session().session_id == "user-64e8fae013937503360b4150683bd304"
+    assert engram.user("ann").session(agent_id="shop").session_id.endswith("bd304.default-bf39f063d0f976b3")
 
 
 def test_a_named_session_belongs_to_its_user(engram: Engram, session_id: str) -> None:
@@ -124,9 +126,9 @@ def test_a_named_session_belongs_to_its_user(engram: Engram, session_id: str) ->
         engram.user(f"bob {session_id}").session(session_id).context()
 
 
-def test_the_default_session_has_no_agent(engram: Engram) -> None:
+def test_the_default_session_has_no_metadata(engram: Engram) -> None:
     with pytest.raises(InvalidError, match="pass a session_id"):
-        engram.user("ann").session(agent_id="sailor")
+        engram.user("ann").session(metadata={"a": 1})
 
 
 def test_a_hit_of_any_session_is_forgotten_through_the_default_session(engram: Engram, session_id: str) -> None:
@@ -175,3 +177,29 @@ def test_forgetting_all_hits_at_once_names_the_right_call(engram: Engram, sessio
 
     with pytest.raises(InvalidError, match="once for each hit"):
         user.session().forget(user.search("boat"))  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("content", [b"%PDF", bytearray(b"%PDF"), memoryview(b"%PDF")])
+def test_bytes_are_refused_and_not_stored_as_base64(engram: Engram, session_id: str, content) -> None:
+    ann = engram.user(f"ann {session_id}")
+
+    for write in (ann.add, ann.pin, ann.session().pin, lambda value: ann.add_all([{"role": "user", "content": value}])):
+        with pytest.raises(InvalidError, match="is 4 bytes; it takes a text"):
+            write(content)
+
+    with pytest.raises(NotFoundError):
+        ann.view()
+
+
+@pytest.mark.parametrize("name", ["get_all", "delete", "delete_all", "update"])
+def test_a_method_of_mem0_gets_a_hint_to_methods_that_exist(name: str) -> None:
+    with Engram("http://127.0.0.1:3000") as engram:
+        user = engram.user("ann")
+        with pytest.raises(AttributeError, match=f"no attribute '{name}'; call user") as raised:
+            getattr(user, name)
+
+        for path in re.findall(r"user\.([\w.]+)", str(raised.value).replace("session().", "session.")):
+            target = user
+            for part in path.split("."):
+                target = user.session() if part == "session" else getattr(target, part)
+            assert callable(target)

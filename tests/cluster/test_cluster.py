@@ -41,7 +41,9 @@ async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(name
 
 @pytest.mark.drill
 @pytest.mark.timeout(1800)
-@pytest.mark.skipif(not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED_REVISION} is not at hand")
+@pytest.mark.skipif(
+    not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED_REVISION} is missing: git fetch --unshallow"
+)
 async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost(tmp_path: Path) -> None:
     outcome = await run_drill(
         "upgrade",

@@ -74,6 +74,11 @@ class Reader:
 
     def stop(self, name: str, number: int = signal.SIGTERM) -> None:
         """Send a signal to a node and wait until it exits."""
+        if (
+            number == signal.SIGKILL
+        ):  # the whole machine dies: a child that finished a write would race with the removal of its disk
+            self._nodes[name].send_signal(signal.SIGSTOP)
+            subprocess.run(["pkill", "-KILL", "-P", str(self._nodes[name].pid)], check=False)
         self._nodes[name].send_signal(number)
         self._nodes[name].wait(COMMAND_S_MAX)
 

@@ -6,13 +6,13 @@ from tests.cluster.cluster_process import ClusterOptions
 from tests.cluster.context import DrillContext
 from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
-from tests.cluster.upgrade_learning import LearningClient
+from tests.cluster.upgrade_learning import LearningClient, UpgradeNoteTaker
 from tests.cluster.workload import WorkloadOptions
-from tests.fake_note_taker import FakeNoteTaker
 
 RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
-"""The commit that the nodes initially run: 95d9928, 81004bc or 8d94084. Their data and their clients must stay supported forever."""
+"""The commit that the nodes initially run: 95d9928, 81004bc, 8d94084 or 0660b8c7. Their data and their clients must stay supported forever."""
 REVISIONS_WITHOUT_DOCUMENTS = ("95d9928", "81004bc")
+REVISIONS_WITHOUT_LEARNING = (*REVISIONS_WITHOUT_DOCUMENTS, "8d94084")
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a slightly lagging node."""
 
@@ -23,8 +23,9 @@ WORKLOAD_OPTIONS = WorkloadOptions(pause_s=0.05, timeout_s=5.0)
 
 async def upgrade(context: DrillContext) -> None:
     """Upgrade all nodes. The first is rolled back for a while; the last misses writes and catches up from a snapshot."""
-    with FakeNoteTaker() as model:
-        await _upgrade_nodes(context, LearningClient(model))
+    with UpgradeNoteTaker() as model:
+        release_has_learning = not RELEASED_REVISION.startswith(REVISIONS_WITHOUT_LEARNING)
+        await _upgrade_nodes(context, LearningClient(model, release_has_learning=release_has_learning))
 
 
 async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient) -> None:
@@ -35,6 +36,10 @@ async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient)
     first, second, last = context.rng.sample(sorted(cluster.ports), 3)
     async with DeletingClient(cluster.ports, context.rng) as deleting_client:
         await context.let_clients_write(1.0)
+        if learning_client.release_has_learning:
+            for node_id in (first, second, last):  # this gives them the model
+                await _restart_as_version(context, node_id, learning_client, is_older=True)
+            await learning_client.answer_question(cluster, "before")
         for node_id, is_older in ((first, False), (first, True), (first, False), (second, False)):
             await _restart_as_version(context, node_id, learning_client, is_older=is_older)
             await _rotate_leadership(context, new_feature_client, learning_client)
@@ -68,7 +73,8 @@ async def _restart_as_version(
         raise UnexpectedResponseError(f"node {node_id} ended with exit code {code} after SIGTERM")
     first_write_ms = await context.measure_first_write_ms(fault)
     (cluster.old_version_ids.add if is_older else cluster.old_version_ids.discard)(node_id)
-    cluster.settings[node_id] = {} if is_older else learning_client.model.environment
+    has_model = learning_client.release_has_learning or not is_older
+    cluster.settings[node_id] = learning_client.model.environment if has_model else {}
     await context.let_clients_write()
     if missed is not None:
         for _ in range(MISSED_SESSIONS):

@@ -1,4 +1,7 @@
-"""Learning in the upgrade drill: the new nodes have a model, which none may call until all members are new."""
+"""Learning in the upgrade drill: the new nodes have a model, which none of them may call until all members can handle its notes.
+
+If the release learns, its nodes have the model too, and take notes whenever one of them leads.
+"""
 
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.http_requests import UnexpectedResponseError, get_json, send_request
@@ -10,16 +13,64 @@ LEARNED_S_MAX = 180.0
 """The model first reads what the other clients have written, and a leader may pause for a minute after it was refused."""
 USER_PATH = "/users/learner"
 
+DOCTORS = {"before": "Zwolinski", "after": "Quaresma"}
+"""By session: a name that only the assistant says, before the upgrade and after it."""
+
+
+class UpgradeNoteTaker(FakeNoteTaker):
+    """Answers in a form that both versions read, and takes a doctor's name from the assistant's question."""
+
+    def answer(self, prompt: str) -> str:
+        answer = super().answer(prompt).replace('"replaces": []', '"replaces": 0')
+        for session_id, name in DOCTORS.items():
+            answer = answer.replace(f"Noted: yes, as {session_id}", f"The user's doctor is {name}.")
+        return answer
+
 
 class LearningClient:
     """Writes messages that are worth a note, and watches the model."""
 
-    def __init__(self, model: FakeNoteTaker) -> None:
+    def __init__(self, model: FakeNoteTaker, *, release_has_learning: bool) -> None:
         self.model = model
+        self.release_has_learning = release_has_learning
         self._expected_texts: list[str] = []
 
+    async def answer_question(self, cluster: Cluster, session_id: str) -> None:
+        """Have the leader, of whichever version, take a note with a name from the assistant's question."""
+        messages = [
+            {"id": "question", "role": "assistant", "content": f"Is {DOCTORS[session_id]} still your doctor?"},
+            {"id": "reply", "role": "user", "content": f"[health] yes, as {session_id}"},
+        ]
+        body, user_path = {"messages": messages, "session": {"user_id": session_id}}, f"/users/{session_id}"
+
+        async def has_note() -> bool:
+            port = cluster.ports[await cluster.find_leader()]
+            await send_request(port, "POST", f"/sessions/{session_id}/messages", body)
+            await send_request(port, "POST", f"{user_path}/learn?wait=1")
+            return DOCTORS[session_id] in str(await _list_note_texts(port, user_path))
+
+        await wait_until(has_note, "a reply has its note", within_s=LEARNED_S_MAX, every_s=0.2)
+
+    async def check_erasure(self, cluster: Cluster) -> None:
+        """Check that the notes of both versions go with the assistant's question, on every node."""
+        await self.answer_question(cluster, "after")
+        for session_id in DOCTORS if self.release_has_learning else ["after"]:
+
+            async def count_notes(user_path: str = f"/users/{session_id}") -> set[int]:
+                return {len(await _list_note_texts(port, user_path)) for port in cluster.ports.values()}
+
+            async def has_note() -> bool:
+                return await count_notes() == {1}
+
+            async def has_none() -> bool:
+                return await count_notes() == {0}
+
+            await wait_until(has_note, "every node has the note", within_s=LEARNED_S_MAX, every_s=0.2)
+            await send_to_new_leader(cluster, "DELETE", f"/sessions/{session_id}/messages/question")
+            await wait_until(has_none, "no node has the note", within_s=LEARNED_S_MAX, every_s=0.2)
+
     async def provoke_call(self, cluster: Cluster) -> None:
-        """Write a message and ask a new leader to read it; wait until it says that a member is too old."""
+        """Write a message and ask a new leader to read it; wait until it says that a member is too old, if one is."""
         await self._write(cluster)
 
         async def is_refused() -> bool:
@@ -35,8 +86,8 @@ class LearningClient:
         self.check_no_calls()
 
     def check_no_calls(self) -> None:
-        """Raise UnexpectedResponseError if the model was ever called."""
-        if self.model.requests:
+        """Raise UnexpectedResponseError if the model was called although the release cannot handle notes."""
+        if self.model.requests and not self.release_has_learning:
             raise UnexpectedResponseError(
                 f"the model was called {len(self.model.requests)} times while a member was old"
             )
@@ -55,6 +106,7 @@ class LearningClient:
 
         await wait_until(has_newest_note, "a new message has its note", within_s=LEARNED_S_MAX, every_s=0.2)
         await wait_until(have_all_notes, "every node has each note once", within_s=LEARNED_S_MAX, every_s=0.2)
+        await self.check_erasure(cluster)
         # The drill's last checks need a log that has come to rest.
         await send_to_new_leader(cluster, "PATCH", "/learning", {"enabled": False})
 
@@ -66,6 +118,6 @@ class LearningClient:
         self._expected_texts.append(f"Noted: {words}")
 
 
-async def _list_note_texts(port: int) -> list[str]:
-    page = await get_json(port, f"{USER_PATH}/notes?history=true&limit=200")
+async def _list_note_texts(port: int, user_path: str = USER_PATH) -> list[str]:
+    page = await get_json(port, f"{user_path}/notes?history=true&limit=200")
     return [] if page is None else [note["text"] for note in page["notes"]]

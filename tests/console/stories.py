@@ -112,11 +112,15 @@ STATEMENTS: Final = (
 
 def import_stories(url: str) -> None:
     """Import the conversations into a node, and record the statements about Ann."""
-    export = b"".join(_export(STORIES))
-    assert _post(f"{url}/import", export, "application/x-ndjson")["refused"] == 0
+    import_sessions(url, STORIES)
     for relation, target, session_id, message_id in STATEMENTS:
         statement = {"relation": relation, "object": target, "session_id": session_id, "message_id": message_id}
         _post(f"{url}/users/ann/knowledge", json.dumps({"statements": [statement]}).encode(), "application/json")
+
+
+def import_sessions(url: str, stories: Sequence[Story]) -> None:
+    """Import conversations into a node, in one request."""
+    assert _post(f"{url}/import", b"".join(_export(stories)), "application/x-ndjson")["refused"] == 0
 
 
 def _post(url: str, body: bytes, content_type: str) -> Any:

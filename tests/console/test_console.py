@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 from typing import Any
+from urllib.parse import quote
 
 import pytest
 
@@ -47,6 +48,7 @@ SCREENS = {
     "person": "#/users/ann",
     "first message": "#/users/ann/context",
     "recalls": "#/recalls",
+    "usage": "#/usage",
     "live": "#/live",
     "health": "#/health",
 }
@@ -73,6 +75,7 @@ def test_every_screen_renders_without_accessibility_violations(page: Page, name:
         "#/search?q=script",
         "#/users",
         "#/recalls",
+        f"#/users/{quote(HOSTILE, safe='')}",
         "#/live",
     ],
 )

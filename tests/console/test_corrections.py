@@ -304,6 +304,10 @@ def test_a_key_sees_only_the_actions_that_it_has_the_rights_for(
         page.keyboard.press("Enter")
         expect(page.locator("#who")).to_contain_text("limited")
 
-        for fragment, row in (("#/users/ann", ".items > li"), ("#/search?q=French", ".hits > li")):
+        for fragment, row in (
+            ("#/users/ann", "[aria-label='Standing instructions'] > li"),
+            ("#/users/ann", ".latest li"),
+            ("#/search?q=French", ".hits > li"),
+        ):
             expect(open_screen(page, fragment).locator(row)).to_contain_text("French")
             expect(page.locator(row).get_by_role("button")).to_have_text(expected)

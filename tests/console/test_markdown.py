@@ -139,6 +139,9 @@ def test_rendering_takes_linear_time(page: Page) -> None:
     ]
 
     for unit in units:
-        short_ms, long_ms = page.evaluate(MEASURE, unit)
+        # A busy machine can slow one side of a measurement, but quadratic time shows in each.
+        times_ms = (page.evaluate(MEASURE, unit) for _ in range(5))
 
-        assert long_ms < 8 * short_ms + 200, f"{unit!r}: quadratic time would be 32 times as long"
+        assert any(long_ms < 8 * short_ms + 200 for short_ms, long_ms in times_ms), (
+            f"{unit!r}: quadratic time would be 32 times as long"
+        )

@@ -25,7 +25,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     ):
         say(server, "ann", "[home] I live in Oslo [diet] I eat no meat", "[health] I am allergic to walnuts")
         say(server, "ann", "[home replaces Oslo] I live in Porto [wish] Always answer briefly", year=2022)
-        say(server, "ann", f"[likes] I like {HOSTILE}", year=2023)
+        say(server, "ann", f"[other] I like {HOSTILE}", year=2023)
         yield server
 
 
@@ -40,11 +40,11 @@ def test_the_profile_has_the_current_notes_by_kind_as_text(page: Page) -> None:
     open_screen(page, "#/users/ann")
 
     expect(page.locator(".user-profile h3")).to_have_text(
-        ["Health 1", "Diet 1", "Standing instructions 1", "Home 1", "Likes and dislikes 1"]
+        ["Health 1", "Diet 1", "Standing instructions 1", "Home 1", "Other 1"]
     )
     expect(page.get_by_role("list", name="Home")).to_contain_text("1 May 2022, from “I live in Porto”")
     expect(page.get_by_role("list", name="Home")).to_contain_text("before: Noted: I live in Oslo")
-    expect(page.get_by_role("list", name="Likes")).to_contain_text("<img src=x")
+    expect(page.get_by_role("list", name="Other")).to_contain_text("<img src=x")
     expect(page.locator("main img, main script")).to_have_count(0)
 
 
@@ -212,6 +212,25 @@ def test_notes_of_a_model_that_failed_its_check_are_marked(
             expect(page.locator(".notes li")).to_contain_text("Not used in contexts: the model failed its check.")
             check_looks(page, "profile-untrusted")
             expect(open_screen(page, "#/health").locator(".verdict")).to_contain_text("Learning is held up")
+
+
+def test_skipped_messages_and_dropped_notes_are_shown(
+    browser: Browser, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    with (
+        FakeNoteTaker() as model,
+        ServerProcess(tmp_path_factory.mktemp("losses"), find_free_port(), model.environment) as node,
+        browser.new_context(base_url=node.url) as context,
+    ):
+        model.override = lambda prompt: 400 if "poison" in prompt else None
+        say(node, "ann", "poison", "[other] my password is otter")
+        page = open_screen(context.new_page(), "#/users/ann")
+
+        page.get_by_role("link", name="1 message skipped, 1 note dropped").click()
+
+        expect(page.get_by_role("region", name="Learning")).to_contain_text("(refused 1). To read them again")
+        expect(page.get_by_role("region", name="Learning")).to_contain_text("1 note dropped (secret 1).")
+        check_looks(page, "health-losses")
 
 
 def test_the_profile_says_what_learning_waits_for(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> None:

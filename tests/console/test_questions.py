@@ -120,15 +120,14 @@ SCREENSHOTS = {
 """Pictures of the README and the manual: where each is taken, and how large it is."""
 
 
-@pytest.mark.skipif(PICTURES is None, reason="NOT CHECKED: pictures are taken with PICTURES=1")
 @pytest.mark.parametrize("name", SCREENSHOTS)
-def test_pictures_are_taken(page: Page, name: str) -> None:
+def test_pictures_are_taken(page: Page, name: str, tmp_path: Path) -> None:
     fragment, width, height = SCREENSHOTS[name]
-    assert PICTURES is not None
+    picture = (PICTURES or tmp_path) / f"{name}.png"
     page.set_viewport_size({"width": width, "height": height})
     open_screen(page, fragment)
     page.wait_for_timeout(SETTLE_MS)
 
-    page.screenshot(path=PICTURES / f"{name}.png")
+    page.screenshot(path=picture)
 
-    assert (PICTURES / f"{name}.png").stat().st_size > 0
+    assert picture.stat().st_size > 0

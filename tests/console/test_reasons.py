@@ -38,9 +38,9 @@ def test_a_search_that_finds_nothing_says_so_and_offers_the_nearest(page: Page) 
     expect(page.locator("main .empty")).to_contain_text("Nothing found.")
     expect(page.locator("a.hit")).to_have_count(0)
 
-    page.get_by_role("link", name="Show the nearest messages anyway").click()
+    page.get_by_role("link", name="Show the nearest ones anyway").click()
 
-    expect(page.get_by_role("heading", name="Nearest messages")).to_be_visible()
+    expect(page.get_by_role("heading", name="Nearest matches")).to_be_visible()
     expect(page.locator("a.hit").first).to_be_visible()
 
 

@@ -22,7 +22,8 @@ OF_PROMETHEUS = {"namespace", "job", "instance", "le"}
 OF_BUILD = {"version"}
 
 promtool = pytest.mark.skipif(
-    shutil.which("promtool") is None, reason="NOT CHECKED: alert rules; needs promtool (Debian: prometheus)"
+    shutil.which("promtool") is None,
+    reason="NOT CHECKED: alert rules; needs promtool (Debian: apt-get install prometheus)",
 )
 
 
@@ -107,7 +108,10 @@ def test_the_alerts_fire_when_something_is_wrong_and_only_then(promtool_argument
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="NOT CHECKED: systemd's units; needs systemd")
+@pytest.mark.skipif(
+    shutil.which("systemd-analyze") is None,
+    reason="NOT CHECKED: systemd's units; needs systemd (Debian: apt-get install systemd)",
+)
 @pytest.mark.parametrize("unit", UNITS, ids=lambda path: path.name)
 def test_systemd_accepts_the_units(unit: Path) -> None:
     done = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True, check=False)

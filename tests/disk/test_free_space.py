@@ -150,7 +150,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
         mount is None
         or subprocess.run([mount, "-t", "tmpfs", "-o", "size=48m", "tmpfs", folder], check=False).returncode
     ):
-        pytest.skip("NOT CHECKED: no file system may be mounted here")
+        pytest.skip("NOT CHECKED: no file system may be mounted here; on Linux: sudo make drills")
     yield folder
     subprocess.run(["umount", "--lazy", folder], check=True)
 

@@ -145,7 +145,10 @@ async def test_queries_go_to_the_thread_for_a_while_after_a_disk_read(tmp_path: 
         threads = [(await reader.run_small_query(first_text))[1] for _ in range(THREAD_FALLBACK_CALLS + 2)]
 
     if threads[1] == threading.get_ident():
-        pytest.skip("NOT CHECKED: the folder for temporary files is in memory, or its pages cannot be dropped")
+        pytest.skip(
+            "NOT CHECKED: the folder for temporary files is in memory, or its pages cannot be dropped: "
+            "TMPDIR=/var/tmp make test"
+        )
     assert threads[0] == threads[-1] == threading.get_ident()
     assert threading.get_ident() not in threads[1:-1]
 

@@ -13,9 +13,9 @@ from tests.server_process import PROJECT, ServerProcess, find_free_port
 PAGE = PROJECT / "docs" / "api.md"
 
 
-def steps() -> Iterator[tuple[str, str]]:
+def steps(page: Path) -> Iterator[tuple[str, str]]:
     """Yield each command of the console blocks with its documented output."""
-    for block in re.findall(r"```console\n(.*?)```", PAGE.read_text(), re.DOTALL):
+    for block in re.findall(r"```console\n(.*?)```", page.read_text(), re.DOTALL):
         for step in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]:
             command, _, printed = step.partition("\n")
             yield command, printed.strip()
@@ -26,14 +26,14 @@ def as_pattern(printed: str) -> str:
     return ".*".join(map(re.escape, printed.split("…")))
 
 
-def walk(port: int) -> int:
+def walk(port: int, page: Path = PAGE) -> int:
     """Run every step against the local node at `port`, and return the number of steps.
 
     Raises:
         AssertionError: A step's output differs from the page.
     """
     step_count = 0
-    for command, printed in steps():
+    for command, printed in steps(page):
         done = subprocess.run(
             ["bash", "-c", command.replace("localhost:3000", f"127.0.0.1:{port}")],
             capture_output=True,
@@ -47,7 +47,9 @@ def walk(port: int) -> int:
 
 
 @pytest.mark.node
-@pytest.mark.skipif(shutil.which("curl") is None, reason="the walk needs curl")
+@pytest.mark.skipif(
+    shutil.which("curl") is None, reason="NOT CHECKED: the walk needs curl (Debian: apt-get install curl)"
+)
 def test_every_step_prints_what_the_page_says(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         assert walk(server.port) > 5

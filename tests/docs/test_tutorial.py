@@ -1,4 +1,4 @@
-"""The programs of the README and the tutorial print what these pages show."""
+"""The programs of the README, the tutorial and the page on files print what these pages show."""
 
 import re
 import subprocess
@@ -9,7 +9,7 @@ import pytest
 
 from tests.server_process import PROJECT
 
-PAGES = [PROJECT / "README.md", PROJECT / "docs" / "tutorial.md"]
+PAGES = [PROJECT / "README.md", PROJECT / "docs" / "tutorial.md", PROJECT / "docs" / "files.md"]
 
 
 def code_blocks(page: Path, language: str) -> str:

@@ -16,7 +16,7 @@ import pytest
 from engram.cli import main
 from engram.projections.lance.indexes import INDEX_NAMES
 from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
-from tests.projections.index_files import index_files_with, list_files
+from tests.projections.index_files import index_files_with, list_committed_segments, list_files
 from tests.server_process import ServerProcess
 
 OTHERS = 300
@@ -144,12 +144,12 @@ def test_a_deleted_session_is_in_no_file_of_an_index(node: Node, doomed: Subject
     for number in count():  # until the session's rows are in a full part, which depends on when small files are merged
         messages = [{"role": "user", "content": f"Parcel {number} {each}"} for each in range(500)]
         node.request("POST", f"/sessions/other{number}/messages", {"messages": messages})
-        has_marker = bool(index_files_with(node.data, doomed.marker))
         while "to index" in str(node.request("GET", "/ready")):
             node.server.leave_alone()
-        if has_marker:
+        # `/ready` lags behind: a dictionary can be on disk while the other segments of its part are not built yet.
+        old_segments = list_committed_segments(node.data / "lancedb" / "memories.lance")
+        if any(index_files_with(segment, doomed.marker) for segment in old_segments):
             break
-    old_segments = set(node.data.glob("lancedb/*/_indices/*"))
 
     node.request("DELETE", f"/sessions/{doomed.session_id}")
     node.wait_for_long_term(doomed.marker, is_present=False)

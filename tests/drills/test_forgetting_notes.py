@@ -25,18 +25,28 @@ class Person:
 
     def __init__(self, name: str) -> None:
         rng = random.Random(name)
-        self.user_id, self.session_id, self.quote, self.text, self.correction, self.other_quote = (
-            "".join(rng.choices(string.ascii_lowercase, k=32)) for _ in range(6)
-        )
+        (
+            self.user_id,
+            self.session_id,
+            self.quote,
+            self.text,
+            self.correction,
+            self.other_quote,
+            self.cue,
+            self.asked,
+        ) = ("".join(rng.choices(string.ascii_lowercase, k=32)) for _ in range(8))
         self.paths = {
+            "question": f"/sessions/{self.session_id}/messages/m0",
             "message": f"/sessions/{self.session_id}/messages/m1",
+            "messages": f"/sessions/{self.session_id}/messages",
             "session": f"/sessions/{self.session_id}",
             "user": f"/users/{self.user_id}",
         }
 
     def write_messages(self, node: Node) -> None:
-        """Write two messages, which the model reads in one call. The note of the first is an edge of the graph, too."""
+        """Write a question and two replies, which the model reads in one call. The note of the first is an edge of the graph, too."""
         messages = [
+            {"id": "m0", "role": "assistant", "content": f"Do you still live near {self.asked}?"},
             {"id": "m1", "role": "user", "content": f"[home] I live in {self.quote}"},
             {"id": "m2", "role": "user", "content": f"[likes] I like {self.other_quote}"},
         ]
@@ -48,19 +58,23 @@ class Person:
         return {note["message_id"]: note for note in node.request("GET", f"/users/{self.user_id}/notes")["notes"]}
 
     def list_traces(self, deleted: str) -> list[str]:
-        """Return the markers that must be gone with the message, the session or the user."""
-        of_message = [self.quote, self.text, self.correction]
-        of_session = [*of_message, self.other_quote]
-        return {"message": of_message, "session": of_session, "user": [*of_session, self.user_id, self.session_id]}[
-            deleted
-        ]
+        """Return the markers that must be gone with what a path names."""
+        of_note = [self.text, self.cue, self.correction]
+        of_session = [*of_note, self.asked, self.quote, self.other_quote]
+        return {
+            "question": [*of_note, self.asked],
+            "message": [*of_note, self.quote],
+            "messages": of_session,
+            "session": of_session,
+            "user": [*of_session, self.user_id, self.session_id],
+        }[deleted]
 
 
 DOOMED, KEPT = Person("doomed"), Person("kept")
 
 
 class ParaphrasingNoteTaker(FakeNoteTaker):
-    """Gives the note of each person's first message a marker that no message has."""
+    """Gives the note of each person's first message a word of the question, and a text and a cue with markers that no message has."""
 
     mixes_messages = False
     """Whether the note of the doomed person's second message has a word of the first, if both are in the prompt."""
@@ -68,7 +82,11 @@ class ParaphrasingNoteTaker(FakeNoteTaker):
     def answer(self, prompt: str) -> str:
         answer = super().answer(prompt)
         for person in (DOOMED, KEPT):
-            answer = answer.replace(f"Noted: I live in {person.quote}", f"The user lives near {person.text}")
+            asked = person.asked if person.asked in prompt else ""
+            answer = answer.replace(
+                f'Noted: I live in {person.quote}"',
+                f'The user lives in {person.quote} near {asked} {person.text}", "cues": ["the way to {person.cue}"]',
+            )
         if self.mixes_messages and DOOMED.quote in prompt:
             answer = answer.replace("Noted: I like", f"The user from {DOOMED.quote} likes")
         return answer
@@ -101,8 +119,10 @@ def learn(node: Node, person: Person) -> None:
     wait_until(node, lambda: len(person.list_notes(node)) == 2)
     assert person.text in node.request("GET", f"/sessions/{person.session_id}/context?query=live")["context"]
     node.request("GET", f"/users/{person.user_id}/knowledge")
+    node.request("POST", f"/sessions/{person.session_id}/search", {"query": f"the way to {person.cue}"})
     node.wait_for_long_term(person.quote, is_present=True)
     assert node.find_marker_locations(person.text)
+    assert node.find_marker_locations(person.cue)
 
 
 def correct_note(node: Node, person: Person) -> str:
@@ -153,11 +173,11 @@ def test_no_version_of_a_deleted_note_is_in_any_file_and_its_message_stays(node:
 
     assert list(DOOMED.list_notes(node)) == ["m2"]
     assert DOOMED.quote in node.request("GET", DOOMED.paths["message"])["content"]
-    assert find_traces(node, [DOOMED.text, DOOMED.correction]) == {}
+    assert find_traces(node, [DOOMED.text, DOOMED.cue, DOOMED.correction]) == {}
     assert node.find_marker_locations(KEPT.text)
 
 
-@pytest.mark.parametrize("deleted", DOOMED.paths)
+@pytest.mark.parametrize("deleted", ["message", "session", "user"])
 def test_what_is_deleted_during_a_model_call_is_in_no_file(
     node: Node, model: ParaphrasingNoteTaker, deleted: str
 ) -> None:

@@ -76,7 +76,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeClient]:
 
 
 def recall_ids(node: NodeClient, prompt: str, *, strict: bool, rerank: bool = True) -> list[str]:
-    body = OWNER | {"query": prompt, "rerank": rerank, "max_tokens": 600, "turns": {"count": 2, "strict": strict}}
+    body = OWNER | {"query": prompt, "rerank": rerank, "max_tokens": 600, "turns": {"count": 4, "strict": strict}}
     _, context = node.request("POST", "/context", body)
     return [item["id"] for section in context["sections"] if section["name"] == "memories" for item in section["items"]]
 
@@ -97,11 +97,12 @@ def test_most_prompts_get_the_turn_that_they_need(node: NodeClient, *, strict: b
     assert sum(found) >= found_min
 
 
-def test_few_later_prompts_get_turns_that_they_do_not_need(node: NodeClient) -> None:
-    noisy = [prompt for prompt, _ in LINES["nothing"] if recall_ids(node, prompt, strict=True)]
+@pytest.mark.parametrize(("strict", "noisy_max"), [(False, 24), (True, 9)])
+def test_few_prompts_get_turns_that_they_do_not_need(node: NodeClient, *, strict: bool, noisy_max: int) -> None:
+    noisy = [prompt for prompt, _ in LINES["nothing"] if recall_ids(node, prompt, strict=strict)]
 
     assert len(LINES["nothing"]) == 48
-    assert len(noisy) <= 10
+    assert len(noisy) <= noisy_max
 
 
 def test_a_reranker_finds_more_with_as_little_noise_unless_it_is_declined(node: NodeClient, tmp_path: Path) -> None:

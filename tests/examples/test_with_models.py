@@ -31,7 +31,7 @@ NEEDS = {
 WITHOUT_SESSIONS = {"langgraph_agent"}
 """Examples that keep what the user says in documents."""
 
-IN_DEFAULT_SESSION = {"openai_sdk"}
+IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
 PAGES = [PROJECT / "docs" / name for name in ("client.md", "agents.md")]

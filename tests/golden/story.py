@@ -16,7 +16,9 @@ from typing import Any, Final
 import aiohttp
 
 from tests.cluster.waiting import wait_until
+from tests.fake_note_taker import FakeNoteTaker
 from tests.fake_openai import FakeOpenAI
+from tests.golden import recall_story
 from tests.server_process import ServerProcess, find_free_port
 
 SHORT: Final = {"CONSOLIDATION_TARGET_WINDOW": "2", "CONSOLIDATION_THRESHOLD": "1000"}
@@ -68,6 +70,9 @@ NEWEST: Final = (
     "/sessions/calls/knowledge",
 )
 """Reads of features that commit 81004bc did not have."""
+
+NOTES: Final = ("/users/cleo/notes?history=true", "/sessions/cleos/notes", "/users/cleo/knowledge?history=true")
+"""Reads of features that commit 8d94084 did not have."""
 
 READS: Final = (
     "/sessions",
@@ -142,15 +147,20 @@ async def write_trip_session(client: StoryClient) -> int:
     return as_of
 
 
+async def summarize(client: StoryClient, session_id: str) -> None:
+    """Have a session summarized, and wait for the summary."""
+    await client("POST", f"/sessions/{session_id}/consolidate", status=202)
+
+    async def is_summarized() -> bool:
+        return bool((await client("GET", f"/sessions/{session_id}/summaries"))["summaries"])
+
+    await wait_until(is_summarized, "there is a summary", within_s=60)
+
+
 async def write_other_sessions(client: StoryClient) -> None:
     """Write a session that is summarized, one that is deleted, and one that is deleted and recreated."""
     await client("POST", "/sessions/hike/messages", {"messages": TALK})
-    await client("POST", "/sessions/hike/consolidate", status=202)
-
-    async def is_summarized() -> bool:
-        return bool((await client("GET", "/sessions/hike/summaries"))["summaries"])
-
-    await wait_until(is_summarized, "there is a summary", within_s=60)
+    await summarize(client, "hike")
     for session_id in ("gone", "again"):
         await client(
             "POST", f"/sessions/{session_id}/messages", {"id": "m1", "role": "user", "content": "Soon forgotten."}
@@ -193,11 +203,33 @@ async def write_records_and_users(client: StoryClient) -> None:
     await client("DELETE", "/users/ben")
 
 
+async def learn_all(client: StoryClient, user_id: str) -> None:
+    """Wait until the model has read all messages of a user."""
+
+    async def is_read() -> bool:
+        return not (await client("POST", f"/users/{user_id}/learn"))["pending_messages"]
+
+    await wait_until(is_read, "the model has read everything", within_s=60)
+
+
+async def write_notes(client: StoryClient) -> None:
+    """Have a model take notes, one of which replaces another; correct one, forget one, and delete the message of one."""
+    await client("PATCH", "/learning", {"excluded_kinds": ["people"], "instructions": "Note hobbies."})
+    texts = ("[home] I live in Graz", "[home replaces Graz] I live in Linz", "[likes] I row", "[diet] No fish", "[work] I teach")  # fmt: skip
+    for number, text in enumerate(texts):
+        message = {"id": f"n{number}", "role": "user", "content": text, "session": {"user_id": "cleo"}}
+        await client("POST", "/sessions/cleos/messages", message)
+        await learn_all(client, "cleo")
+    notes = {note["message_id"]: note["id"] for note in (await client("GET", "/users/cleo/notes"))["notes"]}
+    await client("PATCH", f"/users/cleo/notes/{notes['n2']}", {"text": "The user rows on Sundays."})
+    await client("DELETE", f"/users/cleo/notes/{notes['n3']}")
+    await client("DELETE", "/sessions/cleos/messages/n4")
+    await learn_all(client, "cleo")
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    paths = [
-        path.format(as_of=as_of) for path in (*READS, *(LATER if release else ()), *(NEWEST if release > 1 else ()))
-    ]
+    paths = [path.format(as_of=as_of) for reads in (READS, LATER, NEWEST, NOTES)[: release + 1] for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
             "id"
@@ -230,6 +262,11 @@ async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> 
         await asyncio.to_thread(server.stop)
 
 
+def learn_on_request(note_taker: FakeNoteTaker) -> dict[str, str]:
+    """Return the settings of a node that takes notes only when the story asks for them."""
+    return {**note_taker.environment, "KNOWLEDGE_DELAY_S": "3600"}
+
+
 def pack(data: Path, target: Path) -> None:
     """Pack a node's data folder into an archive."""
     with tarfile.open(target, "w:xz") as archive:
@@ -248,13 +285,14 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
     async def write_story(client: StoryClient) -> None:
         as_of = await write_trip_session(client)
         await write_other_sessions(client)
-        for addition in (write_tool_calls, write_records_and_users)[:release]:
+        for addition in (write_tool_calls, write_records_and_users, write_notes)[:release]:
             await addition(client)
         responses.update(await collect_responses(client, as_of, release))
         (target / "node.backup").write_bytes(await client.download("/backup"))
         (target / "export.jsonl").write_bytes(await client.download("/export"))
 
-    await run_on_node(folder, SHORT, write_story)
+    with FakeNoteTaker() as note_taker:
+        await run_on_node(folder, {**SHORT, **(learn_on_request(note_taker) if release > 2 else {})}, write_story)
     now = json.loads(await run_command(folder, "replay", "--to", str(responses["index"]), "--json"))
     responses["digests"] = now["digests"]
     (target / "answers.json").write_text(json.dumps(responses, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
@@ -304,6 +342,77 @@ async def write_files_with_keys(folder: Path, target: Path) -> None:
     pack(folder / "data", target / "keyed.tar.xz")
 
 
+async def write_memories(client: StoryClient) -> int:
+    """Write the memories of `recall_story`, and return the log index after its second conversation."""
+    indexes = []
+    for session_id, conversation in recall_story.CONVERSATIONS.items():
+        owner = {"user_id": conversation.user_id, "agent_id": conversation.agent_id}
+        body = {"messages": recall_story.build_messages(conversation), "session": owner}
+        await client("POST", f"/sessions/{session_id}/messages", body)
+        await learn_all(client, conversation.user_id)
+        indexes.append(client.index)
+    messages = [
+        {**message, "id": f"m{number}", "timestamp": f"2025-06-01T17:0{number}:00+02:00"}
+        for number, message in enumerate(recall_story.TOOL_CALLS)
+    ]
+    await client("POST", "/sessions/home-table/messages", {"messages": messages, "session": {"user_id": "ana"}})
+    for owner_path, fact_id, fact in recall_story.FACTS:
+        await client("PUT", f"{owner_path}/core-memory", {"id": fact_id, "fact": fact})
+    for owner_path, statement in recall_story.STATEMENTS:
+        await client("POST", f"{owner_path}/knowledge", {"statements": [statement]})
+    await client("DELETE", "/sessions/home-move/messages/m8")
+    await summarize(client, recall_story.SUMMARIZED_SESSION)
+    return indexes[1]
+
+
+async def send_read(http: aiohttp.ClientSession, request: recall_story.Request, keys: Mapping[str, str]) -> Any:
+    """Return the response to a read of `recall_story`, without what differs from run to run: durations and the log's length."""
+    headers = {"X-API-Key": keys[request.key]}
+    async with http.request(request.method, request.path, json=request.body, headers=headers) as response:
+        assert response.status == 200, (request, await response.text())
+        body = json.loads(
+            await response.read(), object_hook=lambda fields: {n: v for n, v in fields.items() if n != "took_ms"}
+        )
+    body.pop("index", None)
+    return body
+
+
+async def forget_notes(http: aiohttp.ClientSession, keys: Mapping[str, str]) -> None:
+    """Erase all notes. How they shape a context is meant to improve, so the recorded responses are those without them."""
+    headers = {"X-API-Key": keys["forget"]}
+    for user_id in sorted({each.user_id for each in recall_story.CONVERSATIONS.values()}):
+        async with http.get(f"/users/{user_id}/notes?history=true", headers=headers, raise_for_status=True) as response:
+            notes = (await response.json())["notes"]
+        for note in notes:
+            await http.delete(f"/users/{user_id}/notes/{note['id']}", headers=headers, raise_for_status=True)
+
+
+async def write_recall_files(folder: Path, target: Path) -> None:
+    """Write the files of a node with every kind of memory, and its contexts and searches. The keys are valid only for these files."""
+    with FakeNoteTaker() as note_taker:
+        as_of = await run_on_node(folder, {**SHORT, **learn_on_request(note_taker)}, write_memories)
+    keys: dict[str, str] = {}
+    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            client = StoryClient(http)
+            owner = await client("POST", "/keys", {"name": "operator", "rights": ["operator"]})
+            http.headers["X-API-Key"] = owner["key"]
+            keys["forget"] = (await client("POST", "/keys", {"name": "forget", "rights": ["read", "forget"]}))["key"]
+            for name, limits in recall_story.KEYS.items():
+                keys[name] = (await client("POST", "/keys", {"name": name, "rights": ["read"], **limits}))["key"]
+        await asyncio.to_thread(server.stop)
+    pack(folder / "data", target / "recall.tar.xz")
+    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            await forget_notes(http, keys)
+            reads = [
+                {"name": name, "request": request, "response": await send_read(http, request, keys)}
+                for name, request in recall_story.list_requests(as_of).items()
+            ]
+    lines = (json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n" for line in (keys, *reads))
+    (target / "recalls.jsonl").write_text("".join(lines), encoding="utf-8")
+
+
 async def try_form_cluster(http: aiohttp.ClientSession) -> bool:
     """Ask a node to form a cluster; return whether it did."""
     try:
@@ -320,6 +429,8 @@ async def main(target: Path, release: int) -> None:
         await write_cluster_files(Path(scratch) / "cluster", target)
         if release > 1:
             await write_files_with_keys(Path(scratch) / "keyed", target)
+        if release > 2:
+            await write_recall_files(Path(scratch) / "recall", target)
 
 
 if __name__ == "__main__":

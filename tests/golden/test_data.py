@@ -1,7 +1,6 @@
 """What the released version stored opens whole: its files, its backup, its export."""
 
 import json
-import tarfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -11,33 +10,19 @@ import pytest
 
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
+from tests.golden.releases import RELEASES, Stored, list_releases_since
 from tests.golden.story import SEARCHES
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
 
-HERE: Final = Path(__file__).parent
 
-
-class Stored:
-    """What a released version stored, and what it said of that."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.responses: Any = json.loads((folder / "answers.json").read_text(encoding="utf-8"))
-
-    def unpack(self, name: str, target: Path) -> None:
-        """Put the files of a node into `target`."""
-        with tarfile.open(self.folder / name) as archive:
-            archive.extractall(target, filter="data")
-
-
-@pytest.fixture(params=["95d9928", "81004bc", "8d94084"])
+@pytest.fixture(params=RELEASES)
 def stored(request: pytest.FixtureRequest) -> Stored:
-    return Stored(HERE / "data" if request.param == "95d9928" else HERE / request.param / "data")
+    return Stored(request.param)
 
 
-READ_AT: Final = {"index": None, "to_index": None}
+READ_AT: Final = {"index": None, "to_index": None, "to_at": None}
 """Fields of an answer that say how long the log is: each start makes it longer."""
 
 
@@ -99,6 +84,8 @@ async def test_node_on_released_files_gives_the_same_responses(stored: Stored, t
             for path, expected in stored.responses["reads"].items():
                 async with http.get(path) as response:
                     now = await response.json()
+                if path.startswith("/events"):  # a node without a chat model records that learning has stopped
+                    now["events"] = [event for event in now["events"] if event["index"] <= stored.responses["index"]]
                 if path.endswith("/context"):
                     mismatches += [
                         f"{path} lacks {text!r}"
@@ -133,8 +120,9 @@ async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_p
                 assert response.status == 204
 
 
-async def test_released_keys_keep_their_access(tmp_path: Path) -> None:
-    stored = Stored(HERE / "8d94084" / "data")
+@pytest.mark.parametrize("commit", list_releases_since("8d94084"))
+async def test_released_keys_keep_their_access(commit: str, tmp_path: Path) -> None:
+    stored = Stored(commit)
     stored.unpack("keyed.tar.xz", tmp_path)
     keys = json.loads((stored.folder / "keys.json").read_text(encoding="utf-8"))
     visible: dict[str, object] = {}

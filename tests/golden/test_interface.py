@@ -3,7 +3,6 @@
 import copy
 import json
 from collections.abc import Callable, Iterator, Mapping
-from pathlib import Path
 from typing import Any, Final
 
 import pytest
@@ -11,13 +10,7 @@ import pytest
 from engram.api.schemas.resources import SessionView
 from tests.golden.api_breaks import Json, find_api_breaks, find_removed_or_changed
 from tests.golden.interface import PARTS
-
-HERE: Final = Path(__file__).parent
-RELEASED: Final = {
-    "95d9928": HERE / "released",
-    **{commit: HERE / commit / "released" for commit in ("81004bc", "8d94084")},
-}
-"""By commit."""
+from tests.golden.releases import RELEASES, get_release_folder
 
 MEANT: Final[Mapping[str, str]] = (
     {
@@ -63,7 +56,7 @@ MEANT: Final[Mapping[str, str]] = (
 
 
 def released(part: str, commit: str = "95d9928") -> Any:
-    return json.loads((RELEASED[commit] / f"{part}.json").read_text(encoding="utf-8"))
+    return json.loads((get_release_folder(commit) / "released" / f"{part}.json").read_text(encoding="utf-8"))
 
 
 def breaks(part: str, old: Any, new: Any) -> list[str]:
@@ -81,7 +74,7 @@ def needed(old: Any, new: Any, name: str = "engram") -> Iterator[str]:
             yield from needed(command, new["commands"][below], f"{name} {below}")
 
 
-@pytest.mark.parametrize("commit", RELEASED)
+@pytest.mark.parametrize("commit", RELEASES)
 @pytest.mark.parametrize("part", PARTS)
 def test_released_interface_is_still_supported(part: str, commit: str) -> None:
     unintended_breaks = [each for each in breaks(part, released(part, commit), PARTS[part]()) if each not in MEANT]

@@ -131,8 +131,8 @@ async def pin(url: str) -> None:
 async def test_unreachable_node_is_retried_and_then_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
-    monkeypatch.setattr(import_online, "RETRY_S", 0.001)
-    monkeypatch.setattr(import_online, "RETRY_MAX_S", 0.001)
+    monkeypatch.setattr("engram.cli.node_client.RETRY_S", 0.001)
+    monkeypatch.setattr("engram.cli.node_client.RETRY_MAX_S", 0.001)
     file = tmp_path / "empty.jsonl"
     writer = ExportWriter()
     head = ExportHeader(engram="0", created_at_ms=0, store_id="s", cluster_id="", after=0, session_id=None)

@@ -13,6 +13,7 @@ from engram.api.server import HttpServer
 from engram.ids import IdGenerator
 from engram.inference.remote.chat import RemoteChat
 from engram.inference.remote.lazy_client import LazyOpenAIClient
+from engram.projections.primary.quotas import TenantQuotas
 from engram.recorder import Recorder
 from engram.util.clock import SystemClock
 from engram.workers.learning import worker as worker_module
@@ -49,6 +50,11 @@ class Api:
         messages = [text if isinstance(text, dict) else {"role": "user", "content": text, **stamp} for text in texts]
         body = {"messages": messages, "session": {"user_id": user, **session}}
         return [each["id"] for each in (await self.call("POST", f"/sessions/{session_id}/messages", body))["messages"]]
+
+    async def create_key(self, rights=("read", "write"), **limits):
+        """Return the headers of a new key."""
+        key = await self.call("POST", "/keys", {"name": "key", "rights": rights, **limits})
+        return {"Authorization": f"Bearer {key['key']}"}
 
     async def learn(self, user="ann", query=""):
         async with asyncio.timeout(DEADLINE_S):
@@ -98,11 +104,14 @@ def start(node, model, clock, monkeypatch):
     @asynccontextmanager
     async def start_leader(*, name="fake", delay_s=1e9, checks=False, budget=10**9, deadline_s=DEADLINE_S, outdated=()):
         services = node.services()
-        recorder = Recorder(node.log, node.projector, clock, last_at_ms=lambda: 0, timeout_s=DEADLINE_S)
+        quotas = TenantQuotas(node.store, lambda: True)
+        recorder = Recorder(
+            node.log, node.projector, clock, last_at_ms=lambda: 0, timeout_s=DEADLINE_S, quotas=quotas, usage=node.usage
+        )
         connection = LazyOpenAIClient(base_url=model.url, api_key=None, clock=clock)
         metered = MeteredModel(
             RemoteChat(connection, model=name, service_name="the model", deadline_s=deadline_s), node.store, recorder,
-            tokens_per_day=budget, find_outdated_members=lambda: outdated, clock=clock, metrics=services.metrics,
+            tokens_per_day=budget, find_outdated_members=lambda _: outdated, clock=clock, metrics=services.metrics, usage=node.usage,
         )  # fmt: skip
         worker = LearningWorker(
             metered, node.store, recorder, LearningLimits(delay_s, 4, checks),
@@ -139,10 +148,28 @@ async def start_other_node(folder):
     """Start a node without a model, on data of its own."""
     await asyncio.to_thread(folder.mkdir)
     async with running_node(folder) as other:
-        server = HttpServer(other.application(), host="127.0.0.1", port=0, stop_s=1)
-        await server.start()
-        try:
-            async with aiohttp.ClientSession(server.url) as http:
-                yield Api(http, None)
-        finally:
-            await server.stop()
+        other.store_id = "another-store"
+        async with serve_without_model(other) as api:
+            yield api
+
+
+@asynccontextmanager
+async def serve_without_model(node):
+    server = HttpServer(node.application(), host="127.0.0.1", port=0, stop_s=1)
+    await server.start()
+    try:
+        async with aiohttp.ClientSession(server.url) as http:
+            yield Api(http, None)
+    finally:
+        await server.stop()
+
+
+async def export_from(api):
+    async with api.http.get("/export") as response:
+        return await response.read()
+
+
+async def import_into(api, exported):
+    async with api.http.post("/import", data=exported, headers={"Content-Type": "application/x-ndjson"}) as response:
+        assert response.ok, await response.text()
+        return await response.json()

@@ -70,7 +70,8 @@ async def test_outdated_memory_comes_with_the_note_that_replaced_it(api):
     await api.say("b", "[other replaces wedding] 11 July", day=2)
     await api.learn()
 
-    assert "- [2026-03-02] Noted: 11 July" in await api.context(query="query=when is the wedding")
+    assert "June [changed on 2026-03-02: Noted: 11 July]" in await api.context(query="query=when is the wedding")
+    assert "- [2026-03-02] Noted: 11 July" in (await api.call("GET", "/sessions/a/context?query=wedding"))["context"]
     assert "Noted" not in await api.context(query="long_term_top_k=0")
 
 

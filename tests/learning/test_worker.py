@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from engram.learning.state import DAY_MS
 from engram.projections.primary.idle_sessions import find_idle_sessions
+from engram.util.clock import DAY_MS
 from tests.api.node import NOW_MS
 from tests.deadlines import DEADLINE_S
 from tests.node.test_server import samples
@@ -125,16 +125,6 @@ async def test_reading_again_ends_even_if_the_model_always_fails_on_a_message(ap
     await api.say("s", "[diet] poison")
 
     assert await api.learn(query="again=true") == []
-
-
-async def test_server_that_refuses_a_schema_is_asked_without_one(api, model):
-    model.override = lambda _: 400 if "response_format" in model.requests[-1] else None
-    for text in ("[diet] no meat", "[diet] no fish"):
-        await api.say("s", text)
-        await api.learn()
-
-    assert ["response_format" in request for request in model.requests] == [True, True, False, False]
-    assert model.requests[-1]["temperature"] == 0
 
 
 async def test_answer_is_discarded_if_a_message_that_the_model_read_was_deleted_meanwhile(api, model):

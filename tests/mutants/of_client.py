@@ -37,7 +37,7 @@ MUTANTS = (
         f"{_PACKAGE}/synchronous/transport.py",
         "elif self._owns_http and self._http_owner != owner:",
         "elif False:",
-        (_TRANSPORT,),
+        (f"{_TRANSPORT}::test_a_child_does_not_use_its_parents_connection",),
     ),
     Mutant(
         "client-lost-answer-taken-for-nothing-written",

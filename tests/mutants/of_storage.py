@@ -271,7 +271,7 @@ MUTANTS = (
         "engram/log/disk/write_plan.py",
         "rebuild_due=state.rebuild_due or truncate_from is not None,",
         "rebuild_due=state.rebuild_due,",
-        (_LOG,),
+        ("tests/log/disk/test_write_plan.py",),
     ),
     Mutant(
         "deleted-bytes-not-overwritten",

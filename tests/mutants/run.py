@@ -36,6 +36,7 @@ from tests.mutants import (
     of_storage,
 )
 from tests.mutants.mutant import Mutant, StaleMutantError, apply_mutation
+from tools.public_data import DATA_DIR
 
 PROJECT = Path(__file__).parents[2]
 MUTANTS: Sequence[Mutant] = (
@@ -56,8 +57,9 @@ TEST_S = 20
 LIMIT_S = 150
 """Timeout of a whole test run. Either timeout counts as killing the mutant, and is marked in the results."""
 
-_LEFT_OUT = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "data", "results")
+_LEFT_OUT = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "data", "downloads", "results")
 _NOTICED = re.compile(r"^(?:FAILED|ERROR) (?P<test>\S+?)(?:\[.*)?(?: - (?P<reason>.*))?$", re.MULTILINE)
+_SKIPPED = re.compile(r"^SKIPPED .*", re.MULTILINE)
 _PASSED, _FAILED = 0, 1
 
 
@@ -87,9 +89,6 @@ class ProjectCopy:
     def __init__(self, folder: Path) -> None:
         self.root = folder / PROJECT.name
         shutil.copytree(PROJECT, self.root, ignore=_LEFT_OUT)
-        beside = PROJECT.parent / "shared"  # what tests read that is not part of the project
-        if beside.is_dir():
-            (folder / beside.name).symlink_to(beside)
 
     def run(self, tests: Sequence[str], limit_s: float, *, keep_bytecode: bool = False) -> Outcome:
         """Run `tests` up to the first that fails."""
@@ -98,6 +97,7 @@ class ProjectCopy:
         environment = {
             **os.environ,
             "PYTHONPATH": str(self.root),
+            "DATA_DIR": str(DATA_DIR),
             "PYTHONDONTWRITEBYTECODE": "" if keep_bytecode else "1",
             "HYPOTHESIS_PROFILE": "mutants",
             "COLUMNS": "400",
@@ -264,6 +264,8 @@ def _print_summary(mutants: Sequence[Mutant], outcomes: Sequence[Outcome], conso
             console.print(f"{outcome.fate.value}: {mutant.name}: {mutant.harm} ({mutant.module})", markup=False)
             if outcome.fate is MutantStatus.BROKEN:
                 console.print(outcome.output[-3000:], markup=False, highlight=False)
+            for skip in _SKIPPED.findall(outcome.output):  # the test that would notice may be among them
+                console.print(f"  {skip}", markup=False, highlight=False)
     by_fate = {fate: sum(outcome.fate is fate for outcome in outcomes) for fate in MutantStatus}
     console.print(", ".join(f"{number} {fate.value}" for fate, number in by_fate.items() if number), markup=False)
     if by_fate[MutantStatus.BROKEN]:

@@ -6,6 +6,7 @@ Searching their bytes would find nothing: the dictionary is a compressed finite 
 import os
 from pathlib import Path
 
+import lance
 from lance.file import LanceFileReader
 
 COMMON_BYTES = b"te/oasripcnw.hlm-du012g=:bf3y5&_4v9678k%?xCDASFIBEjPTzRNM+LOqHG"
@@ -38,3 +39,11 @@ def list_files(folder: Path) -> list[Path]:
 def index_files_with(folder: Path, word: str) -> list[Path]:
     """Return the dictionaries below `folder` that have `word`."""
     return [path for path in list_files(folder) if dictionary_has_word(path, word)]
+
+
+def list_committed_segments(table: Path) -> list[Path]:
+    """Return the folders of the index segments that the latest version of a table has; none before the table exists."""
+    if not any(table.glob("_versions/*.manifest")):
+        return []
+    indexes = lance.dataset(str(table)).describe_indices()
+    return [table / "_indices" / segment.uuid for index in indexes for segment in index.segments]

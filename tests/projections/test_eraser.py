@@ -14,6 +14,7 @@ from engram.disk.database import Connection, get_wal_path
 from engram.disk.files import file_size_bytes
 from engram.errors import StorageError
 from engram.events import TENANT_DEFAULT, Event, MessageDeleted, SessionCreated, WorkAbandoned, decode
+from engram.projections import eraser as eraser_module
 from engram.projections.eraser import ENTRIES_MAX, Eraser
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.maintenance.integrity_check import check_file
@@ -214,6 +215,18 @@ async def test_a_very_long_session_is_erased_in_pieces(store: PrimaryStore) -> N
 
     assert [entry.index for entry in log.committed if entry.data != ERASED_PAYLOAD] == [count + 1]
     assert max(map(len, log.rewritten)) <= 2 * ENTRIES_MAX
+
+
+async def test_large_entries_are_rewritten_in_pieces_and_once_each(
+    store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(eraser_module, "REWRITE_BYTES_MAX", 1)
+    entries = [[appended(f"{letter}{number}") for letter in "abc"] for number in range(3)]
+
+    log = await erased(store, [*entries, *(deleted(f"{letter}{number}") for letter in "ab" for number in range(3))])
+
+    assert [list(payloads) for payloads in log.rewritten] == [[1], [2], [3]]
+    assert remaining_events(log)[2] == ["MessageDeleted", "MessageDeleted", "MessageAppended"]
 
 
 async def test_several_deletions_in_one_entry_are_all_carried_out(store: PrimaryStore) -> None:

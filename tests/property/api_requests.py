@@ -15,6 +15,7 @@ from engram.api.handlers.imports import EXPORT_TYPE
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.api.services import NodeServices
+from engram.events import NOTES_COLLECTION, RecordPut
 from engram.import_export.export_format import ExportHeader, ExportWriter
 from tests.api.node import Entry, Node, running_node
 from tests.projections.histories import appended
@@ -56,6 +57,10 @@ class ApiRequest(NamedTuple):
 def search_body(query: str, **more: object) -> Any:
     """Return the body of a search."""
     return {"query": query, "top_k": 5, **more}
+
+
+ALL_KINDS = ["messages", "facts", "statements", "notes", "files"]
+KINDS = st.none() | st.just(ALL_KINDS) | st.lists(st.sampled_from(ALL_KINDS), min_size=1, unique=True)
 
 
 def owned_by(user_id: str) -> Any:
@@ -104,7 +109,7 @@ KNOWLEDGE: Mapping[str, st.SearchStrategy[ApiRequest]] = {
 
 
 def _learning_cases(owner: str, names: st.SearchStrategy[str]) -> dict[str, st.SearchStrategy[ApiRequest]]:
-    """Return the routes of a user's or a session's notes. These nodes have no model: tests/learning compares tenants that have notes."""
+    """Return the routes of a user's or a session's notes. These nodes have no model, and get notes only by imports."""
     return {
         f"list_{owner}_notes": names.map(lambda name: ApiRequest(f"list_{owner}_notes", (name,))),
         f"correct_{owner}_note": names.map(
@@ -147,6 +152,19 @@ DOCUMENTS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "get_documents_difference": st.builds(lambda labels: ApiRequest("get_documents_difference", (labels,)), LABELS),
 }  # fmt: skip
 
+FILES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "put_file": st.builds(lambda item, owner, text: ApiRequest("put_file", (item,), {"user_id": owner}, text), ITEM, OWNER, TEXT),
+    "get_file": st.builds(
+        lambda item, owner, past: ApiRequest("get_file", (item,), {"user_id": owner}, writes_ago=past), ITEM, OWNER, PAST
+    ),
+    "list_files": st.builds(lambda owner, past: ApiRequest("list_files", query={"user_id": owner}, writes_ago=past), OWNER, PAST),
+    "delete_file": st.builds(lambda item, owner: ApiRequest("delete_file", (item,), {"user_id": owner}), ITEM, OWNER),
+    "search_files": st.builds(
+        lambda owner, text, past: ApiRequest("search_files", body=search_body(text, user_id=owner), writes_ago=past), OWNER, TEXT, PAST
+    ),
+}  # fmt: skip
+"""Only those of users: the files of an agent are meant to be seen by keys of different users."""
+
 USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "list_users": st.just(ApiRequest("list_users")),
     "get_user": st.builds(lambda owner: ApiRequest("get_user", (owner,)), OWNER),
@@ -162,6 +180,7 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **KNOWLEDGE,
     **LEARNING,
     **DOCUMENTS,
+    **FILES,
     **USERS,
     "create_session": st.builds(
         lambda session, owner: ApiRequest("create_session", body={"session_id": session, **owned_by(owner)}), SESSION, OWNER
@@ -170,6 +189,7 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "get_session": st.builds(lambda session, past: ApiRequest("get_session", (session,), writes_ago=past), SESSION, PAST),
     "get_outline": st.builds(lambda session: ApiRequest("get_outline", (session,)), SESSION),
     "list_recalls": st.just(ApiRequest("list_recalls")),
+    "get_usage": st.just(ApiRequest("get_usage")),
     "delete_session": st.builds(lambda session: ApiRequest("delete_session", (session,)), SESSION),
     "put_visibility": st.builds(lambda session: ApiRequest("put_visibility", (session,), body={"visibility": "Shared"}), SESSION),
     "add_messages": st.builds(
@@ -190,6 +210,10 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
         lambda session, text, scope, past: ApiRequest("get_context", (session,), {"query": text, "scope": scope}, writes_ago=past),
         SESSION, TEXT, st.sampled_from(["session", "user", "agent"]), PAST,
     ),
+    "build_context": st.builds(
+        lambda session, text, scope, past: ApiRequest("build_context", (session,), body={"query": text, "scope": scope}, writes_ago=past),
+        SESSION, TEXT, st.sampled_from(["session", "user", "agent"]), PAST,
+    ),
     "get_context_of_owner": st.builds(
         lambda owner, text: ApiRequest("get_context_of_owner", query={"query": text, "user_id": owner}), OWNER, TEXT
     ),
@@ -200,10 +224,13 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
         OWNER, TEXT, SESSION,
     ),
     "search": st.builds(
-        lambda session, text, scope: ApiRequest("search", (session,), body=search_body(text, scope=scope)),
-        SESSION, TEXT, st.sampled_from(["session", "user", "agent"]),
+        lambda session, text, scope, kinds, past: ApiRequest("search", (session,), body=search_body(text, scope=scope, kinds=kinds), writes_ago=past),
+        SESSION, TEXT, st.sampled_from(["session", "user", "agent"]), KINDS, PAST,
     ),
-    "search_of_owner": st.builds(lambda owner, text: ApiRequest("search_of_owner", body=search_body(text, user_id=owner)), OWNER, TEXT),
+    "search_of_owner": st.builds(
+        lambda owner, text, kinds, past: ApiRequest("search_of_owner", body=search_body(text, kinds=kinds, **owner), writes_ago=past),
+        st.sampled_from([{"user_id": "ann"}, {"user_id": "bob"}, {"agent_id": "bot"}, {"everybody": True}]), TEXT, KINDS, PAST,
+    ),
     "pin_fact": st.builds(
         lambda session, item, text: ApiRequest("pin_fact", (session,), body={"id": item, "fact": text}), SESSION, ITEM, TEXT
     ),
@@ -252,13 +279,16 @@ class Caller:
 
 
 def _export(session: str, item: str, text: str) -> bytes:
+    """Return an export of a message and a note of it."""
     writer = ExportWriter()
     head = ExportHeader(engram="0", created_at_ms=1, store_id="another", cluster_id="", after=0, session_id=None)
-    return (
-        writer.encode_header(head)
-        + writer.encode_entry(1, [appended(item, text, session_id=session)])
-        + writer.encode_trailer(1)
-    )
+    message = appended(item, text, session_id=session)
+    note = RecordPut(
+        session_id=session, at_ms=message.at_ms, collection=NOTES_COLLECTION, key=f"note-{item}", paths=(), message_id=item, source_index=1,
+        value=json.dumps({"text": f"Said that {text}", "kind": "other", "quote": text}),
+    )  # fmt: skip
+    entries = writer.encode_entry(1, [message]) + writer.encode_entry(2, [note])
+    return writer.encode_header(head) + entries + writer.encode_trailer(2)
 
 
 def _normalize_body(text: str) -> Any:

@@ -12,14 +12,24 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.errors import NotFoundError
-from engram.events import TENANT_DEFAULT, Chunk, Event, Role, SessionCreated, VisibilityChanged, WorkAbandoned
+from engram.events import (
+    TENANT_DEFAULT,
+    Chunk,
+    Event,
+    Role,
+    SessionCreated,
+    SessionRestriction,
+    VisibilityChanged,
+    WorkAbandoned,
+)
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import PastReads
 from engram.projections.eraser import Eraser
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.as_of import AsOfReader
-from engram.recall.context.reader import ContextReader, ContextRequest
+from engram.recall.context.reader import ContextReader
+from engram.recall.context.request import ContextRequest
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest
 from tests.api.node import Letters, Words
@@ -175,7 +185,7 @@ async def read_session(
     request = ContextRequest(
         row.session_id, max_tokens=1000, long_term_top_k=10, query=QUERY, now_ms=NOW_MS, scope="agent"
     )
-    context = await contexts.read(request, TENANT_DEFAULT)
+    context = await contexts.read(request, TENANT_DEFAULT, SessionRestriction())
     result = await searches.search(scope, SearchRequest(QUERY, top_k=20, now_ms=NOW_MS))  # type: ignore[attr-defined]
     return SessionReads(
         row._replace(next_ordinal=0, vectors_index=0, deletions=0),
@@ -198,7 +208,9 @@ async def read_as_of(node: Present, log: MemoryLog, index: int) -> list[SessionR
         if row is None:
             session_reads.append(None)
             try:
-                _ = await past.context_reader.read(ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT)
+                _ = await past.context_reader.read(
+                    ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT, SessionRestriction()
+                )
             except NotFoundError:
                 continue
             raise AssertionError(session_id)

@@ -24,7 +24,7 @@ LIMITS: Sequence[Limits] = (
 Who = Literal["we", "they", "we about theirs"]
 Step = tuple[Who, ApiRequest] | Move
 
-MAKING = {"create_session", "add_messages", "pin_fact"}
+MAKING = {"create_session", "add_messages", "pin_fact", "state_knowledge"}
 """What makes a session: where others have one of that name, that is not to be had, and without them it is."""
 
 
@@ -71,6 +71,8 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
                 continue
             who, template = step
             if who == "they":
+                if template.route == "delete_user" and "session_prefix" in limits:
+                    continue  # both have the same users then, so it would erase our sessions, too
                 await theirs.send(replace_names(template, strangers))
             elif who == "we" or template.route not in MAKING:
                 request = template if who == "we" else replace_names(template, names)

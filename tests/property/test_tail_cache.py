@@ -120,3 +120,14 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
 
 TestWindowIsTheEndOfTheLog = WindowIsTheEndOfTheLog.TestCase
 TestWindowIsTheEndOfTheLog.settings = settings(stateful_step_count=30)
+
+
+def test_the_term_of_the_last_dropped_entry_is_still_known() -> None:
+    """An append names the term of the entry before it. Few of the generated runs drop entries of a later term than the first base's."""
+    cache = TailCache(base_index=0, base_term=0, bytes_max=0)
+    cache.append([Entry(term=1, index=1), Entry(term=2, index=2), Entry(term=3, index=3)])
+    cache.move_base(2)
+
+    cache.trim(up_to=2)
+
+    assert (cache.first_index, cache.term(2)) == (3, 2)

@@ -13,7 +13,7 @@ from engram.api.auth.rights import NODE_LEVEL_RIGHTS
 from engram.api.routes import ROUTES
 from engram.events import TENANT_DEFAULT
 from tests.projections.histories import scratch_folder
-from tests.property.api_requests import CASES, MOVES, ApiRequest, Move, NodeHost, owned_by, search_body
+from tests.property.api_requests import ALL_KINDS, CASES, MOVES, ApiRequest, Move, NodeHost, owned_by, search_body
 
 OURS, THEIRS = "acme", TENANT_DEFAULT
 
@@ -68,16 +68,24 @@ THEY_WRITE = (
     _add_message_request("i2", "the boat sails"),
     ApiRequest("pin_fact", ("s1",), body={"id": "i1", "fact": "oil and ice"}),
     ApiRequest("create_session", body={"session_id": "s2", "user_id": "ann"}),
+    ApiRequest("import_events", body=("s1", "i3", "the boat is blue")),
+    ApiRequest("state_knowledge", ("s1",), body={"statements": [{"id": "i1", "relation": "owns", "object": "a boat"}]}),
+    ApiRequest("pin_user_fact", ("ann",), body={"id": "i1", "fact": "sails a boat"}),
+    ApiRequest(
+        "state_user_knowledge", ("ann",), body={"statements": [{"id": "i1", "relation": "likes", "object": "boats"}]}
+    ),
 )
 WE_READ = (
     ApiRequest("list_facts", ("s1",)),
     ApiRequest("list_messages", ("s1",)),
     ApiRequest("get_message", ("s1", "i2")),
     ApiRequest("get_context", ("s1",), {"query": "a boat", "scope": "user"}),
+    ApiRequest("build_context", ("s1",), body={"query": "a boat", "scope": "user"}),
     ApiRequest("search", ("s1",), body=search_body("a boat", scope="agent")),
     ApiRequest("get_difference", ("s1",), {"query": "a boat"}),
     ApiRequest("get_outline", ("s1",)),
     ApiRequest("list_recalls"),
+    ApiRequest("get_usage"),
     ApiRequest("get_history", ("s1",)),
     ApiRequest("list_sessions"),
     ApiRequest("list_sessions", query={"prefix": "s", "limit": 1}),
@@ -86,6 +94,9 @@ WE_READ = (
     ApiRequest("build_context_of_owner", body={"query": "a boat", "user_id": "ann", "turns": {}}),
     ApiRequest("search_of_owner", body=search_body("a boat", user_id="ann")),
     ApiRequest("search_of_owner", body=search_body("a boat", everybody=True)),
+    ApiRequest("search", ("s1",), body=search_body("a boat", scope="user", kinds=ALL_KINDS)),
+    ApiRequest("search_of_owner", body=search_body("a boat", user_id="ann", kinds=ALL_KINDS)),
+    ApiRequest("search_of_owner", body=search_body("a boat", everybody=True, kinds=ALL_KINDS)),
     ApiRequest("list_sessions", query={"order": "active", "preview": "true"}),
     ApiRequest("find_facts"),
     ApiRequest("find_facts", query={"query": "oil", "user_id": "ann"}),

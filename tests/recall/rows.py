@@ -9,7 +9,8 @@ from engram.recall.context.candidates import ContextCandidates
 from engram.recall.context.facts import build_facts_section
 from engram.recall.context.packing import PackedContext
 from engram.recall.context.response_items import ContextPiece
-from engram.recall.context.sections import ListSection, SectionName, build_summaries_section
+from engram.recall.context.sections import ListSection, SectionName
+from engram.recall.context.summaries import build_summaries_section
 from engram.recall.search_types import SearchHit
 
 TOKENS = TokenCounter()

@@ -4,15 +4,14 @@ LoCoMo's first conversation stands for its others.
 """
 
 import asyncio
-from pathlib import Path
 
 import pytest
 
 from benchmarks.recall.context_quality import AIM_TOKENS, AIMS, measure
 from benchmarks.recall.datasets import FILES, load_conversations
-from benchmarks.recall.search_quality import DATA
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from tests.recall.rows import TOKENS
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 CONVERSATIONS_MAX = {"LoCoMo": 1}
 
@@ -24,9 +23,9 @@ CONVERSATIONS_MAX = {"LoCoMo": 1}
     ["LoCoMo", *(pytest.param(name, marks=pytest.mark.slow) for name in ("LongMemEval", "BEAM"))],
 )
 def test_the_evidence_is_shown(name: str) -> None:
-    if not (DATA / FILES[name]).exists():
-        pytest.skip(f"NOT CHECKED: no {FILES[name]} in {Path('..') / 'shared' / 'data'}")
-    talks = load_conversations(name, DATA)[: CONVERSATIONS_MAX.get(name)]
+    if not (CONVERSATIONS_DIR / FILES[name]).exists():
+        pytest.skip(f"NOT CHECKED: no {FILES[name]} in {CONVERSATIONS_DIR}; {HOW_TO_DOWNLOAD}")
+    talks = load_conversations(name, CONVERSATIONS_DIR)[: CONVERSATIONS_MAX.get(name)]
 
     [line] = asyncio.run(measure(name, talks, BuiltinEmbedder(), TOKENS, [AIM_TOKENS]))
 

@@ -1,24 +1,24 @@
 """The recipe's quality on public questions does not fall below what it is to reach, where the data is."""
 
 from collections.abc import Sequence
-from pathlib import Path
 
 import pytest
 
 from benchmarks.quality.targets import AIMS
 from benchmarks.recall.ablation import RANKING_MODULES, VARIANTS, mean_scores, override_constants
 from benchmarks.recall.datasets import FILES, Conversation, load_conversations
-from benchmarks.recall.search_quality import DATA, EngramSearch, compute_measures, measure
+from benchmarks.recall.search_quality import EngramSearch, compute_measures, measure
 from engram.inference.builtin_embedder import BuiltinEmbedder
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 EMBEDDER = BuiltinEmbedder()
 MEASURE_OF = {"recall_any@5": "any@5", "recall_all@10": "all@10", "ndcg@10": "NDCG@10"}
 
 
 def conversations(name: str) -> Sequence[Conversation]:
-    if not (DATA / FILES[name]).exists():
-        pytest.skip(f"NOT CHECKED: no {FILES[name]} in {Path('..') / 'shared' / 'data'}")
-    return load_conversations(name, DATA)
+    if not (CONVERSATIONS_DIR / FILES[name]).exists():
+        pytest.skip(f"NOT CHECKED: no {FILES[name]} in {CONVERSATIONS_DIR}; {HOW_TO_DOWNLOAD}")
+    return load_conversations(name, CONVERSATIONS_DIR)
 
 
 def test_measures_are_those_of_their_definitions() -> None:

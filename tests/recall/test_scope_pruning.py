@@ -25,7 +25,7 @@ from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSIONS_MAX
 from engram.recall.ranking.filters import Comparison
-from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner
+from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
 from engram.recall.search import NO_CUTS, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import SystemClock
@@ -208,6 +208,7 @@ async def test_without_the_long_term_store_the_latest_are_searched(wide_scope: W
 
     assert scope_summary(search_result) == (2, BOUND, SESSIONS - 2, "latest")
     assert {hit.session.session_id for hit in search_result.hits} <= {"s6", "s7"}
+    assert search_result.degraded
 
 
 async def test_a_session_that_was_deleted_is_not_found_nor_what_is_new_under_its_id(wide_scope: WideScope) -> None:
@@ -249,6 +250,7 @@ async def test_a_filter_for_an_old_session_is_heeded(wide_scope: WideScope) -> N
     searcher.close()
 
     assert [hit.session.session_id for hit in search_result.hits] == ["s3"] * len(HAY)
+    assert not search_result.degraded
     assert scope_summary(search_result) == (2, BOUND, SESSIONS - 2, "latest")
 
 
@@ -259,6 +261,7 @@ async def test_the_past_is_searched_by_what_was_latest_then(wide_scope: WideScop
     search_result = await wide_scope.search(cuts={oldest.session_key: cut})
 
     assert scope_summary(search_result)[-1] == "latest"
+    assert search_result.degraded
 
 
 class StubLanceFeed(LanceFeed):
@@ -324,6 +327,24 @@ async def test_a_user_with_too_many_sessions_gets_the_nearest_and_the_latest() -
     chosen = await chosen_session_ids(make_pruner(StubLanceFeed("s1", cursor=LOG_END), 10**6), sessions)
 
     assert chosen == ["s1", *(session.session_id for session in sessions[1 - CHOSEN_SESSIONS :])]
+
+
+@pytest.mark.parametrize(
+    ("user_ids", "expected"),
+    [
+        (["ann"] * (SCOPE_SESSIONS_MAX + 1), False),
+        ([f"u{number}" for number in range(CHOSEN_SESSIONS)], False),
+        ([f"u{number}" for number in range(CHOSEN_SESSIONS + 1)], True),
+        ([None] * (CHOSEN_SESSIONS + 1), True),
+    ],
+)
+def test_a_scope_has_many_users_if_it_is_large_and_not_one_users(
+    user_ids: Sequence[str | None], *, expected: bool
+) -> None:
+    sessions = make_sessions(*[1] * len(user_ids), 0, user_id="without messages")
+    sessions[:-1] = [session._replace(user_id=user_id) for session, user_id in zip(sessions, user_ids, strict=False)]
+
+    assert has_many_users(sessions) == expected
 
 
 async def test_one_session_is_searched_however_long_it_is() -> None:

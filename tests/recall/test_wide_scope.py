@@ -119,6 +119,7 @@ async def test_an_old_message_is_found_by_its_words_among_few_sessions(service: 
     assert found_sessions(response)[0] == "first"
     assert response["sessions_left_out"] == response["explain"]["messages_left_out"] == SESSIONS + 1 - CHOSEN
     assert (response["explain"]["sessions"], response["explain"]["chosen_by"]) == (CHOSEN, "nearest")
+    assert "degraded" not in response
 
 
 async def test_what_lancedb_lacks_is_searched_too(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -140,7 +141,17 @@ async def test_without_lancedb_the_latest_sessions_are_searched(service: Service
     response = await service.search()
 
     assert set(found_sessions(response)) == {f"a{number}" for number in range(SESSIONS - SESSIONS_MAX, SESSIONS)}
-    assert response["explain"]["chosen_by"] == "latest"
+    assert (response["explain"]["chosen_by"], response["degraded"]) == ("latest", True)
+
+
+async def test_without_lancedb_a_context_is_degraded_if_it_searches(service: Service) -> None:
+    service.feeding.cancel()
+    await asyncio.wait([service.feeding])
+
+    searched = await service.context("/context", agent_id="bot")
+    greeted = await service.context("/context", agent_id="bot", query="Hello")
+
+    assert (searched.get("degraded"), greeted.get("degraded")) == (True, None)
 
 
 async def test_better_matches_of_other_tenants_and_agents_take_no_place(service: Service) -> None:
@@ -203,7 +214,9 @@ async def test_sessions_that_a_filter_names_are_searched_without_lancedb(service
     service.feeding.cancel()
     await asyncio.wait([service.feeding])
 
-    assert found_sessions(await service.search(filter=where)) == ["a7"]
+    response = await service.search(filter=where)
+
+    assert (found_sessions(response), response.get("degraded")) == (["a7"], None)
 
 
 async def test_lancedb_applies_a_filter_on_the_role(service: Service) -> None:

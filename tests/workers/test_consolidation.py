@@ -11,10 +11,12 @@ import pytest
 from engram.commands import MessageDraft, abandon_work, append_messages, delete_message, delete_session
 from engram.errors import ConflictError, NoLeaderError, OverloadedError
 from engram.events import TENANT_DEFAULT, Event, MessagesSummarized, WorkAbandoned
+from engram.inference.chat import TokenUsage
 from engram.inference.remote.chat import ANSWER_TOKENS
 from engram.inference.remote.summarizer import OpenAISummarizer
 from engram.inference.summarizer import MockSummarizer, Summarizer, TranscriptLine
 from engram.observability.metrics import Metrics
+from engram.observability.usage import PERIODS, UsageHistory
 from engram.projections.primary.rows import SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Receipt
@@ -96,7 +98,7 @@ class Slow(MockSummarizer):
         self.then: Callable[[], Awaitable[object]] | None = None
         """What happens during the first one."""
 
-    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:
         self._clock.now_s += self.takes_s
         if self.then is not None:
             then, self.then = self.then, None
@@ -113,6 +115,7 @@ class Rig:
         self.clock = LaterClock()
         self.notes = Notes()
         self.naps = Naps()
+        self.usage = UsageHistory(self.clock)
         self.worker = self.worker_of(MockSummarizer())
 
     def worker_of(self, summarizer: Summarizer, *, claim_max: int = 100) -> ConsolidationWorker:
@@ -125,6 +128,7 @@ class Rig:
             count_tokens=self._count,
             new_id=lambda: f"summary-{next(ids)}",
             clock=self.clock,
+            usage=self.usage,
             rng=random.Random(1),
             metrics=self.notes,
             sleep=self.naps,
@@ -298,6 +302,19 @@ async def test_old_summary_stays_if_resummarizing_fails(rig: Rig, server: FakeOp
 
     assert [summary.model for summary in await rig.summaries()] == ["mock"]
     assert not await worker.consolidate()
+
+
+async def test_the_tokens_of_a_summary_count_for_the_tenant_also_if_it_is_useless(
+    rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
+) -> None:
+    await rig.add_messages(THRESHOLD + 1)
+    server.chat_reply = "..."
+
+    await rig.worker_of(remote).consolidate()
+
+    counts = rig.usage.report((await rig.session()).tenant, PERIODS["month"]).steps[-1].counts
+    assert counts["input_tokens"] > 0
+    assert counts["output_tokens"] > 0
 
 
 async def test_requested_summary_does_not_wait_for_routine_work(rig: Rig) -> None:
@@ -501,15 +518,16 @@ async def test_abandoned_summary_is_retried_on_request(rig: Rig) -> None:
     assert not (await rig.session()).summary_given_up
 
 
+@pytest.mark.parametrize("statuses", [(500, 500), (503,)], ids=["the probe fails too", "it says later"])
 async def test_server_outage_does_not_count_against_sessions(
-    rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
+    rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer, statuses: tuple[int, ...]
 ) -> None:
     await rig.add_messages(THRESHOLD + 1)
     worker = rig.worker_of(remote)
     for _ in range(2 * ATTEMPTS_MAX):
-        server.chat_faults.extend([refuses(503), refuses(503)])
+        server.chat_faults.extend(map(refuses, statuses))
         await worker.consolidate()
-    assert worker.error == "the summarizer answered 503: it failed"
+    assert worker.error == f"the summarizer answered {statuses[0]}: it failed"
 
     await worker.consolidate()
 

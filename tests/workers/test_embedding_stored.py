@@ -7,12 +7,13 @@ from pathlib import Path
 import pytest
 
 from engram.commands import delete_message
-from engram.events import TENANT_DEFAULT
+from engram.events import TENANT_DEFAULT, SessionRestriction
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.context.reader import ContextReader, ContextRequest
+from engram.recall.context.reader import ContextReader
+from engram.recall.context.request import ContextRequest
 from engram.recall.context.response import Context
 from engram.recall.search import Searcher
 from engram.workers.embedding.reembedding import ReembedResult, reembed
@@ -74,6 +75,7 @@ class Node:
                 format="text",
             ),
             "default",
+            SessionRestriction(),
         )
 
 

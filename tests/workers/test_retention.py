@@ -24,7 +24,8 @@ from engram.log.status import ReplicaStatus
 from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
-from engram.workers.retention import DAY_MS, DUTY_CYCLE, PASS_INTERVAL_S, STEP_ENTRIES, ReductionResult, RetentionWorker
+from engram.util.clock import DAY_MS
+from engram.workers.retention import DUTY_CYCLE, PASS_INTERVAL_S, STEP_ENTRIES, ReductionResult, RetentionWorker
 from tests.projections.histories import (
     TERM,
     History,

@@ -30,7 +30,7 @@ def build_path(route: Route) -> str:
 NEEDS_BY_PATH_PREFIX: Mapping[str, RequiredRight] = {
     **dict.fromkeys(["", "api-docs", "console", "health", "ready", "swagger-ui"], "nothing"),
     **dict.fromkeys(["admin", "cluster", "tenants"], "operator"),
-    **dict.fromkeys(["export", "import", "recalls"], "tenant"),
+    **dict.fromkeys(["export", "import", "recalls", "usage"], "tenant"),
     "backup": "backup",
     "keys": "keys",
     "me": "key",

@@ -78,7 +78,7 @@ async def leader(cluster: FakeCluster, node: Node, tmp_path: Path) -> AsyncItera
 @pytest.mark.parametrize("client", CLIENTS)
 async def test_every_client_keeps_its_key(client: str, leader: Node, server: HttpServer) -> None:
     if client in NEEDED and shutil.which(NEEDED[client]) is None:
-        pytest.skip(f"NOT CHECKED: {client}; needs {NEEDED[client]}")
+        pytest.skip(f"NOT CHECKED: {client}; needs {NEEDED[client]} (Debian: apt-get install curl nodejs)")
     async with aiohttp.ClientSession(server.url) as http:
         response = await http.post("/keys", json={"name": "admin", "rights": ["operator"]})
         key = (await response.json())["key"]

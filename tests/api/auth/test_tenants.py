@@ -34,6 +34,19 @@ async def test_tenants_are_listed_in_creation_order(keyed: KeyedClient) -> None:
     assert (await keyed.request("GET", "/tenants", keyed.keys["tenant"]))[0] == 403
 
 
+async def test_a_tenant_lists_only_its_own_recalls(keyed: KeyedClient) -> None:
+    operator, keys = keyed.keys["operator"], {}
+    for tenant in ("acme", "beta"):
+        await keyed.request("PUT", f"/tenants/{tenant}", operator)
+        keys[tenant] = (await keyed.create_key(operator, rights=["tenant"], tenant=tenant))[1]["key"]
+        await keyed.request("POST", "/sessions/s/messages", keys[tenant], json={"role": "user", "content": "hello"})
+        await keyed.request("GET", "/sessions/s/context", keys[tenant], params={"query": f"asked by {tenant}"})
+
+    _, listed = await keyed.request("GET", "/recalls", keys["acme"])
+
+    assert [recall["query"] for recall in listed["recalls"]] == ["asked by acme"]
+
+
 async def test_a_deleted_tenant_is_closed_at_once_and_gone_when_nothing_is_left(keyed: KeyedClient, node: Node) -> None:
     operator = keyed.keys["operator"]
     await keyed.request("PUT", "/tenants/acme", operator, json={"messages": 5})

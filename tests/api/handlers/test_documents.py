@@ -403,3 +403,39 @@ async def test_namespaces_are_listed_in_order_however_many_are_read_at_a_time(
     assert await list_all(max_depth=2, prefix="a") == "a a.x a.y"
     assert await list_all(max_depth=1, suffix="x") == "a b é"
     assert await list_all(user_id="ann") == "a a.x.z a.y a-b é.x"
+
+
+ASKED = [
+    "What am I allergic to?",
+    "what am i allergic to",
+    "I am allergic to peanuts.",
+    "I ride a bike to work.",
+    "Nuts give me a rash.",
+]
+
+
+async def test_questions_come_last_on_request_and_on_every_page(http: ClientSession) -> None:
+    await batch(http, *(("put", str(number), {"value": {"text": text}}) for number, text in enumerate(ASKED)))
+    body = {"query": ASKED[0], "questions_last": True}
+
+    hits = (await (await http.post("/documents/search", json=body)).json())["results"]
+    past = (await (await http.post("/documents/search?as_of=1", json={**body, "limit": 1})).json())["results"]
+    pages = [(await search_documents(http, **body, limit=1, offset=offset))[0][1] for offset in range(5)]
+
+    keys, scores = [hit["key"] for hit in hits], [hit["score"] for hit in hits]
+    assert (keys[0], set(keys[3:]), past[0]["key"]) == ("2", {"0", "1"}, "2")
+    assert (scores, pages) == (sorted(scores, reverse=True), keys)
+    assert (await search_documents(http, query=ASKED[0]))[0][1] in {"0", "1"}
+
+
+async def test_the_minimum_score_applies_before_questions_are_moved(http: ClientSession) -> None:
+    await batch(http, *(("put", str(number), {"value": {"text": text}}) for number, text in enumerate(ASKED)))
+
+    keys = [key for _, key in await search_documents(http, query=ASKED[0], questions_last=True, min_score=0.6)]
+
+    assert (keys[0], set(keys[1:])) == ("2", {"0", "1"})
+
+
+@pytest.mark.parametrize("option", [{"questions_last": True}, {"min_score": 0.5}])
+async def test_options_of_the_ranking_need_a_query(http: ClientSession, option: dict[str, Any]) -> None:
+    assert await read_error(await http.post("/documents/search", json=option)) == (400, "invalid_value")

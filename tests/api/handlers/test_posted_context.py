@@ -50,7 +50,7 @@ def list_items(context: Any, name: str = "memories") -> list[str]:
 def test_the_body_has_every_parameter_of_the_query_string() -> None:
     in_body = set(OwnerContextQuery.__struct_fields__) - set(AsOfQuery.__struct_fields__)
 
-    assert set(ContextBody.__struct_fields__) == in_body | {"without", "turns"}
+    assert set(ContextBody.__struct_fields__) == in_body | {"without", "turns", "other_agent_ids"}
 
 
 @pytest.mark.parametrize("options", [{}, {"max_tokens": 60}, {"long_term_top_k": 1}, {"format": "openai"}])
@@ -97,6 +97,24 @@ async def test_facts_statements_and_instructions_are_left_out_before_the_budget_
     assert [list_items(each, "core") for each in tight] == [["s1/new"], ["s1/old"]]
 
 
+async def test_other_agents_add_their_sessions_with_the_same_user(http: ClientSession) -> None:
+    for user, agent in (("ann", "store"), ("ann", "blog"), ("bob", "store")):
+        message = {
+            "id": "m",
+            "role": "user",
+            "content": f"celery runs the settlement jobs of {user} in the {agent}. {FILLER}",
+        }
+        await http.post(
+            f"/sessions/{user}-{agent}/messages", json=message | {"session": {"user_id": user, "agent_id": agent}}
+        )
+
+    context = await post_context(http, query=CELERY, turns={"count": 5}, other_agent_ids=["store", "shop", "unknown"])
+    refused = await http.post("/context", json={"agent_id": "shop", "other_agent_ids": ["store"]})
+
+    assert {item.partition("/")[0] for item in list_items(context)} == {"s1", "s2", "ann-store"}
+    assert (refused.status, "needs both user_id and agent_id" in await refused.text()) == (400, True)
+
+
 async def test_a_turn_is_its_prompt_and_the_matching_part_of_its_final_answer(http: ClientSession) -> None:
     context = await post_context(http, query=CELERY, turns={"count": 1})
 
@@ -122,7 +140,7 @@ async def test_the_best_turn_comes_before_a_shorter_one(http: ClientSession) -> 
 
 
 async def test_strict_leaves_out_a_turn_that_is_only_the_nearest(http: ClientSession) -> None:
-    query = "let accountants export totals per month, region, product, channel, currency, warehouse, carrier and customer group"
+    query = "let accountants export totals per month and region"
 
     lenient, strict = [
         await post_context(http, query=query, turns={"strict": each}, explain=True) for each in (False, True)
@@ -131,6 +149,63 @@ async def test_strict_leaves_out_a_turn_that_is_only_the_nearest(http: ClientSes
     assert "s1/a2" in list_items(lenient)
     assert list_items(strict) == []
     assert {each["outcome"] for each in strict["explain"]["candidates"]} == {"unrelated"}
+
+
+async def test_an_answer_stays_when_a_remark_follows_it(http: ClientSession) -> None:
+    answers = (
+        "The invoice job scanned all order lines; I added an index on shipped_at.",
+        "That was only the dev server.",
+    )
+    await add_turn(http, "s3", "1", "find out why it is so slow", *answers)
+
+    context = await post_context(http, query="which job needs the index on shipped_at?", turns={"count": 1})
+
+    assert list_items(context) == ["s3/p1", "s3/aa1", "s3/a1"]
+
+
+@pytest.mark.parametrize(
+    ("prompt", "answer", "is_shown"),
+    [
+        (
+            "it still happens on Samsung",
+            "Samsung kills our callback, so the van never counted as parked. A timer covers that case now.",
+            True,
+        ),
+        (
+            "commit that",
+            "Committed on the current branch, with a message that describes the change and names its ticket.",
+            False,
+        ),
+    ],
+)
+async def test_a_turn_brings_the_next_one_if_that_continues_it(
+    http: ClientSession, prompt: str, answer: str, *, is_shown: bool
+) -> None:
+    await add_turn(
+        http, "s3", "1", "the courier app drains the battery", "It polled the position while the van was parked."
+    )
+    await add_turn(http, "s3", "2", prompt, answer)
+
+    context = await post_context(http, query="couriers say the battery drains again", turns={"strict": True})
+
+    assert list_items(context) == ["s3/p1", "s3/a1", *(["s3/p2", "s3/a2"] * is_shown)]
+
+
+async def test_common_words_of_a_script_without_spaces_bring_no_turn(http: ClientSession) -> None:
+    await add_turn(
+        http,
+        "s3",
+        "1",
+        "订单导出每天都超时 帮我看一下这个问题",
+        "导出任务扫描了整张明细表。我添加了索引 现在可以了。",
+    )
+
+    related, unrelated = [
+        await post_context(http, query=query, turns={"strict": True})
+        for query in ("订单导出又超时了", "帮我看一下这个页面可以添加深色模式吗")
+    ]
+
+    assert (list_items(related), list_items(unrelated)) == (["s3/p1", "s3/a1"], [])
 
 
 async def test_the_only_turn_of_a_repository_is_recalled(http: ClientSession) -> None:

@@ -31,6 +31,9 @@ async def test_hits_have_their_fields_and_source(http: ClientSession) -> None:
     [hit, _] = await search_hits(http, query="called cat")
 
     assert hit == {
+        "kind": "messages",
+        "source": {"user_id": "ann", "session_id": "s1", "message_id": "made-2"},
+        "metadata": {"day": "2026-04-01"},
         "text": "my cat is called Tom",
         "score": hit["score"],
         "id": hit["id"],
@@ -123,7 +126,7 @@ async def test_a_context_is_within_its_budget_and_says_what_it_holds(http: Clien
 
     context = await response.json()
     assert response.status == 200
-    assert context["context"].startswith("Core memories:\n- likes animals\n\nConversation:\nuser: my cat")
+    assert context["context"].startswith("Core memories:\n- likes animals\n\nConversation:\n[2026-04-01] user: my cat")
     assert context["tokens"] <= context["max_tokens"] == 100
     assert response.headers["Engram-Index"] == str(context["index"]) == "8"
     assert {section["name"] for section in context["sections"]} >= {"core", "memories", "conversation"}

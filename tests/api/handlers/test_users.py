@@ -110,6 +110,7 @@ async def test_user_counts_distinguish_conversations_from_other_data(
         "messages": 2,
         "facts": 2,
         "documents": 0,
+        "files": 0,
     }
     assert await send_request(http, "GET", "/users/ben") == (404, "user_not_found")
 

@@ -146,17 +146,26 @@ async def test_every_problem_code_is_described_where_it_can_happen(document: Any
     }
 
 
+async def create_session_if_read(server: HttpServer, route: Route) -> None:
+    """Create the session of a route that would not find it otherwise."""
+    if "session_not_found" in route.problems and not route.writes:
+        body = b'{"session_id": "s1"}'
+        head = f"POST /sessions HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
+        await exchange(server, head.encode() + b"\r\n\r\n" + body)
+
+
 @pytest.mark.parametrize(
     "route",
     [route for route in WITH_EXAMPLES if "{key_id}" not in route.path and route.path != "/console/login"],
     ids=lambda route: route.operation_id,
 )
 async def test_an_example_fits_its_schema_and_works(
-    cluster: FakeCluster, http: ClientSession, document: Any, route: Route
+    cluster: FakeCluster, server: HttpServer, http: ClientSession, document: Any, route: Route
 ) -> None:
     media = operation(document, route)["requestBody"]["content"]["application/json"]
     schema = {**media["schema"], "components": document["components"]}
     cluster.levels.clear()  # all members are new
+    await create_session_if_read(server, route)
 
     assert jsonschema_rs.is_valid(schema, media["example"])
     response = await http.request(route.method, targets.target(route.path), json=media["example"])
@@ -178,6 +187,11 @@ async def test_responses_fit_their_schemas(
     await http.post("/sessions/s1/knowledge", json={"statements": [statement]})
     search = await http.post("/sessions/s1/search", json={"query": "cat", "top_k": 5, "explain": True})
     bodies = {("POST", "/sessions/{session_id}/search"): await search.json()}
+    stored = await http.put("/files/lease.txt?user_id=ann", data=b"Cats are allowed.")
+    bodies["PUT", "/files/{file_name}"] = await stored.json()
+    bodies["POST", "/files/search"] = await (
+        await http.post("/files/search", json={"query": "cat", "user_id": "ann"})
+    ).json()
     cluster.refusals = {9: "it has another cluster id"}
     for route in ROUTES:
         if route.tag == "cluster" and route.method == "POST":
@@ -187,10 +201,11 @@ async def test_responses_fit_their_schemas(
             target = targets.target(route.path, name="default")
             if "/keys/" in target:  # there is none here
                 continue
-            target += "?user_id=ann" if target == "/context" else "?from=default&to=cats" if "/path" in target else ""
+            needs_owner = target.startswith(("/context", "/files"))
+            target += "?user_id=ann" if needs_owner else "?from=default&to=cats" if "/path" in target else ""
             bodies[route.method, route.path] = await (await http.get(target)).json()
 
-    assert len(bodies) == 51
+    assert len(bodies) == 56
     assert len(bodies["GET", "/sessions/{session_id}/summaries"]["summaries"]) == 1
     for (method, path), body in bodies.items():
         good = document["paths"][path][method.lower()]["responses"]["200"]["content"]["application/json"]["schema"]
@@ -254,6 +269,7 @@ async def test_every_route_takes_json_in_utf_8_however_it_is_announced(
     cluster: FakeCluster, server: HttpServer, route: Route
 ) -> None:
     cluster.levels.clear()  # all members are new
+    await create_session_if_read(server, route)
     body = msgspec.json.encode(route.example)
     for kind in ('application/json; charset="UTF-8"', "Application/JSON", "application/json;charset=utf-8"):
         head = f"{route.method} {targets.target(route.path)} HTTP/1.1\r\nHost: x\r\nContent-Type: {kind}\r\nContent-Length: {len(body)}"

@@ -1,8 +1,4 @@
-"""Clients that openapi-generator writes for TypeScript and Go write, find and forget.
-
-They need `openapi-generator-cli` (`pip install 'openapi-generator-cli[jdk4py]'`), and of Debian's packages `nodejs` and
-`node-typescript`, or `golang-go` and `golang-gopkg-validator.v2-dev`.
-"""
+"""Clients that openapi-generator writes for TypeScript and Go write, find and forget."""
 
 import asyncio
 import json
@@ -20,6 +16,13 @@ from engram.api.server import HttpServer
 
 PROGRAMS = Path(__file__).parent / "generated"
 GO_PACKAGES = Path("/usr/share/gocode")
+
+INSTALL_COMMANDS = {
+    "openapi-generator-cli": "pip install 'openapi-generator-cli[jdk4py]'",
+    "tsc": "apt-get install node-typescript",
+    "node": "apt-get install nodejs",
+    "go": "apt-get install golang-go",
+}
 
 TSC = "tsc --target es2020 --module commonjs --lib es2020,dom --strict --noImplicitAny false --outDir . trial.ts"
 
@@ -42,7 +45,9 @@ pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
 def require_tool(*commands: str) -> None:
     missing = [command for command in ("openapi-generator-cli", *commands) if shutil.which(command) is None]
     if missing:
-        pytest.skip(f"not tried, as this machine has no {' and no '.join(missing)}")
+        pytest.skip(
+            f"NOT CHECKED: needs {', '.join(missing)} (Debian: {'; '.join(map(INSTALL_COMMANDS.get, missing))})"
+        )
 
 
 def generate(generator: str, folder: Path) -> None:
@@ -78,7 +83,7 @@ async def test_a_client_for_typescript_works(server: HttpServer, tmp_path: Path)
 async def test_a_client_for_go_works(server: HttpServer, tmp_path: Path) -> None:
     require_tool("go")
     if not (GO_PACKAGES / "src/gopkg.in/validator.v2").exists():
-        pytest.skip(f"not tried, as {GO_PACKAGES} has no gopkg.in/validator.v2")
+        pytest.skip("NOT CHECKED: needs validator.v2 (Debian: apt-get install golang-gopkg-validator.v2-dev)")
     await asyncio.to_thread(generate, "go", tmp_path / "src/client")
     shutil.copy(PROGRAMS / "trial.go", tmp_path)
     paths = {"GO111MODULE": "off", "GOPATH": f"{tmp_path}:{GO_PACKAGES}"}

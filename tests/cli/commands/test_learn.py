@@ -16,6 +16,7 @@ import pytest
 
 from engram.cli.commands import learn
 from engram.cli.progress import ProgressReporter
+from engram.inference.chat import BUSY_REASON_PREFIX
 from engram.learning.model_check import load_cases
 from engram.settings.config import Config
 from tests.cli.conftest import Run
@@ -177,6 +178,22 @@ def test_again_reads_what_was_read_with_other_settings(run: Run, node: ServerPro
 
 
 @pytest.mark.node
+def test_skipped_messages_are_shown_and_read_again(run: Run, node: ServerProcess, model: FakeNoteTaker) -> None:
+    model.override = lambda prompt: 400 if "poison" in prompt else None
+    say(node, "a", "[other] poison")
+    say(node, "a", "[other] my password is otter")
+    first = run("learn", "--url", node.url)
+    model.override = None
+    say(node, "a", "[other] I row")
+
+    second = run("learn", "--url", node.url, "--skipped")
+
+    assert "messages skipped so far: 1 (refused 1); `engram learn --skipped`" in first.out
+    assert "notes dropped so far: 1 (secret 1)" in first.out
+    assert ("skipped" in second.out, notes(node)) == (False, ["Noted: poison"])
+
+
+@pytest.mark.node
 def test_after_ctrl_c_the_next_run_continues(run: Run, node: ServerProcess, model: FakeNoteTaker) -> None:
     for sport in ("row", "swim", "run"):
         say(node, sport, f"[other] I {sport}")
@@ -277,6 +294,8 @@ def test_it_gives_up_with_the_reason_when_the_model_stays_down(node: ServerProce
             [(100, False, "the model is being checked: 1 of 9"), (9000, False, "the model is being checked: 1 of 9")],
             None,
         ),
+        ([(100, False, f"{BUSY_REASON_PREFIX}: 429"), (699, False, f"{BUSY_REASON_PREFIX}: 429")], None),
+        ([(100, False, BUSY_REASON_PREFIX), (700, False, BUSY_REASON_PREFIX)], BUSY_REASON_PREFIX),
         ([(1799, False, None)], None),
         ([(1800, False, None)], "the node has read no message for 30 minutes"),
     ],

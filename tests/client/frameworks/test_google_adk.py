@@ -198,3 +198,13 @@ async def test_a_long_text_is_stored_in_pieces_which_a_rewind_erases(
     session.events.append(rewind("i2"))
     await service.add_session_to_memory(session)
     assert await search_texts(service, session_id, "reactor overheated, log line") <= {FACT}
+
+
+async def test_passages_of_files_are_among_the_memories(
+    service: EngramMemoryService, client: AsyncEngram, session_id: str
+) -> None:
+    await client.user(session_id).add_file(b"The boat is insured until May.", name="policy.txt")
+
+    texts = await search_texts(service, session_id, "Until when is the boat insured?")
+
+    assert texts == {"[policy.txt] The boat is insured until May."}

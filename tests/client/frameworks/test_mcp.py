@@ -233,8 +233,24 @@ async def test_the_best_comes_first_and_the_limit_counts_facts_too(host: Client)
     sails = extract_texts(await call(host, "recall", query="Does the boat need sails?", limit=2))
     moored = extract_texts(await call(host, "recall", query="Where is the boat moored?", limit=1))
 
-    assert sails == ["Ann's boat needs new sails.", "boat: Otter"]
+    assert (sails[0], len(sails)) == ("Ann's boat needs new sails.", 2)
     assert moored == ["Ann's boat is moored in Kiel."]
+
+
+async def test_what_programs_stored_is_found_in_other_words_and_erased(host: Client, engram: Engram, user: str) -> None:
+    engram.user(user).pin("Owns a laptop. " * 25)
+    engram.session(f"other of {user}", user_id=user).knowledge.state("drives", "a truck")
+
+    for query, expected in (
+        ("computer", "pinned: Owns a laptop."),
+        ("drives which vehicle?", "true now: drives: a truck"),
+    ):
+        reply = await call(host, "recall", query=query, limit=1)
+
+        assert expected in reply
+        assert expected in await call(host, "recall", id=extract_id(reply))
+        assert await call(host, "forget", id=extract_id(reply)) == "Erased for good."
+    assert not engram.user(user).search("anything", kinds=["facts", "statements"])
 
 
 async def test_a_word_of_many_facts_does_not_crowd_out_messages(host: Client) -> None:

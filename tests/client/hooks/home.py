@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from engram_client import Engram
 from tests.deadlines import DEADLINE_S
 
 BIN = Path(sys.executable).parent
@@ -33,6 +34,8 @@ class Home:
         self.folder = path / ".local" / "share" / "engram"
         # The installer runs the hosts that it finds on the PATH, so this one is empty.
         self.environ = {"HOME": str(path), "PATH": str(path / "bin"), "GIT_CONFIG_NOSYSTEM": "1"}
+        self.told: list[str] = []
+        """What the hooks have had the host show to the user."""
 
     def git(self, folder: Path, *arguments: str) -> None:
         identity = ["-c", "user.name=Ann", "-c", "user.email=ann@example.com"]
@@ -65,17 +68,32 @@ class Home:
             check=False,
         )
         assert (completed.returncode, completed.stderr) == (0, b"")
-        return json.loads(completed.stdout)["hookSpecificOutput"]["additionalContext"] if completed.stdout else ""
+        output = json.loads(completed.stdout or "{}")
+        self.told += [output["systemMessage"]] if "systemMessage" in output else []
+        return output.get("hookSpecificOutput", {}).get("additionalContext", "")
 
-    def event(self, name: str, session: str, folder: Path, **fields: str) -> str:
+    def event(self, name: str, session: str, folder: Path, **fields: str | None) -> str:
         event = {"hook_event_name": name, "session_id": f"{self.path.name}-{session}", "cwd": str(folder), **fields}
         return self.run_hook(json.dumps(event).encode(), "claude")
 
-    def turn(self, session: str, folder: Path, turn_id: str, prompt: str, answer: str = "Done.") -> str:
+    def turn(
+        self, session: str, folder: Path, turn_id: str, prompt: str, answer: str = "Done.", **fields: str | None
+    ) -> str:
         """Send the events of one turn, and return what is added to its prompt."""
-        block = self.event("UserPromptSubmit", session, folder, prompt_id=turn_id, prompt=prompt)
-        self.event("Stop", session, folder, prompt_id=turn_id, last_assistant_message=answer)
+        block = self.event("UserPromptSubmit", session, folder, prompt_id=turn_id, prompt=prompt, **fields)
+        self.event("Stop", session, folder, prompt_id=turn_id, last_assistant_message=answer, **fields)
         return block
+
+    def list_stored(self, url: str | None = None) -> list[str]:
+        """Return the texts of the user's messages."""
+        with Engram(url or self.environ["ENGRAM_URL"]) as engram:
+            sessions = engram.sessions(user_id=self.environ.get("ENGRAM_USER", "me"))
+            return [message.content for each in sessions for message in engram.session(each.session_id).messages()]
+
+    def find_files_with(self, *texts: str) -> list[Path]:
+        """Return the files of the hooks' folder that have one of the texts."""
+        files = [path for path in self.folder.rglob("*") if path.is_file()]
+        return [path for path in files if any(text.encode() in path.read_bytes() for text in texts)]
 
     @property
     def last_error(self) -> str:

@@ -63,6 +63,18 @@ def anthropic_events(answer: list[str]) -> Iterator[dict[str, Any]]:
     yield {"type": "message_stop"}
 
 
+def anthropic_call_events(command: str) -> Iterator[dict[str, Any]]:
+    start, *_, end, stop = anthropic_events([command])
+    call = {"type": "tool_use", "id": "toolu_1", "name": "Bash", "input": {}}
+    delta = {"type": "input_json_delta", "partial_json": json.dumps({"command": command})}
+    yield start
+    yield {"type": "content_block_start", "index": 0, "content_block": call}
+    yield {"type": "content_block_delta", "index": 0, "delta": delta}
+    yield {"type": "content_block_stop", "index": 0}
+    yield end | {"delta": {"stop_reason": "tool_use"}}
+    yield stop
+
+
 def openai_events(answer: list[str]) -> Iterator[dict[str, Any]]:
     content = [{"type": "output_text", "text": text} for text in answer]
     yield {"type": "response.created", "response": {"id": "resp_1"}}
@@ -71,11 +83,13 @@ def openai_events(answer: list[str]) -> Iterator[dict[str, Any]]:
 
 
 class MockModel(BaseHTTPRequestHandler):
-    """Streams the server's `answer`, and keeps the requests."""
+    """Streams a call for each of the server's `commands`, then its `answer`, and keeps the requests."""
 
     def do_POST(self) -> None:
         self.server.requests.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
         events = (openai_events if "responses" in self.path else anthropic_events)(self.server.answer)
+        if self.server.commands and self.server.requests[-1].get("tools"):
+            events = anthropic_call_events(self.server.commands.pop())
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
         self.end_headers()
@@ -92,6 +106,7 @@ class Hosts:
         enable_loopback()
         self._home = home
         self._model = ThreadingHTTPServer(("127.0.0.1", 0), MockModel)
+        self._model.requests, self._model.commands = [], []
         threading.Thread(target=self._model.serve_forever, daemon=True).start()
         url = f"http://127.0.0.1:{self._model.server_port}"
         (home.path / ".codex").mkdir()
@@ -115,6 +130,31 @@ class Hosts:
         arguments = ["-p"] if host == "claude" else ["exec", "--dangerously-bypass-hook-trust"]
         self.run(host, folder, *arguments, *options, prompt)
         return json.dumps(self._model.requests, ensure_ascii=False)
+
+    def add_blocking_hook(self, word: str) -> None:
+        """Give both hosts a hook of another tool, which blocks the prompts that have `word`."""
+        entry = {"type": "command", "command": f"if grep -q {word}; then echo it has a key >&2; exit 2; fi"}
+        for path in (self._home.path / ".claude" / "settings.json", self._home.path / ".codex" / "hooks.json"):
+            settings = json.loads(path.read_text())
+            settings["hooks"]["UserPromptSubmit"].append({"hooks": [entry]})
+            path.write_text(json.dumps(settings))
+
+    def change_folder_and_say(self, folder: Path, subfolder: str, prompt: str) -> None:
+        """Have Claude Code's agent run `cd`, and send a prompt in the same process, whose later events have the new folder."""
+        self._model.answer, self._model.commands = ["Done."], [f"cd {subfolder}"]
+        options = ["--input-format=stream-json", "--output-format=stream-json", "--verbose", "--allowedTools=Bash"]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+        with subprocess.Popen(
+            [find_program("claude"), "-p", *options], cwd=folder, env=self._home.environ, **pipes
+        ) as host:
+            for text in ("Have a look at the library", prompt):
+                host.stdin.write(json.dumps({"type": "user", "message": {"role": "user", "content": text}}) + "\n")
+                host.stdin.flush()
+                next(line for line in host.stdout if json.loads(line)["type"] == "result")
+        transcripts = (self._home.path / ".claude" / "projects").rglob("*.jsonl")
+        assert any(f'"cwd":"{folder / subfolder}"' in path.read_text() for path in transcripts), (
+            "the agent has not moved"
+        )
 
     def run(self, host: str, folder: Path, *arguments: str) -> str:
         completed = subprocess.run(

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 import engram_hooks
+from engram import __version__
 from engram_client import Engram
 from engram_hooks.http_request import send_request
 from engram_hooks.recall import CONVERSATION_TOKENS_MAX
@@ -31,12 +32,6 @@ PROMPT = "Why do the invoice totals differ by one cent?"
 ANSWER = "The invoice totals were rounded per line. They are now rounded once, in billing/totals.py."
 QUESTION = "Where are the invoice totals rounded?"
 SECRET, PRIVATE = "x7Kq2mPz9RvT4bNw8LcY3hJd", "Zanzibar"
-
-
-def stored(url: str, user_id: str = "me") -> list[str]:
-    with Engram(url) as engram:
-        sessions = engram.sessions(user_id=user_id)
-        return [message.content for each in sessions for message in engram.session(each.session_id).messages()]
 
 
 def test_a_turn_is_recalled_once_in_its_repository_and_in_no_other(connected: Home) -> None:
@@ -96,27 +91,25 @@ def test_a_conversation_gets_nothing_beyond_its_budget(connected: Home) -> None:
     assert (state["shown"]["tokens"] > len(ANSWER.split()), block) == (True, "")
 
 
-def test_what_is_typed_during_a_turn_is_stored_and_the_hosts_own_prompts_are_not(
-    connected: Home, node: ServerProcess
-) -> None:
+def test_what_is_typed_during_a_turn_is_stored_and_the_hosts_own_prompts_are_not(connected: Home) -> None:
     shop, blog = connected.repository("shop"), connected.repository("blog")
     for prompt in (PROMPT, PROMPT, "<task-notification>done</task-notification>"):
         connected.event("UserPromptSubmit", "a", shop, prompt_id="1", prompt=prompt)
 
     connected.turn("a", blog, "1", "Check the blog, too \ud83d", ANSWER)
 
-    assert stored(node.url, connected.path.name) == [PROMPT, "Check the blog, too ?", ANSWER]
+    assert connected.list_stored() == [PROMPT, "Check the blog, too ?", ANSWER]
 
 
 @pytest.mark.parametrize("how", ["variable", "git"])
-def test_nothing_is_stored_where_it_is_turned_off(connected: Home, node: ServerProcess, how: str) -> None:
+def test_nothing_is_stored_where_it_is_turned_off(connected: Home, how: str) -> None:
     shop = connected.repository("shop")
     connected.environ["ENGRAM_HOOKS"] = "off" if how == "variable" else ""
     connected.git(shop, "config", "engram.off", str(how == "git"))
 
     connected.turn("a", shop, "1", PROMPT)
 
-    assert (stored(node.url, connected.path.name), connected.spooled) == ([], [])
+    assert (connected.list_stored(), connected.spooled) == ([], [])
 
 
 @pytest.mark.parametrize(
@@ -144,11 +137,11 @@ def test_a_folder_that_cannot_be_written_does_not_fail_the_host(home: Home) -> N
     assert home.turn("a", home.path, "1", PROMPT) == ""
 
 
-def test_of_a_huge_prompt_the_beginning_is_stored(connected: Home, node: ServerProcess) -> None:
-    connected.turn("a", connected.path, "1", "a long log " * 1_000_000)
+def test_of_a_huge_prompt_both_ends_are_stored(connected: Home) -> None:
+    connected.turn("a", connected.path, "1", "a long log " * 100_000 + f"<private>{PRIVATE * 9_000}</private> why?")
 
-    prompt, _ = stored(node.url, connected.path.name)
-    assert (prompt[:10], prompt[-4:], len(prompt) < 51_000) == ("a long log", " […]", True)
+    [prompt] = connected.list_stored()
+    assert (prompt[:10], prompt[-4:], len(prompt) < 51_000, PRIVATE in prompt) == ("a long log", "why?", True, False)
 
 
 class Refusing(BaseHTTPRequestHandler):
@@ -202,10 +195,10 @@ def test_turns_wait_for_a_broken_node_and_arrive_once(
     waiting, error = len(home.spooled), home.last_error
     request.node.repair()
 
-    with ServerProcess(home.path, broken_port) as node, ThreadPoolExecutor() as pool:
+    with ServerProcess(home.path, broken_port), ThreadPoolExecutor() as pool:
         while home.spooled:
             list(pool.map(lambda session: home.event("SessionStart", session, home.path), "bcd"))
-        assert stored(node.url) == [PROMPT, ANSWER]
+        assert home.list_stored() == [PROMPT, ANSWER]
 
     assert (waiting, bool(error)) == (2, True)
 
@@ -221,16 +214,16 @@ def test_the_spool_is_bounded_and_only_for_its_own_node(home: Home, node: Server
     home.environ["ENGRAM_URL"] = node.url
     home.event("SessionStart", "b", home.path)
 
-    assert (len(home.spooled), stored(node.url, home.path.name)) == (FILES_MAX, [])
+    assert (len(home.spooled), home.list_stored()) == (FILES_MAX, [])
 
 
-def test_a_damaged_file_does_not_hold_up_the_spool(connected: Home, node: ServerProcess) -> None:
+def test_a_damaged_file_does_not_hold_up_the_spool(connected: Home) -> None:
     connected.event("SessionStart", "a", connected.path)
     (next(connected.folder.glob("spool/*")) / "0.json").write_text('["cut')
 
     connected.turn("a", connected.path, "1", PROMPT, ANSWER)
 
-    assert stored(node.url, connected.path.name) == [PROMPT, ANSWER]
+    assert connected.list_stored() == [PROMPT, ANSWER]
     assert "damaged" in connected.last_error
 
 
@@ -244,17 +237,12 @@ def broken_settings(home: Home) -> Iterator[None]:
     (home.folder / ".env").unlink()
 
 
-def files_with(folder: Path, *texts: str) -> list[Path]:
-    files = [path for path in folder.rglob("*") if path.is_file()]
-    return [path for path in files if any(text.encode() in path.read_bytes() for text in texts)]
-
-
 def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> None:
     shop = home.repository("shop", f"https://ann:{SECRET}@example.com/shop")
     prompt = f"Deploy the shop with API_KEY={SECRET} tonight <private>from {PRIVATE}</private>"
     with broken_settings(home):
         home.turn("a", shop, "1", prompt, f"Greetings to {PRIVATE}.")
-    assert (len(files_with(home.folder / "spool", "tonight")), files_with(home.folder, SECRET, PRIVATE)) == (1, [])
+    assert (len(home.find_files_with("tonight")), home.find_files_with(SECRET, PRIVATE)) == (1, [])
     home.command("status")
     url = home.wait_for_node()
 
@@ -264,9 +252,9 @@ def test_secrets_and_private_parts_reach_no_file_and_no_query(home: Home) -> Non
     with urllib.request.urlopen(f"{url}/recalls") as response:
         queries = response.read().decode()
     assert ("tonight" in queries, SECRET in queries, PRIVATE in queries) == (True, False, False)
-    assert stored(url)[-1] == "I used [secret]."
-    assert files_with(home.folder / "data", "tonight")
-    assert files_with(home.folder, SECRET, PRIVATE) == []
+    assert home.list_stored(url)[-1] == "I used [secret]."
+    assert home.find_files_with("tonight")
+    assert home.find_files_with(SECRET, PRIVATE) == []
     shared = [path for path in (home.folder, *home.folder.rglob("*")) if path.stat().st_mode & 0o077]
     assert shared == []
 
@@ -373,6 +361,48 @@ def test_status_shows_why_the_node_does_not_start(home: Home) -> None:
         status = home.command("status")
 
     assert (status.returncode, "EMBEDDER is 'nothing'" in status.stdout) == (1, True)
+
+
+def test_a_node_that_does_not_start_is_reported_once_and_again_if_it_breaks_again(home: Home) -> None:
+    for _ in range(2):
+        with broken_settings(home):
+            home.command("status")
+            first_log = (home.folder / "node.log").stat().st_mtime_ns
+            for session in "ab":
+                home.turn(session, home.path, "1", PROMPT)
+            assert (home.folder / "node.log").stat().st_mtime_ns == first_log
+        home.command("status")
+
+    assert [("EMBEDDER is 'nothing'" in each) for each in home.told if "gave up" not in each] == [True, True]
+
+
+def test_stop_ends_the_node(home: Home) -> None:
+    home.command("status")
+
+    first, second = home.command("stop"), home.command("stop")
+
+    assert ("has stopped" in first.stdout, second.stdout, home.is_node_running()) == (
+        True,
+        "no local node runs\n",
+        False,
+    )
+
+
+def test_a_node_of_another_version_or_with_other_settings_is_restarted(home: Home) -> None:
+    setup, processes = home.folder / "node.setup", []
+    changes = [
+        lambda: None,
+        lambda: None,
+        lambda: setup.write_text(setup.read_text().replace(__version__, "0.0.1")),
+        lambda: (home.folder / ".env").write_text("LOG_LEVEL=error\n"),
+    ]
+    for change in changes:
+        change()
+        home.event("SessionStart", "a", home.path)
+        assert "console: http" in home.command("status").stdout
+        processes.append(home.node_pid)
+
+    assert [processes.index(each) for each in processes] == [0, 0, 2, 3]
 
 
 def test_status_says_that_the_server_is_not_installed(home: Home) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.client.hooks.hosts import PROGRAMS, find_program
-from tests.client.hooks.walk import PRIVATE, RETRIES, ROUNDING, SECRET
+from tests.client.hooks.walk import PRIVATE, RETRIES, ROUNDING, SECRET, UNKEPT
 from tests.server_process import PROJECT
 
 pytestmark = [
@@ -24,7 +24,7 @@ def find_isolation() -> list[str]:
     for options in ("-n", "-rn") if (unshare := shutil.which("unshare")) else ():
         if subprocess.run([unshare, options, "true"], capture_output=True, check=False).returncode == 0:
             return [unshare, options]
-    pytest.skip("the hosts run only in a network namespace, and `unshare -n` cannot make one here")
+    pytest.skip("NOT CHECKED: `unshare -n` cannot make the hosts' network namespace; on Linux: sudo make hosts")
 
 
 @pytest.fixture(scope="module")
@@ -50,6 +50,18 @@ def test_nothing_reaches_another_repository(report: dict[str, Any], host: str) -
 @pytest.mark.parametrize("text", [SECRET, PRIVATE])
 def test_secrets_and_private_parts_are_neither_stored_nor_recalled(report: dict[str, Any], text: str) -> None:
     assert text not in json.dumps([report["received"], report["hooked and imported"], report["imported"]])
+
+
+@pytest.mark.parametrize("reason", UNKEPT)
+def test_what_is_off_blocked_or_without_trace_is_neither_stored_nor_recalled(
+    report: dict[str, Any], reason: str
+) -> None:
+    assert "The metrics do not reach" in report["received"]["afterwards"]
+    assert UNKEPT[reason] not in json.dumps([report["received"], report["hooked and imported"], report["imported"]])
+
+
+def test_the_tools_of_another_environment_are_replaced(report: dict[str, Any]) -> None:
+    assert [("/old/" in each, "engram-mcp" in each) for each in report["servers"]] == [(False, True)] * 2
 
 
 def test_an_import_after_the_hook_adds_nothing(report: dict[str, Any]) -> None:

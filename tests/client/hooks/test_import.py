@@ -1,5 +1,6 @@
 """`engram-hooks import`. The transcripts are lines that Claude Code 2.1.358 and Codex 0.169 wrote with a mock model."""
 
+import shutil
 import signal
 import subprocess
 from collections.abc import Callable
@@ -10,6 +11,15 @@ import pytest
 from engram_client import Engram
 from engram_hooks.transcripts import Transcript
 from tests.client.hooks.home import BIN, Home
+from tests.client.hooks.records import (
+    claude_answer,
+    claude_call,
+    claude_prompt,
+    claude_result,
+    codex_event,
+    codex_line,
+    to_lines,
+)
 from tests.server_process import find_free_port
 
 SAMPLES = Path(__file__).parent / "transcripts"
@@ -26,11 +36,6 @@ def write_claude(home: Home, name: str, text: str) -> Path:
     return path
 
 
-def stored(home: Home, engram: Engram) -> list[str]:
-    sessions = engram.sessions(user_id=home.path.name)
-    return [message.content for each in sessions for message in engram.session(each.session_id).messages()]
-
-
 def test_each_turn_is_stored_once_though_a_fork_repeats_it(connected: Home, engram: Engram) -> None:
     write_claude(connected, "a", FORK)
     write_claude(connected, "b", CLAUDE)
@@ -39,7 +44,7 @@ def test_each_turn_is_stored_once_though_a_fork_repeats_it(connected: Home, engr
 
     first, second = connected.command("import"), connected.command("import")
 
-    assert stored(connected, engram) == [*CLAUDE_TEXTS, "forked prompt", "Forked.", *CODEX_TEXTS]
+    assert connected.list_stored() == [*CLAUDE_TEXTS, "forked prompt", "Forked.", *CODEX_TEXTS]
     assert [each.agent_id for each in engram.sessions(user_id=connected.path.name)][-1] == "example.com/ann/shop"
     assert ("10 messages stored, 0" in first.stdout, "0 messages stored, 10" in second.stdout) == (True, True)
     assert first.stderr.endswith("#] 3 of 3\n")
@@ -59,20 +64,20 @@ def test_what_was_deleted_or_turned_off_is_not_imported(connected: Home, engram:
 
     completed = connected.command("import")
 
-    assert (completed.returncode, stored(connected, engram)) == (0, CLAUDE_TEXTS[1:])
+    assert (completed.returncode, connected.list_stored()) == (0, CLAUDE_TEXTS[1:])
 
 
-def test_a_damaged_line_is_named_and_the_answer_after_it_is_left_out(connected: Home, engram: Engram) -> None:
+def test_a_damaged_line_is_named_and_the_answer_after_it_is_left_out(connected: Home) -> None:
     path = write_claude(connected, "a", CLAUDE.replace("the login page</command-args>", "<private>\n") + '{"type":"us')
 
     completed = connected.command("import")
 
-    assert (completed.returncode, stored(connected, engram)) == (1, CLAUDE_TEXTS[:2])
+    assert (completed.returncode, connected.list_stored()) == (1, CLAUDE_TEXTS[:2])
     assert f"{path}: line " in completed.stderr
     assert "lines skipped for that: 3" in completed.stderr
 
 
-def test_an_interrupted_import_is_completed_by_the_next(connected: Home, engram: Engram) -> None:
+def test_an_interrupted_import_is_completed_by_the_next(connected: Home) -> None:
     for number in range(150):
         write_claude(connected, str(number), CLAUDE.replace('uuid":"', f'uuid":"{number}'))
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "preexec_fn": allow_interrupt}
@@ -84,7 +89,7 @@ def test_an_interrupted_import_is_completed_by_the_next(connected: Home, engram:
     connected.command("import")
 
     assert (process.returncode, "goes on from here" in output, "Traceback" in errors) == (130, True, False)
-    assert stored(connected, engram) == CLAUDE_TEXTS * 150
+    assert connected.list_stored() == CLAUDE_TEXTS * 150
 
 
 def allow_interrupt() -> None:
@@ -124,3 +129,93 @@ def test_a_transcript_that_was_saved_again_is_read_the_same(
 
     assert (entries, saved.damaged_lines) == (Transcript(host, sample).read(), [])
     assert [entry.kind for entry in entries] == ["prompt", "answer"] * 2
+
+
+def write_codex(home: Home, *records: dict, name: str = "1") -> Path:
+    path = home.path / ".codex" / "sessions" / f"rollout-{name}.jsonl"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(to_lines(codex_line("session_meta", id=home.path.name + name, cwd=str(home.path)), *records))
+    return path
+
+
+def test_without_stop_reasons_the_last_text_before_a_prompt_is_the_answer(connected: Home) -> None:
+    records = [
+        claude_prompt("1", "first"), claude_answer("Let me look.", None), claude_call("Read"), claude_result("text"),
+        claude_answer("Found it.", None), claude_prompt("2", "second"), claude_answer("I will", None),
+        claude_prompt("3", "[Request interrupted by user]"), claude_prompt("4", "third"), claude_answer("The end.", None),
+    ]  # fmt: skip
+    write_claude(connected, "a", to_lines(*records))
+
+    connected.command("import")
+
+    assert connected.list_stored() == ["first", "Found it.", "second", "third", "The end."]
+
+
+def test_codex_without_turns_is_read(connected: Home) -> None:
+    said = [
+        ("user", "first"),
+        ("agent", "Let me look."),
+        ("agent", "Found it."),
+        ("user", "second"),
+        ("agent", "The end."),
+    ]
+    write_codex(connected, *(codex_event(f"{who}_message", message=text) for who, text in said))
+
+    connected.command("import")
+
+    assert connected.list_stored() == ["first", "Found it.", "second", "The end."]
+
+
+def test_codexs_plan_and_the_answer_to_its_question_are_imported(connected: Home) -> None:
+    questions = '{"questions": [{"id": "db", "question": "Which database?"}]}'
+    write_codex(
+        connected,
+        codex_event("task_started", turn_id="t"),
+        codex_event("user_message", message="plan it"),
+        codex_line("response_item", type="function_call", name="request_user_input", call_id="c", arguments=questions),
+        codex_line(
+            "response_item",
+            type="function_call_output",
+            call_id="c",
+            output='{"answers": {"db": {"answers": ["Postgres"]}}}',
+        ),
+        codex_event("item_completed", turn_id="t", item={"type": "Plan", "text": "1. Migrate."}),
+        codex_event("task_complete", turn_id="t", last_agent_message=None),
+    )
+
+    connected.command("import")
+
+    assert connected.list_stored()[1:] == [
+        "I asked: Which database?\nThe user answered: Postgres",
+        "I proposed this plan:\n1. Migrate.",
+    ]
+
+
+def test_an_unknown_format_is_told_from_an_empty_conversation(connected: Home) -> None:
+    write_codex(connected, codex_event("task_started", turn_id="t"), name="empty")
+    write_claude(connected, "empty", to_lines({"type": "summary"}))
+    unknown = [
+        write_claude(connected, "new", to_lines({"speaker": "human"})),
+        write_codex(connected, codex_event("human_said")),
+    ]
+
+    completed = connected.command("import")
+
+    assert (
+        completed.returncode,
+        "2 conversations empty or turned off, 2 in an unknown format" in completed.stdout,
+    ) == (1, True)
+    assert [f"{path}: its format is unknown" in completed.stderr for path in unknown] == [True, True]
+
+
+def test_a_compressed_transcript_needs_zstd(connected: Home) -> None:
+    path = write_codex(connected, codex_event("user_message", message="first"))
+    subprocess.run(
+        [zstd := shutil.which("zstd") or pytest.skip("zstd is not installed"), "-q", "--rm", path], check=True
+    )
+
+    without = connected.command("import")
+    connected.environ["PATH"] = str(Path(zstd).parent)
+    connected.command("import")
+
+    assert ("install the program zstd" in without.stderr, connected.list_stored()) == (True, ["first"])

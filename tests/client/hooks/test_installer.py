@@ -63,6 +63,19 @@ def test_an_entry_of_an_installation_that_has_moved_is_updated_in_its_place(home
     assert read_commands(path) == {"Stop": [THEIRS["command"]]}
 
 
+def test_an_entry_keeps_what_the_user_put_before_the_program_and_loses_its_double(home: Home) -> None:
+    commands = ["/old/engram-hook claude", "ENGRAM_USER='ann b' nice /old/engram-hook claude 2>/dev/null"]
+    groups = [{"hooks": [{"type": "command", "command": each}]} for each in commands]
+    path = write_settings(home, json.dumps({"hooks": {"Stop": groups}}).encode())
+
+    home.command("install")
+    installed = read_commands(path)["Stop"]
+    home.command("uninstall")
+
+    assert installed == [f"ENGRAM_USER='ann b' nice {BIN / 'engram-hook'} claude 2>/dev/null"]
+    assert json.loads(path.read_bytes()) == {}
+
+
 def test_a_link_and_the_permissions_stay_and_an_empty_file_is_no_error(home: Home) -> None:
     path, target = write_settings(home, b" \n"), home.path / "dotfiles.json"
     path.rename(target).chmod(0o640)

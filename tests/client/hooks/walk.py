@@ -14,6 +14,7 @@ from tests.client.hooks.home import Home
 from tests.client.hooks.hosts import Hosts
 
 SECRET, PRIVATE = "x7Kq2mPz9RvT4bNw8LcY3hJd", "Zanzibar"
+UNKEPT = {"off": "Falcon", "removed worktree": "Heron", "blocked": "5be1c07a93d24f68", "no trace": "Osprey"}
 
 ROUNDING = "The invoice totals were rounded per line. They are now rounded once, in billing/totals.py."
 RETRIES = "Parcel webhooks are retried five times, by shipping/retry.py."
@@ -37,6 +38,24 @@ def converse(home: Home, hosts: Hosts) -> dict[str, str]:
     return received
 
 
+def say_what_must_not_be_kept(home: Home, hosts: Hosts) -> str:
+    """Return what the models of later conversations get."""
+    client, _ = home.repository("client"), home.repository("client/vendor/lib")
+    home.git(client, "config", "engram.off", "true")
+    hosts.change_folder_and_say(client, "vendor/lib", f"Explain the pricing terms of {UNKEPT['off']}")
+    home.git(client, "commit", "--allow-empty", "-m", "first")
+    home.git(client, "worktree", "add", "../fix")
+    hosts.add_blocking_hook(UNKEPT["blocked"])
+    for host, no_trace in (("claude", "--no-session-persistence"), ("codex", "--ephemeral")):
+        hosts.say(host, home.path / "fix", f"Draft the contract with {UNKEPT['removed worktree']}", ["Drafted."])
+        hosts.say(host, home.path / "shop", f"Send the metrics to the dashboard with {UNKEPT['blocked']}", ["Sent."])
+        hosts.say(host, home.path / "shop", f"Send the metrics of {UNKEPT['no trace']}", ["Sent."], no_trace)
+    home.git(client, "worktree", "remove", "../fix")
+    return hosts.say(
+        "claude", home.path / "shop", "The metrics do not reach the dashboard", ["?"], "--no-session-persistence"
+    )
+
+
 def read_messages(home: Home) -> list[list[str]]:
     home.command("status")
     with Engram(home.wait_for_node()) as engram:
@@ -49,8 +68,11 @@ def read_messages(home: Home) -> list[list[str]]:
 
 def walk(home: Home) -> dict[str, Any]:
     hosts = Hosts(home)
+    for host, options in (("claude", ["--scope", "user"]), ("codex", [])):
+        hosts.run(host, home.path, "mcp", "add", *options, "engram-repository", "--", "/old/engram-mcp", "--repository")
     report: dict[str, Any] = {"install": home.command("install", "claude", "codex").stdout}
     report["received"] = converse(home, hosts)
+    report["received"]["afterwards"] = say_what_must_not_be_kept(home, hosts)
     report["hooked"] = read_messages(home)
     report["imports"] = [home.command("import").stdout for _ in range(2)]
     report["hooked and imported"] = read_messages(home)

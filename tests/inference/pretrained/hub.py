@@ -18,4 +18,4 @@ def require_model(name: str) -> None:
     try:
         resolve_model_folder(name, ())
     except ConfigError as error:
-        pytest.skip(f"NOT CHECKED: {error}")
+        pytest.skip(f"NOT CHECKED: {error}; with a network, `.venv/bin/hf download {name}` gets the model")

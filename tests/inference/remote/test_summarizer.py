@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from engram.inference.chat import ChatError
+from engram.inference.remote.chat import PROBE_MESSAGES
 from engram.inference.remote.summarizer import (
     MESSAGE_CHARACTERS_MAX,
     PROMPT,
@@ -220,7 +221,8 @@ async def test_filtered_answer_is_reported_and_sets_no_token_limit(
 
 
 def sent_limits(server: FakeOpenAI) -> list[dict[str, int]]:
-    return [{name: value for name, value in chat.body.items() if name.startswith("max_")} for chat in server.chats]
+    chats = [chat for chat in server.chats if chat.body["messages"] != list(PROBE_MESSAGES)]
+    return [{name: value for name, value in chat.body.items() if name.startswith("max_")} for chat in chats]
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-TESTDATA = Path(__file__).parents[3] / ".." / "shared" / "raft-testdata"
+from tools.public_data import HOW_TO_DOWNLOAD, RAFT_SCRIPTS_DIR
 
 _LOG_LINE = re.compile(r"\s*(DEBUG|INFO|WARN|ERROR|FATAL)\b")
 
@@ -48,9 +48,10 @@ LEFT_OUT = frozenset({"forget_leader_read_only_lease_based"})
 
 def scripts(folder: str) -> Sequence[object]:
     """Return the scripts in `folder` as pytest parameters, or one parameter that is skipped with a reason if there are none."""
-    files = sorted((TESTDATA / folder).glob("*.txt"))
+    files = sorted((RAFT_SCRIPTS_DIR / folder).glob("*.txt"))
     if not files:
-        return [pytest.param(Path(), marks=pytest.mark.skip(reason=f"no scripts in {TESTDATA / folder}"))]
+        reason = f"NOT CHECKED: there is no {RAFT_SCRIPTS_DIR / folder}; {HOW_TO_DOWNLOAD}"
+        return [pytest.param(Path(), marks=pytest.mark.skip(reason=reason))]
     return [pytest.param(file, id=file.stem) for file in files if file.stem not in LEFT_OUT]
 
 

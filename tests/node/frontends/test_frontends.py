@@ -409,3 +409,18 @@ def test_dead_frontend_is_restarted_and_all_stop_with_the_node(tmp_path: Path) -
             assert b"all is well" in client.request("GET", "/sessions/s/messages").body
         assert server.stop() == 0
         assert not any(map(is_running, frontend_pids(server)))
+
+
+@pytest.mark.node
+def test_usage_counts_the_writes_and_recalls_of_all_frontends(clients: Sequence[Client]) -> None:
+    def read_totals() -> tuple[int, int]:
+        steps = json.loads(clients[0].request("GET", "/usage").body)["steps"]
+        return sum(step["writes"] for step in steps), sum(step["recalls"] for step in steps)
+
+    writes, recalls = read_totals()
+
+    for client in clients:
+        client.add_message("counted", "Hello.")
+        assert client.request("GET", "/sessions/counted/context").status == 200
+
+    wait_until(lambda: read_totals() == (writes + FRONTENDS, recalls + FRONTENDS), "all are counted")

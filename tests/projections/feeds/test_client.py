@@ -99,7 +99,10 @@ async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterat
 
 async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> None:
     async with running_feeds(tmp_path) as node:
-        near = await node.feeds.search_nearest(np.ones(4, np.float32), SearchScope("default", session_ids={"s"}), 9)
+        near = None
+        while near is None:  # on a busy machine, the process loads LanceDB for longer than a search may take
+            await pause(POLL_S)
+            near = await node.feeds.search_nearest(np.ones(4, np.float32), SearchScope("default", session_ids={"s"}), 9)
         await until(lambda: node.feeds.digests is not None)
         digests = Digests(4, await node.store.digest())
         clean, damaged = MaintenanceJob("verify", 1), MaintenanceJob("verify", 2)
@@ -111,7 +114,6 @@ async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> No
         await writer.close()
         await node.feeds.verify(damaged)
 
-        assert near is not None
         assert sorted(hit.message_id for hit in near.hits) == ["m1", "m2"]
         assert node.feeds.digests == digests
         assert (clean.findings, clean.notes, clean.log_index) == ([], [], 4)

@@ -96,6 +96,16 @@ async def test_a_forgotten_word_is_in_no_index_then_or_later(store: LanceStore, 
     assert [hit.log_index for hit in await store.search_words(str(MARKED + 4), ALL, 5)] == [MARKED + 4]
 
 
+async def test_a_tag_does_not_keep_a_forgotten_text(store: LanceStore, tmp_path: Path, caplog) -> None:
+    outside = lancedb.connect(tmp_path).open_table(TABLE)
+    outside.tags.create("before", outside.version)
+
+    await forget_marked(store)
+
+    assert files_with(tmp_path, MARKER) == []
+    assert [record.tag for record in caplog.records if "tag" in record.message] == ["before"]
+
+
 async def test_a_segment_that_was_never_committed_goes_with_the_next_erasure(store: LanceStore, tmp_path: Path) -> None:
     [dictionary] = index_files_with(tmp_path, MARKER)
     saved = shutil.copytree(dictionary.parent, tmp_path / "saved")

@@ -32,7 +32,7 @@ INTENDED_SCANS = {
         "_walk has_more_rows_than list_users:sessions_by_user selected_sessions:sessions_of_clients"
     ),
     "the request is about all of these sessions": (
-        "read_scope selected_sessions:sessions_by_agent shared_sessions:sessions_shared"
+        "count_loss_markers:records_with_losses read_scope selected_sessions:sessions_by_agent shared_sessions:sessions_shared"
     ),
     "a tenant is deleted": "find_tenant_keys sample_session_ids",
     "keys are kept in memory": "read_keyring",
@@ -62,6 +62,8 @@ async def run_background_queries(node: Node) -> None:
         patch.setattr(wide_scope, "SCOPE_SESSIONS_MAX", 1)
         patch.setattr(wide_scope, "CHOSEN_SESSIONS", 1)
         await store.scope_sessions("default", SessionRestriction(agent_id="bot"))
+    await store.count_loss_markers("default", SessionRestriction())
+    await store.count_loss_markers("default", SessionRestriction(user_id="ann"))
     await store.digest()
     await store.run_query(row_scan.count_rows)
     await store.run_query(partial(row_scan.find_client_ids, session_key=1, ordinal=0))

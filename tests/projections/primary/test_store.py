@@ -23,6 +23,7 @@ from engram.events import (
 from engram.projections.primary.queries import StoreCounts
 from engram.projections.primary.rows import EmbeddingSpace, RecallBlob, VectorRow
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.rules import DELETED
 from tests.projections.histories import (
     Entry,
     appended,
@@ -44,6 +45,22 @@ async def store(tmp_path: Path) -> AsyncIterator[PrimaryStore]:
     opened = await open_store(tmp_path)
     yield opened
     await opened.close()
+
+
+async def test_the_id_of_a_deleted_message_is_refused_in_a_later_batch(store: PrimaryStore) -> None:
+    verdicts = await apply(store, to_entries([appended("m1"), deleted("m1"), appended("m1")]), batch=1)
+
+    assert verdicts[-1] == [DELETED]
+
+
+async def test_a_deleted_message_no_longer_counts_as_usage(store: PrimaryStore) -> None:
+    entries = to_entries([appended("m1", "kept"), appended("m2", "deleted"), deleted("m2")])
+    await apply(store, entries[:1])
+    usage = dict(store.keyring.usage)
+
+    await apply(store, entries[1:], batch=1)
+
+    assert store.keyring.usage == usage != {}
 
 
 async def test_session_row_has_the_counts_of_its_content(store: PrimaryStore) -> None:

@@ -335,3 +335,19 @@ def test_a_search_for_relevant_hits_only_keeps_a_word_that_all_messages_have(use
     user.store("02-02", [{"role": "user", "content": f"{topic}, about time."} for topic in topics])
 
     assert len(user.search("time", relevant_only=True)["results"]) == len(topics)
+
+
+@pytest.mark.node
+def test_a_fact_comes_with_its_correction_but_not_with_the_next_fact(user: User) -> None:
+    facts = [
+        "Our maths tutor is Ottilie Brandvold.",
+        "I collect vintage postcards.",
+        "My kayak is yellow.",
+        "I meant orange.",
+        "My uncle repairs clocks.",
+    ]
+    user.user_id += "-without-chores"
+    user.store("02-02", [{"role": "user", "content": fact} for fact in facts])
+
+    assert list(reasons_by_excerpt(user.context("Who is our maths tutor?"))) == facts[:1]
+    assert list(reasons_by_excerpt(user.context("What colour is my kayak?"))) == facts[2:4]

@@ -64,7 +64,6 @@ def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(tex
     [
         ("what is 20 + 20",),
         ("Explain quicksort.",),
-        ("morning!",),
         (*RICE, "go ahead"),
         (*RICE * (EARLY_MESSAGES // 2), "Where did we leave off?"),
     ],
@@ -87,3 +86,26 @@ def test_a_short_reply_is_searched_for_with_its_turns_but_not_with_a_greeting() 
     assert query_for_conversation(*RICE, "yes please").text == "\n".join([*RICE, "yes please"])
     assert query_for_conversation(*GREETING, "go on").text == "go on"
     assert query_for_conversation("Hi!", offer, "yes please").text == f"{offer}\nyes please"
+
+
+def test_an_opening_pleasantry_is_not_searched_for() -> None:
+    messages = [message(0, "morning!", "user")]
+
+    assert build_context_query(None, messages, messages, NOON_MS, 0) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "is_profile_question"),
+    [
+        ("Tell me about myself", True),
+        ("Who am I?", True),
+        ("tell me everything you remember about me", True),
+        ("Was weißt du über mich?", True),
+        ("Who am I meeting?", False),
+        ("What did Petra say about me?", False),
+        ("What does my boss think about me?", False),
+        ("Is that about me?", False),
+    ],
+)
+def test_asking_about_oneself_means_the_same_late_in_a_conversation(text: str, *, is_profile_question: bool) -> None:
+    assert query_for_conversation(*RICE * 8, text).is_profile_question == is_profile_question

@@ -4,16 +4,10 @@ from typing import Any
 
 import pytest
 
-from engram.recall.documents.filters import (
-    AllOf,
-    AnyOf,
-    ComparisonOperator,
-    Negation,
-    PathComparison,
-    matches_condition,
-)
+from engram.recall.documents.filters import ComparisonOperator, PathComparison, matches_condition
 from engram.recall.documents.json_paths import parse_path
 from engram.recall.documents.read_budget import ReadBudget
+from engram.recall.ranking.filters import AllOf, AnyOf, Negation
 
 VALUE = {"n": 3, "text": "green tea", "tags": ["a", "b"], "deep": {"x": [1, {"y": None}]}, "yes": True}
 

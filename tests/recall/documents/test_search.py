@@ -17,6 +17,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.documents import search
 from engram.recall.documents.filters import PathComparison
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
+from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.recall.index.index_thread import IndexThread
 from engram.session_ids import namespace_session_id
 from tests.projections.histories import Entry, MemoryLog, apply, open_store, scratch_folder, to_entries
@@ -40,7 +41,7 @@ async def open_searcher(
     folder: Path, cache_bytes_max: int = 100_000_000
 ) -> AsyncIterator[tuple[PrimaryStore, DocumentSearcher]]:
     store, thread = await open_store(folder), IndexThread()
-    yield store, DocumentSearcher(store, thread, cache_bytes_max)
+    yield store, DocumentSearcher(store, thread, LazyBuiltinEmbedder(thread), cache_bytes_max)
     thread.close()
     await store.close()
 

@@ -137,6 +137,17 @@ def test_a_message_that_takes_nothing_back_is_not_flagged() -> None:
     [
         ("From now on always answer in French.", "English again, please."),
         ("Never use emojis.", "You can use emojis again."),
+        ("From now on answer in French.", "Stop answering in French"),
+        ("Always answer in French.", "Can you please stop replying in French?"),
+        ("Call me Robin.", "Stop calling me Robin"),
+        ("Always end with a joke.", "ok stop with the jokes"),
+        ("Antworte ab jetzt auf Französisch.", "Hör auf, auf Französisch zu antworten."),
+        ("Réponds toujours en anglais.", "Arrête de répondre en anglais."),
+        ("Responde siempre en inglés.", "Deja de responder en inglés."),
+        ("Responda sempre em inglês.", "Pare de responder em inglês."),
+        ("Rispondi sempre in inglese.", "Smettila di rispondere in inglese."),
+        ("Antwoord voortaan in het Engels.", "Stop met antwoorden in het Engels."),
+        ("Svara alltid på engelska.", "Sluta svara på engelska."),
         ("Never use emojis.", "Forget what I said about emojis."),
         ("Bitte keine Emojis mehr.", "Du darfst wieder Emojis benutzen."),
         ("N'utilise plus d'emojis.", "Tu peux de nouveau utiliser des emojis."),
@@ -145,6 +156,21 @@ def test_a_message_that_takes_nothing_back_is_not_flagged() -> None:
 def test_a_revoked_instruction_ends(instruction: str, later: str) -> None:
     assert detect_instructions(later, split_words(later)).may_revoke
     assert active_instructions(instruction, later) == []
+
+
+@pytest.mark.parametrize(
+    ("instruction", "later"),
+    [
+        ("Always answer in French.", "Stop answering in English"),
+        ("Always answer in French.", "Stop the French music"),
+        ("Always answer in French.", "I had to stop learning French"),
+        ("Always give me vegetarian recipes.", "Stop giving me long recipes"),
+        ("Never answer in French.", "Stop answering in French!"),
+        ("Antworte nie auf Französisch.", "Hör auf, auf Französisch zu antworten."),
+    ],
+)
+def test_stopping_something_else_or_something_forbidden_ends_nothing(instruction: str, later: str) -> None:
+    assert active_instructions(instruction, later) == [instruction]
 
 
 def test_a_later_instruction_on_the_same_topic_replaces_an_earlier_one() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram_client.question_ranking import is_question
+from engram.recall.text.questions import QuestionDetector
 
 QUERY = "What am I allergic to?"
 
@@ -36,7 +36,7 @@ QUERY = "What am I allergic to?"
     ],
 )
 def test_a_question_is_recognized_with_or_without_its_mark(text: str) -> None:
-    assert is_question(text, QUERY)
+    assert QuestionDetector(QUERY).is_only_question(text)
 
 
 @pytest.mark.parametrize(
@@ -62,9 +62,9 @@ def test_a_question_is_recognized_with_or_without_its_mark(text: str) -> None:
     ],
 )
 def test_statement_beside_a_question_is_not_a_question(text: str) -> None:
-    assert not is_question(text, QUERY)
+    assert not QuestionDetector(QUERY).is_only_question(text)
 
 
 def test_a_query_with_a_question_mark_shows_that_its_words_are_a_question() -> None:
-    assert is_question("nina mzio wa nini", "Nina mzio wa nini?")
-    assert not is_question("I drive a van", "I drive a van.")
+    assert QuestionDetector("Nina mzio wa nini?").is_only_question("nina mzio wa nini")
+    assert not QuestionDetector("I drive a van.").is_only_question("I drive a van")

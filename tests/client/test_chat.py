@@ -1,0 +1,133 @@
+"""The chat loop: `user.add`, `user.chat_context`, and the default session behind them. Texts are model-written."""
+
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise, permutations
+
+import httpx2
+import pytest
+
+from engram_client import Engram
+from tests.server_process import ServerProcess
+
+NOW = datetime(2026, 3, 24, 12, tzinfo=UTC)
+
+
+def test_the_model_gets_what_is_recalled_and_then_the_running_conversation(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.session(session_id).add("My landlord is Mr Okafor.")
+    user.add("Draft a note about the dripping tap.")
+    user.add("Dear Sir, the tap drips.", role="assistant")
+    user.add("Address it to my landlord.")
+
+    system, *turns = user.chat_context().messages
+
+    assert "Okafor" in system.content
+    assert [turn.role for turn in turns] == ["user", "assistant", "user"]
+    assert turns[1].content == "Dear Sir, the tap drips."
+
+
+@pytest.mark.parametrize("api", ["openai", "anthropic"])
+def test_turns_of_earlier_days_have_their_date_and_roles_still_alternate(
+    engram: Engram, session_id: str, api: str
+) -> None:
+    user, then = engram.user(session_id), NOW - timedelta(weeks=3)
+    user.add("My driving test is tomorrow.", at=then)
+    user.add("Good luck!", role="assistant", at=then)
+    user.add("Anything to prepare this week?", at=NOW)
+
+    turns = user.chat_context(format=api, now=NOW, today=False).messages
+
+    assert [turn.content for turn in turns] == [
+        "[2026-03-03]\n\nMy driving test is tomorrow.",
+        "Good luck!",
+        "[2026-03-24]\n\nAnything to prepare this week?",
+    ]
+    assert all(one.role != other.role for one, other in pairwise(turns))
+
+
+def test_an_old_conversation_is_dated_before_anything_is_added_to_it(engram: Engram, session_id: str) -> None:
+    session = engram.session(session_id)
+    session.add("I have a fever.", at=NOW)
+
+    assert session.context(now=NOW, today=False).text == "Conversation:\nuser: I have a fever."
+    assert (
+        session.context(now=NOW + timedelta(1), today=False).text == "Conversation:\n[2026-03-24] user: I have a fever."
+    )
+
+
+def test_a_long_chat_has_no_summaries_and_keeps_its_latest_turns(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add("My locker code is 4711.")
+    user.add_all(
+        (("user", "assistant")[number % 2], f"Parcel {number} went to depot {number}.") for number in range(60)
+    )
+    user.session().summarize()
+    while not user.session().summaries().all():
+        pass
+    user.add("What is my locker code?")
+
+    context = user.chat_context()
+
+    assert "Summary:" in user.session().context(scope="user").text
+    assert "Summary:" not in context.text
+    assert "4711" in context.messages[0].content
+    assert "Parcel 42 went" in context.text
+
+
+def test_a_new_user_has_no_messages(engram: Engram, session_id: str) -> None:
+    assert engram.user(session_id).chat_context().messages == []
+
+
+def test_no_url_has_the_question(node: ServerProcess, session_id: str) -> None:
+    urls = []
+    with httpx2.Client(event_hooks={"request": [lambda request: urls.append(str(request.url))]}) as http:
+        user = Engram(node.url, http=http).user(session_id)
+        before = user.session().context("biopsy result", scope="user")
+        user.add("My biopsy is on Monday.")
+
+        texts = [user.context("biopsy result").text, user.session().context("biopsy result").text]
+
+    assert before.text == ""
+    assert all("Monday" in text for text in texts)
+    assert not [url for url in urls if "biopsy" in url]
+
+
+class WithoutPostedContexts(httpx2.HTTPTransport):
+    """Answers as versions do that take a context's parameters only in the URL."""
+
+    def handle_request(self, request: httpx2.Request) -> httpx2.Response:
+        if request.method == "POST" and request.url.path.endswith("/context"):
+            return httpx2.Response(405)
+        return super().handle_request(request)
+
+
+def test_an_older_node_gets_the_question_in_the_url(node: ServerProcess, session_id: str) -> None:
+    with httpx2.Client(transport=WithoutPostedContexts()) as http:
+        user = Engram(node.url, http=http).user(session_id)
+        user.add("My biopsy is on Monday.")
+
+        assert "Monday" in user.context("biopsy").text
+        assert "Monday" in user.session().context("biopsy").text
+
+
+def test_a_chat_recalls_twenty_messages_at_most(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.session(session_id).add_all(
+        ("user", f"My orchid {name} flowered {name}ly.") for name in map("".join, permutations("bdfk"))
+    )
+    user.add("Which of my orchids flowered?")
+
+    limited, unlimited = (
+        user.chat_context(**options).text.count("My orchid") for options in ({}, {"long_term_top_k": None})
+    )
+
+    assert limited == 20 < unlimited
+
+
+def test_an_assistant_that_speaks_first_on_a_new_day_is_under_that_day(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add("Where is my parcel?", at=NOW - timedelta(2))
+    user.add("On its way.", role="assistant", at=NOW - timedelta(2))
+    user.add("Your parcel comes today.", role="assistant", at=NOW)
+
+    assert user.chat_context(now=NOW).text.endswith("\n[2026-03-24] assistant: Your parcel comes today.")

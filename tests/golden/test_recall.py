@@ -1,0 +1,82 @@
+"""On a release's files without their notes, contexts and searches are the release's: every text, item, order and count of tokens."""
+
+import json
+import math
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+import aiohttp
+import pytest
+
+from tests.golden.recall_story import Request
+from tests.golden.releases import Stored, list_releases_since
+from tests.golden.story import forget_notes, send_read
+from tests.server_process import ServerProcess, find_free_port
+
+SCORE_TOLERANCE: Final = 1e-5
+"""Processors add up vectors in different orders. Only scores are floats."""
+FIT_TOLERANCE: Final = 1.5e-3
+"""`fit` is rounded to three digits, and so may differ in the last."""
+
+UNDATED_READS: Final = {
+    f"session context: {name}" for name in ("tool calls as openai", "summary", "long message cut", "past")
+}
+"""The release showed their old turns as today's, or the date as a turn of its own. They are compared without those dates."""
+
+_TURN_DATE: Final = re.compile(r"^\[\d{4}-\d\d-\d\d\](?: |\n\n|\Z)", re.MULTILINE)
+
+
+def remove_turn_dates(context: Any) -> Any:
+    """Return a context without the dates in its conversation, and without the counts of tokens that include them."""
+    messages = [
+        {**turn, "content": _TURN_DATE.sub("", turn["content"])} if isinstance(turn["content"], str) else turn
+        for turn in context.get("messages") or ()
+    ]
+    return {
+        **context,
+        "context": _TURN_DATE.sub("", context["context"]),
+        "messages": [turn for turn in messages if turn["content"] != ""],
+        "sections": [each | {"tokens": 0} if each["name"] == "conversation" else each for each in context["sections"]],
+        "tokens": 0,
+    }
+
+
+def find_differences(old: Any, new: Any, where: str) -> Iterator[str]:
+    """Yield each value of a response that is another now. Added fields pass, except for `degraded`."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name in {*old, "degraded"}:
+            yield from find_differences(old.get(name), new.get(name), f"{where}.{name}")
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for position, (one, other) in enumerate(zip(old, new, strict=True)):
+            yield from find_differences(one, other, f"{where}[{position}]")
+    elif isinstance(old, float) and isinstance(new, float):
+        if not math.isclose(old, new, abs_tol=FIT_TOLERANCE if where.endswith(".fit") else SCORE_TOLERANCE):
+            yield f"{where} is {new}, was {old}"
+    elif old != new:
+        yield f"{where} is {new!r}, was {old!r}"
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("commit", list_releases_since("0660b8c7"))
+async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_path: Path) -> None:
+    stored = Stored(commit)
+    stored.unpack("recall.tar.xz", tmp_path)
+    keys, *reads = map(json.loads, (stored.folder / "recalls.jsonl").read_text(encoding="utf-8").splitlines())
+    differences: list[str] = []
+
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            with_notes = await send_read(http, Request("GET", "/context?user_id=ana&query=Where+do+I+live"), keys)
+            await forget_notes(http, keys)
+            for read in reads:
+                response = await send_read(http, Request(*read["request"]), keys)
+                pair = read["response"], response
+                old, new = map(remove_turn_dates, pair) if read["name"] in UNDATED_READS else pair
+                differences += find_differences(old, new, read["name"])
+
+    assert all(f"] Noted: {fact}" in with_notes["context"] for fact in ("I use a wheelchair", "I have moved to Oslo"))
+    assert "] Noted: I live in Porto" not in with_notes["context"]
+    assert reads
+    assert differences == [], "\n".join(differences)
