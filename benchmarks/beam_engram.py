@@ -19,6 +19,7 @@ import msgspec
 
 from benchmarks.quality import main as quality_main
 from benchmarks.quality.beam import DEFAULT_FIELD_NAMES, PROBING_FILE, BeamSelection, QuestionFile, load_beam
+from benchmarks.quality.benchmark import Benchmark
 from benchmarks.quality.data import BenchmarkQuestion
 from benchmarks.quality.options import build_parser
 from benchmarks.quality.results import to_pretty_json, write_atomically
@@ -84,7 +85,7 @@ def main(arguments: Sequence[str]) -> int:
     return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
+def _load_benchmark(options: argparse.Namespace) -> Benchmark:
     keys = {field_name: getattr(options, f"{field_name}_key") for field_name in DEFAULT_FIELD_NAMES}
     selection = BeamSelection(options.dataset, options.dataset_format, options.tier, keys, options.limit)
     haystacks, question_files = load_beam(selection)
@@ -97,7 +98,7 @@ def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
     )
     settings = {"max_message_chars": options.max_message_chars, "tier": options.tier}
     ids = MessageIdScheme("beam-", options.max_message_chars)
-    return quality_main.Benchmark("BEAM", "beam_", ids, haystacks, settings, files.write)
+    return Benchmark("BEAM", "beam_", ids, haystacks, settings, files.write)
 
 
 def _parse_character_count(text: str) -> int:

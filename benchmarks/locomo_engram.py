@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from benchmarks.quality import main as quality_main
+from benchmarks.quality.benchmark import Benchmark
 from benchmarks.quality.data import LOCOMO_KINDS, load_locomo
 from benchmarks.quality.options import build_parser
 from benchmarks.quality.run import MessageIdScheme
@@ -32,13 +33,13 @@ def main(arguments: Sequence[str]) -> int:
     return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
+def _load_benchmark(options: argparse.Namespace) -> Benchmark:
     haystacks = load_locomo(options.dataset, options.audit, options.categories)[: options.limit or None]
     settings = {
         "categories": sorted(options.categories),
         "audit": None if options.audit is None else options.audit.name,
     }
-    return quality_main.Benchmark("LoCoMo", "locomo_", MessageIdScheme("locomo-", None), haystacks, settings)
+    return Benchmark("LoCoMo", "locomo_", MessageIdScheme("locomo-", None), haystacks, settings)
 
 
 def _parse_categories(text: str) -> frozenset[int]:

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 
 from benchmarks.quality import main as quality_main
+from benchmarks.quality.benchmark import Benchmark
 from benchmarks.quality.data import load_longmemeval
 from benchmarks.quality.options import build_parser
 from benchmarks.quality.run import MessageIdScheme
@@ -25,9 +26,9 @@ def main(arguments: Sequence[str]) -> int:
     return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
+def _load_benchmark(options: argparse.Namespace) -> Benchmark:
     haystacks = load_longmemeval(options.dataset)[: options.limit or None]
-    return quality_main.Benchmark("LongMemEval", "", MessageIdScheme("", None), haystacks, {})
+    return Benchmark("LongMemEval", "", MessageIdScheme("", None), haystacks, {})
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export COMPOSE_PROJECT_NAME=${COMPOSE_PROJECT_NAME:-engram-try}
 python_image=${PYTHON_IMAGE:-python:3.12-slim-bookworm}
 redis_image=${REDIS_IMAGE:-redis:7-alpine}
-base_images=${BASE_IMAGES:-../shared/tools/containers/local-images.sh}
+base_images=${BASE_IMAGES:-}
 
 skip() {
     echo "SKIP the three-node cluster in containers: $*"

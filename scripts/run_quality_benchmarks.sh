@@ -2,16 +2,17 @@
 # Run the quality benchmarks, each against a node of its own on fresh data, and show which aims are met.
 # benchmarks/README.md says what they measure. Needs the project's .venv (`make bench` or `make setup`).
 #
-#   DATA_DIR              where the data is                                  (../shared/data beside the project)
-#   LONGMEMEVAL_DATASET   LongMemEval's file                                 (DATA_DIR/longmemeval_s_dev.json.xz)
-#   LOCOMO_DATASET        LoCoMo's file; LOCOMO_AUDIT corrects its evidence  (DATA_DIR/locomo_dev.json.xz)
-#   BEAM_DATASET          BEAM's file or folder of chats; BEAM_TIER its tier (DATA_DIR/beam_100k_dev.json.xz)
-#   BEAM_500K_DATASET     BEAM's longer chats                                (DATA_DIR/beam_500k_dev.json.xz)
+#   DATA_DIR              where `make data` has put the data                 (downloads)
+#   LONGMEMEVAL_DATASET   LongMemEval's file                                 (DATA_DIR/data/longmemeval_s_dev.json.xz)
+#   LOCOMO_DATASET        LoCoMo's file; LOCOMO_AUDIT corrects its evidence  (DATA_DIR/data/locomo_dev.json.xz)
+#   BEAM_DATASET          BEAM's file or folder of chats; BEAM_TIER its tier (DATA_DIR/data/beam_100k_dev.json.xz)
+#   BEAM_500K_DATASET     BEAM's longer chats                                (DATA_DIR/data/beam_500k_dev.json.xz)
 #   RUN_LONGMEMEVAL, RUN_LOCOMO, RUN_BEAM    0 leaves one out                (1)
 #   RUN_SPEED             0: no times of searches and contexts while SPEED_MESSAGES (100000) are stored (1)
 #   RUN_MINILM            1: LoCoMo once more, with the MiniLM embedder      (1)
 #   RUN_RERANKER          1: LoCoMo and BEAM once more, with the reranker    (1)
-#   QUALITY_MODE          retrieval or qa                                    (retrieval)
+#   QUALITY_MODE          retrieval, qa, or judged                           (retrieval)
+#                         judged: QA of LongMemEval and LoCoMo with notes and verdicts, in RESULTS_DIR/judged; always resumes
 #   START_ENGRAM          0: use the server that is at ENGRAM_URL            (1)
 #   ENGRAM_URL            where a node is started, or is                     (http://127.0.0.1:3002)
 #   ENGRAM_COMMAND        what starts it                                     (the project's engram serve)
@@ -26,11 +27,13 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 python=${PYTHON:-.venv/bin/python}
-data=${DATA_DIR:-../shared/data}
+data=${DATA_DIR:-downloads}
+[[ ! -d $data/data ]] || data=$data/data # DATA_DIR may also hold the files themselves
 url=${ENGRAM_URL:-http://127.0.0.1:3002}
 export -n ENGRAM_URL ENGRAM_COMMAND # a node refuses to start with a setting of this prefix that it does not know
 mode=${QUALITY_MODE:-retrieval}
 results=${RESULTS_DIR:-benchmarks/results/quality/runs}
+[[ $mode != judged ]] || results=$results/judged
 keep=${KEEP_DIR-benchmarks/results/quality}
 longmemeval=${LONGMEMEVAL_DATASET:-$data/longmemeval_s_dev.json.xz}
 locomo=${LOCOMO_DATASET:-$data/locomo_dev.json.xz}
@@ -41,19 +44,23 @@ beam_500k=${BEAM_500K_DATASET:-$data/beam_500k_dev.json.xz}
 # One hundred hits, as the session level needs; no marker messages, and whole messages, as an agent writes them.
 start=()
 [[ ${START_ENGRAM:-1} == 0 ]] || start=(--start-engram ${ENGRAM_COMMAND:+--engram-command "$ENGRAM_COMMAND"})
-common=(--mode "$mode" --engram-url "$url" --top-k 100 --no-inject-session-markers "${start[@]}")
+common=(--mode "${mode/judged/qa}" --engram-url "$url" --top-k 100 --no-inject-session-markers "${start[@]}")
 whole=(--max-message-chars 262144)
 runs=()
+status=0
 
 run() { # NAME FOLDER DATASET, and what is its own
     local name=$1 folder=$2 dataset=$3
     shift 3
     if [[ ! -e $dataset ]]; then
-        echo "SKIP ${folder##*/}: no $dataset" >&2
+        echo "SKIP ${folder##*/}: no $dataset; \`make data\` downloads it" >&2
         return
     fi
     echo "== ${folder##*/}: $dataset" >&2
-    "$python" "benchmarks/${name}_engram.py" --dataset "$dataset" --output-dir "$folder" "${common[@]}" "$@"
+    "$python" "benchmarks/${name}_engram.py" --dataset "$dataset" --output-dir "$folder" "${common[@]}" "$@" || {
+        status=$?
+        [[ $status == 3 ]] || exit "$status" # 3: some answers or verdicts failed, which need not stop the next benchmark
+    }
     runs+=("$folder")
 }
 
@@ -89,9 +96,26 @@ run_speed() {
     runs+=("$results/speed")
 }
 
-[[ ${RUN_LONGMEMEVAL:-1} == 0 ]] || run longmemeval "${LONGMEMEVAL_OUTPUT_DIR:-$results/longmemeval}" "$longmemeval" "$@"
-[[ ${RUN_LOCOMO:-1} == 0 ]] || run locomo "$results/locomo" "$locomo" ${audit:+--audit "$audit"} "$@"
-[[ ${RUN_BEAM:-1} == 0 ]] ||
+run_longmemeval_and_locomo() {
+    [[ ${RUN_LONGMEMEVAL:-1} == 0 ]] || run longmemeval "${LONGMEMEVAL_OUTPUT_DIR:-$results/longmemeval}" "$longmemeval" "$@"
+    [[ ${RUN_LOCOMO:-1} == 0 ]] || run locomo "$results/locomo" "$locomo" ${audit:+--audit "$audit"} "$@"
+}
+
+if [[ $mode == judged ]]; then
+    set -- --learn --judge --resume "$@"
+    if [[ " $* " != *" --yes "* && " $* " != *" --dry-run "* ]]; then
+        # One question for both benchmarks, so that nobody has to wait for the second.
+        run_longmemeval_and_locomo "$@" --dry-run
+        if [[ ${#runs[@]} != 0 ]]; then
+            read -r -p "Send the data to these models? [y/N] " reply || true
+            [[ $reply == [yY] || $reply == [yY][eE][sS] ]] || { echo "nothing was sent; answer y, or pass --yes" >&2; exit 2; }
+            set -- "$@" --yes
+        fi
+    fi
+fi
+
+run_longmemeval_and_locomo "$@"
+[[ ${RUN_BEAM:-1} == 0 || $mode == judged ]] ||
     run beam "${BEAM_OUTPUT_DIR:-$results/beam}" "$beam" "${whole[@]}" \
         --result-file-name "${BEAM_RESULT_FILE_NAME:-engram_answers.json}" ${BEAM_TIER:+--tier "$BEAM_TIER"} "$@"
 
@@ -103,7 +127,8 @@ if [[ $mode == retrieval ]]; then
 fi
 
 if [[ ${#runs[@]} == 0 ]]; then
-    echo "nothing was run: set DATA_DIR, or LONGMEMEVAL_DATASET, LOCOMO_DATASET, BEAM_DATASET" >&2
+    echo "nothing was run: run \`make data\`, or set DATA_DIR, or LONGMEMEVAL_DATASET, LOCOMO_DATASET, BEAM_DATASET" >&2
     exit 2
 fi
-[[ $mode == qa ]] || "$python" -m benchmarks.quality.summary "${runs[@]}" ${keep:+--keep "$keep"}
+[[ $mode != retrieval ]] || "$python" -m benchmarks.quality.summary "${runs[@]}" ${keep:+--keep "$keep"}
+exit "$status"

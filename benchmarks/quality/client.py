@@ -168,6 +168,33 @@ class MemoryClient:
         memories = [part["tokens"] for part in response.get("sections", ()) if part["name"] == "memories"]
         return Context(str(response["context"]), _message_ids(response), int(response.get("tokens", 0)), sum(memories))
 
+    def learning_status(self) -> Json:
+        """Return the response of `GET /learning`."""
+        return json.loads(self._request("GET", "/learning"))
+
+    def set_learning(self, *, is_enabled: bool) -> None:
+        """Turn learning on or off."""
+        self._request("PATCH", "/learning", {"enabled": is_enabled})
+
+    def learn(self, session_id: str, wait_s: int) -> Json:
+        """Have the model read a session's unread messages, beginning batches for `wait_s`; return the progress."""
+        return json.loads(self._request("POST", _session_path(session_id, f"/learn?wait={wait_s}")))
+
+    def count_notes(self, session_id: str) -> int:
+        """Return the number of a session's current notes."""
+        count, query = 0, ""
+        while True:
+            page = json.loads(self._request("GET", _session_path(session_id, f"/notes{query}")))
+            count += len(page["notes"])
+            if page["next_cursor"] is None:
+                return count
+            query = f"?{urlencode({'cursor': page['next_cursor']})}"
+
+    def read_counters(self, series: Sequence[str]) -> list[int]:
+        """Return counters of `/metrics`, each named with its labels. One that has not counted yet is 0."""
+        values = dict(line.rpartition(" ")[::2] for line in self._request("GET", "/metrics").decode().splitlines())
+        return [int(float(values.get(name, 0))) for name in series]
+
     def read_gauge(self, name: str) -> float:
         """Return the value of a gauge in `/metrics`.
 

@@ -5,6 +5,7 @@ import shlex
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 TOP_K_MAX = 200
@@ -24,6 +25,13 @@ EMBEDDERS = ("builtin", "minilm", "multilingual")
 PUBLIC_LLM_URL = "https://api.openai.com/v1"
 
 
+class Price(NamedTuple):
+    """What a million tokens of a model cost, in the user's currency."""
+
+    input: float
+    output: float
+
+
 def build_parser(prog: str, description: str) -> argparse.ArgumentParser:
     """Return a parser with the options that each benchmark has."""
     parser = argparse.ArgumentParser(prog=prog, description=description)
@@ -32,6 +40,7 @@ def build_parser(prog: str, description: str) -> argparse.ArgumentParser:
     add_timeout_options(parser)
     add_server_options(parser)
     _add_llm_options(parser)
+    _add_judged_options(parser)
     return parser
 
 
@@ -109,6 +118,12 @@ def _add_run_options(parser: argparse.ArgumentParser) -> None:
         "--max-tokens", type=make_integer_parser(1, CONTEXT_TOKENS_MAX), default=4096, help="budget of a context, in QA"
     )
     group.add_argument("--limit", type=make_integer_parser(0, 10**9), default=0, help="only the first N; 0: all")
+    group.add_argument(
+        "--questions",
+        type=make_integer_parser(0, 10**9),
+        default=0,
+        help="only the first N of each conversation; 0: all",
+    )
     group.add_argument("--resume", action="store_true", help="go on after an interrupted run, with the same options")
     group.add_argument(
         "--progress-every", type=make_integer_parser(1, 10**9), default=50, help="a line every N questions (50)"
@@ -157,6 +172,26 @@ def _add_llm_options(parser: argparse.ArgumentParser) -> None:
         "--llm-base-url", type=_parse_url, default=PUBLIC_LLM_URL, help="any server with /chat/completions"
     )
     group.add_argument("--llm-api-key-env", default="OPENAI_API_KEY", help="the variable that has the key")
+    group.add_argument("--llm-price", type=_parse_price, help="of a million input and output tokens, as in 2.5,10")
+    group.add_argument(
+        "--llm-patience-secs",
+        type=_parse_seconds,
+        default=60.0,
+        help="for a node that cannot take notes (60); ten times as long for any model's rate limit",
+    )
+
+
+def _add_judged_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("notes and verdicts, in QA")
+    group.add_argument("--learn", action="store_true", help="a model takes notes first; needs --start-engram")
+    group.add_argument("--judge", action="store_true", help="a model judges each answer")
+    for prefix in ("notes", "judge"):
+        group.add_argument(f"--{prefix}-model", help="default: --llm-model")
+        group.add_argument(f"--{prefix}-base-url", type=_parse_url, help="default: --llm-base-url")
+        group.add_argument(f"--{prefix}-api-key-env", help="default: --llm-api-key-env on the same server, else no key")
+        group.add_argument(f"--{prefix}-price", type=_parse_price, help="default: --llm-price for the same model")
+    group.add_argument("--dry-run", action="store_true", help="show the estimated cost, and send nothing")
+    group.add_argument("--yes", action="store_true", help="agree to the cost without being asked")
 
 
 def make_integer_parser(low: int, high: int) -> Callable[[str], int]:
@@ -179,6 +214,16 @@ def _parse_budgets(text: str) -> tuple[int, ...]:
             f"{text!r} is no list of numbers from 1 to {CONTEXT_TOKENS_MAX}, as in 1000,2000, and not none"
         )
     return tuple(sorted({int(part) for part in parts}))
+
+
+def _parse_price(text: str) -> Price:
+    try:
+        price = Price(*map(float, text.split(",")))
+    except (TypeError, ValueError):
+        price = Price(-1, -1)
+    if not all(0 <= part < float("inf") for part in price):
+        raise argparse.ArgumentTypeError(f"{text!r} is not two prices of 0 or more, as in 2.5,10")
+    return price
 
 
 def _parse_seconds(text: str) -> float:

@@ -115,7 +115,7 @@ def format_markdown(metrics: RetrievalMetrics, results: str) -> str:
             "",
             "## Evidence in contexts",
             "",
-            *_markdown_table(COVERAGE_COLUMNS, map(_format_coverage_row, metrics.contexts)),
+            *format_table(COVERAGE_COLUMNS, map(_format_coverage_row, metrics.contexts)),
         ]
     if metrics.aims:
         lines += ["", "## Aims", "", "| aim | measured | limit | |", "|---|---|---|---|"]
@@ -217,10 +217,11 @@ def _format_coverage_row(line: EvidenceCoverage) -> list[str]:
 
 
 def _markdown_score_table(columns: Sequence[str], values: Mapping[str, Mapping[str, float]]) -> list[str]:
-    return _markdown_table(columns, (_format_cells(name, columns, row) for name, row in values.items()))
+    return format_table(columns, (_format_cells(name, columns, row) for name, row in values.items()))
 
 
-def _markdown_table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
+def format_table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
+    """Return the lines of a table."""
     head = ["| " + " | ".join(columns) + " |", "|" + "---|" * len(columns)]
     return head + [f"| {' | '.join(row)} |" for row in rows]
 

@@ -4,7 +4,7 @@ Files are replaced atomically, so that they are always readable, even if the run
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Generic, TypeVar
 
@@ -90,6 +90,13 @@ class RetrievalResult(msgspec.Struct, kw_only=True):
     baselines: dict[str, MethodRanking]
 
 
+class Verdict(msgspec.Struct, kw_only=True):
+    """What the judge says about an answer."""
+
+    correct: bool
+    reason: str = ""
+
+
 class QaResult(msgspec.Struct, kw_only=True):
     """A question of a QA run."""
 
@@ -100,6 +107,11 @@ class QaResult(msgspec.Struct, kw_only=True):
     context: str
     hypothesis: str
     context_ms: float
+    answer_error: str | None = None
+    """Why the model gave no answer."""
+    verdict: Verdict | None = None
+    verdict_error: str | None = None
+    """Why the judge gave no verdict."""
 
 
 ResultT = TypeVar("ResultT", RetrievalResult, QaResult)
@@ -148,6 +160,16 @@ class ResultsFile(Generic[ResultT]):
         if time.perf_counter() >= self._due_s:
             self.flush()
 
+    def replace(self, rows: Sequence[ResultT]) -> None:
+        """Replace all results; the file has them after the next `flush`."""
+        self.rows = list(rows)
+        self._encoded = [msgspec.json.encode(row) for row in rows]
+
+    def update(self, position: int, row: ResultT) -> None:
+        """Replace one result, and write the file."""
+        self.rows[position], self._encoded[position] = row, msgspec.json.encode(row)
+        self.flush()
+
     def flush(self) -> None:
         """Write all results to the file."""
         started_s = time.perf_counter()
@@ -177,24 +199,23 @@ class RunConfig(msgspec.Struct, kw_only=True):
     settings: dict[str, str]
 
 
-def resume_or_start_run(path: Path, config: RunConfig, *, resume: bool) -> RunConfig:
-    """Return the run to resume; if there is none, write `config` to the file and return it.
+def resume_run(path: Path, config: RunConfig, changeable: Collection[str] = ()) -> RunConfig:
+    """Return `config` with the id of the run in a file, if there is one. Only the settings in `changeable` may differ.
 
     Raises:
-        InvalidDatasetError: The run to resume had other options.
+        InvalidDatasetError: That run had other options.
     """
-    if resume and path.exists():
-        try:
-            stored = msgspec.json.decode(path.read_bytes(), type=RunConfig)
-        except msgspec.MsgspecError as error:
-            raise InvalidDatasetError(f"{path} is not a valid run configuration: {error}") from None
-        before = {"mode": stored.mode, "dataset": stored.dataset, **stored.settings}
-        now = {"mode": config.mode, "dataset": config.dataset, **config.settings}
-        for name, value in now.items():
-            if before.get(name) != value:
-                raise InvalidDatasetError(
-                    f"--resume: {path.parent} was made with {name} {before.get(name)}, this run has {value}"
-                )
-        return stored
-    write_atomically(path, to_pretty_json(config))
-    return config
+    if not path.exists():
+        return config
+    try:
+        stored = msgspec.json.decode(path.read_bytes(), type=RunConfig)
+    except msgspec.MsgspecError as error:
+        raise InvalidDatasetError(f"{path} is not a valid run configuration: {error}") from None
+    before = {"mode": stored.mode, "dataset": stored.dataset, **stored.settings}
+    now = {"mode": config.mode, "dataset": config.dataset, **config.settings}
+    for name in now | before:
+        if before.get(name) != now.get(name) and name not in changeable:
+            raise InvalidDatasetError(
+                f"--resume: {path.parent} was made with {name} {before.get(name)}, this run has {now.get(name)}"
+            )
+    return msgspec.structs.replace(config, run_id=stored.run_id)

@@ -15,9 +15,9 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn, TimeRemainingColumn
 
 from benchmarks.quality import contexts
-from benchmarks.quality.answers import LlmAnswerer
 from benchmarks.quality.client import Hit, MemoryClient, Message
 from benchmarks.quality.data import BenchmarkQuestion, Haystack, Turn
+from benchmarks.quality.learning import Learner
 from benchmarks.quality.results import (
     ITEMS_MAX,
     ContextResult,
@@ -34,6 +34,10 @@ from benchmarks.recall.datasets import Question as Plain
 from benchmarks.recall.search_quality import PlainBm25, PlainDense, SearchMethod
 from engram.events import Role
 from engram.inference.builtin_embedder import BuiltinEmbedder
+from engram.inference.chat import ChatError
+
+Answerer = Callable[[BenchmarkQuestion, str], str]
+"""Returns the answer to a question from its context, or raises a ChatError."""
 
 BASELINES: Mapping[str, Callable[[Sequence[DatasetMessage], BuiltinEmbedder], SearchMethod]] = {
     "plain BM25": PlainBm25,
@@ -73,11 +77,19 @@ class IngestedConversation(NamedTuple):
 class BenchmarkRunner:
     """Writes each conversation to the server, and evaluates its questions."""
 
-    def __init__(self, options: argparse.Namespace, memory: MemoryClient, ids: MessageIdScheme, run_id: str) -> None:
+    def __init__(
+        self,
+        options: argparse.Namespace,
+        memory: MemoryClient,
+        ids: MessageIdScheme,
+        run_id: str,
+        learner: Learner | None = None,
+    ) -> None:
         self._options = options
         self._memory = memory
         self._ids = ids
         self._run_id = run_id
+        self._learner = learner
         self._console = Console(stderr=True)
 
     def run_retrieval(self, haystacks: Sequence[Haystack], results_file: ResultsFile[RetrievalResult]) -> None:
@@ -98,13 +110,12 @@ class BenchmarkRunner:
         self,
         haystacks: Sequence[Haystack],
         results_file: ResultsFile[QaResult],
-        answerer: LlmAnswerer,
-        on_answer: Callable[[BenchmarkQuestion, str], None],
+        answer: Answerer,
     ) -> None:
-        """Let the model answer each question that is not done; `on_answer` is called with each answer."""
+        """Have each question that is not done answered."""
 
         def evaluate(conversation: IngestedConversation) -> Callable[[BenchmarkQuestion], QaResult]:
-            return partial(self._answer_question, conversation, answerer, on_answer)
+            return partial(self._answer_question, conversation, answer)
 
         self._run_questions(haystacks, results_file, evaluate)
 
@@ -116,26 +127,28 @@ class BenchmarkRunner:
     ) -> None:
         done = results_file.finished_question_ids
         total = sum(len(haystack.questions) for haystack in haystacks)
-        columns = (
-            TextColumn("{task.description}"),
-            BarColumn(),
-            MofNCompleteColumn(),
-            TimeElapsedColumn(),
-            TimeRemainingColumn(),
-        )
-        with Progress(*columns, console=self._console, transient=True) as progress:
-            task = progress.add_task("asking", total=total, completed=len(done))
-            count = itertools.count(len(done) + 1)
+        done_count = sum(question.question_id in done for haystack in haystacks for question in haystack.questions)
+        with create_progress(self._console) as progress:
+            task = progress.add_task("asking", total=total, completed=done_count)
+            count = itertools.count(done_count + 1)
+
+            def show(description: str) -> None:
+                progress.update(task, description=description)
+
             try:
+                if self._learner is not None:
+                    self._learner.wait_for_check(show)
                 for haystack in haystacks:
                     questions = [question for question in haystack.questions if question.question_id not in done]
                     if not questions:
                         self._delete_leftover_session(haystack, results_file)
                         continue
-                    progress.update(task, description=f"writing {haystack.name}")
+                    show(f"writing {haystack.name}")
                     conversation = self._ingest(haystack)
+                    if self._learner is not None:
+                        self._learner.learn(haystack.name, conversation.session_id, show)
                     evaluate = prepare(conversation)
-                    progress.update(task, description=f"asking {haystack.name}")
+                    show(f"asking {haystack.name}")
                     for question in questions:
                         results_file.add(evaluate(question))
                         progress.advance(task)
@@ -152,7 +165,7 @@ class BenchmarkRunner:
             self._delete_session(self._session_id(haystack))
 
     def _delete_session(self, session_id: str) -> None:
-        if not self._options.keep_sessions:
+        if not self._options.keep_sessions and self._learner is None:  # later questions need the notes
             self._memory.delete_session(session_id)
 
     def _session_id(self, haystack: Haystack) -> str:
@@ -164,15 +177,14 @@ class BenchmarkRunner:
 
     def _ingest(self, haystack: Haystack) -> IngestedConversation:
         """Write a conversation and wait until all of it can be found."""
-        session_id = self._memory.open_session(self._session_id(haystack))
+        session_id = self._session_id(haystack)
+        is_written = self._learner is not None and self._learner.has_conversation(haystack.name)
+        if not is_written:
+            session_id = self._memory.open_session(session_id)
         messages, positions = self._build_messages(haystack)
         started_s = time.perf_counter()
-        if self._options.sleep_between_messages > 0:
-            for message in messages:
-                self._memory.write_one(session_id, message)
-                time.sleep(self._options.sleep_between_messages)
-        else:
-            self._memory.write(session_id, messages)
+        if not is_written:
+            self._write(session_id, messages)
         self._memory.wait_until_embedded(
             self._options.queue_metric_name,
             timeout_s=self._options.wait_timeout_secs,
@@ -194,6 +206,16 @@ class BenchmarkRunner:
         return IngestedConversation(
             session_id, haystack.turns, positions, texts, parts, len(messages), written_s - started_s, first_search_ms
         )
+
+    def _write(self, session_id: str, messages: Sequence[Message]) -> None:
+        if self._learner is not None:
+            self._learner.pause()
+        if self._options.sleep_between_messages > 0:
+            for message in messages:
+                self._memory.write_one(session_id, message)
+                time.sleep(self._options.sleep_between_messages)
+        else:
+            self._memory.write(session_id, messages)
 
     def _build_messages(self, haystack: Haystack) -> tuple[list[Message], dict[str, int]]:
         """Return the messages to write, and the turn of each. Markers belong to no turn, so they never count as found."""
@@ -285,16 +307,17 @@ class BenchmarkRunner:
     def _answer_question(
         self,
         conversation: IngestedConversation,
-        answerer: LlmAnswerer,
-        on_answer: Callable[[BenchmarkQuestion, str], None],
+        answer: Answerer,
         question: BenchmarkQuestion,
     ) -> QaResult:
         started_s = time.perf_counter()
         now = self._format_timestamp(question.now)
         context = self._memory.context(conversation.session_id, question.text, self._options.max_tokens, now).text
         context_ms = 1000 * (time.perf_counter() - started_s)
-        hypothesis = answerer.answer(question.text, context)
-        on_answer(question, hypothesis)
+        try:
+            hypothesis, answer_error = answer(question, context), None
+        except ChatError as error:
+            hypothesis, answer_error = "", str(error)
         return QaResult(
             question_id=question.question_id,
             question_type=question.kind,
@@ -303,7 +326,20 @@ class BenchmarkRunner:
             context=context,
             hypothesis=hypothesis,
             context_ms=round(context_ms, 3),
+            answer_error=answer_error,
         )
+
+
+def create_progress(console: Console) -> Progress:
+    """Return a progress bar that disappears at its end."""
+    columns = (
+        TextColumn("{task.description}", markup=False),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeElapsedColumn(),
+        TimeRemainingColumn(),
+    )
+    return Progress(*columns, console=console, transient=True)
 
 
 def split_text(text: str, characters_max: int | None) -> list[str]:

@@ -27,7 +27,9 @@ LOG_TAIL_CHARACTERS = 2000
 
 
 @contextmanager
-def connect_to_server(options: argparse.Namespace) -> Iterator[MemoryClient]:
+def connect_to_server(
+    options: argparse.Namespace, node_settings: Mapping[str, str] | None = None
+) -> Iterator[MemoryClient]:
     """Yield a client of the server, once that is healthy; start and stop the servers that the options name.
 
     Raises:
@@ -37,7 +39,7 @@ def connect_to_server(options: argparse.Namespace) -> Iterator[MemoryClient]:
         if getattr(options, name) and not options.start_engram:
             raise ServerError(f"--{name} is for a node that is started: add --start-engram")
     with ExitStack() as stack:
-        environ: dict[str, str] = {}
+        environ = dict(node_settings or {})
         if options.start_local_embed_server:
             environ |= stack.enter_context(_run_embed_server(options))
         started = stack.enter_context(_run_engram(options, environ)) if options.start_engram else None
@@ -114,6 +116,7 @@ def _run_server_process(
                 stdin=subprocess.DEVNULL,
                 stdout=log_file,
                 stderr=subprocess.STDOUT,
+                start_new_session=True,  # Ctrl-C must not end a node that waits for a paid call
                 preexec_fn=_end_with_parent,  # noqa: PLW1509 - no thread of ours runs yet
             )
         except OSError as error:

@@ -2,7 +2,7 @@
 
     python -m benchmarks.recall.ablation     about half a minute; prints the table
 
-Cells: any@5, all@10, NDCG@10. Without --data the conversations lie in ../shared/data.
+Cells: any@5, all@10, NDCG@10. `make data` downloads the conversations; --data names another folder.
 """
 
 import argparse
@@ -13,10 +13,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.recall.datasets import FILES, Conversation, load_conversations
-from benchmarks.recall.search_quality import DATA, MEASURES, EngramSearch, compute_measures
+from benchmarks.recall.search_quality import MEASURES, EngramSearch, compute_measures
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.recall.ranking import bm25, rank
 from engram.recall.text import neighbour_turns
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 VARIANTS: Mapping[str, Mapping[str, float]] = {
     "the recipe": {},
@@ -74,13 +75,15 @@ def mean_scores(conversations: Sequence[Conversation], recipes: Sequence[EngramS
 def main(arguments: Sequence[str]) -> int:
     """Print the table; fail when there is no data."""
     parser = argparse.ArgumentParser(prog="recall_ablation", description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    parser.add_argument(
+        "--data", type=Path, default=CONVERSATIONS_DIR, help="folder of the data; default: that of `make data`"
+    )
     options = parser.parse_args(arguments)
     embedder = BuiltinEmbedder()
     try:
         sets = {name: load_conversations(name, options.data) for name in FILES}
     except FileNotFoundError as error:
-        sys.stderr.write(f"no data: {error}\n")
+        sys.stderr.write(f"no data: {error}; {HOW_TO_DOWNLOAD}\n")
         return 1
     recipes = {name: [EngramSearch(talk.messages, embedder) for talk in talks] for name, talks in sets.items()}
     sys.stdout.write(f"| any@5, all@10, NDCG@10 | {' | '.join(sets)} |\n|---|{'---|' * len(sets)}\n")

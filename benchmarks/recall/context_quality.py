@@ -6,8 +6,8 @@
 
 Each conversation is one session, each question the `query` of a context, everything else as it is by default. A gold
 turn is a message that answers; in LongMemEval, which names only sessions, it is the best hit in each of them. It is found when it
-is among the first ten hits, and shown when its message is in the context: among the memories or in the conversation. The
-data lies in ../shared/data, or in --data.
+is among the first ten hits, and shown when its message is in the context: among the memories or in the conversation. `make data`
+downloads the data; --data names another folder.
 """
 
 import argparse
@@ -34,7 +34,7 @@ from benchmarks.recall.datasets import (
     load_conversations,
     to_message_row,
 )
-from engram.events import TENANT_DEFAULT
+from engram.events import TENANT_DEFAULT, SessionRestriction
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
@@ -50,14 +50,14 @@ from engram.projections.primary.rows import (
     VectorRow,
 )
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.context.reader import ContextReader, ContextRequest
+from engram.recall.context.reader import ContextReader
 from engram.recall.context.render import indent_continuation_lines
+from engram.recall.context.request import ContextRequest
 from engram.recall.context.response import Context
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
-PROJECT = Path(__file__).parents[2]
-DATA = PROJECT / ".." / "shared" / "data"
 RESULTS = Path(__file__).parents[1] / "results"
 
 BUDGETS_TOKENS = (1_000, 2_000, 4_000, 8_000)
@@ -241,6 +241,7 @@ async def _read_context(reader: ContextReader, question: Question, budget: int) 
             format="text",
         ),
         TENANT_DEFAULT,
+        SessionRestriction(),
     )
 
 
@@ -265,7 +266,9 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="context_quality", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="one conversation of each data set, and keep nothing")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
-    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    parser.add_argument(
+        "--data", type=Path, default=CONVERSATIONS_DIR, help="folder of the data; default: that of `make data`"
+    )
     options = parser.parse_args(arguments)
     notes = Console(stderr=True)
     lines: list[CoverageRow] = []
@@ -275,7 +278,9 @@ def main(arguments: Sequence[str]) -> int:
             try:
                 conversations = load_conversations(name, options.data)
             except FileNotFoundError:
-                notes.print(f"SKIPPED {name}: no {FILES[name]} in {options.data}", style="bold yellow")
+                notes.print(
+                    f"SKIPPED {name}: no {FILES[name]} in {options.data}; {HOW_TO_DOWNLOAD}", style="bold yellow"
+                )
                 continue
             some = conversations[:1] if options.quick else conversations
             lines += asyncio.run(measure(name, some, embedder, tokens))

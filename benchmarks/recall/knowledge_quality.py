@@ -10,8 +10,8 @@ Each conversation is written to a node, for four agents, and each question is as
 * `changes, once` states the model-labelled changes of `recall/knowledge_changes.py`, and all other numbers, which compete for the room.
 * `changes, twice` also states the numbers of the changes as `every number` does: so the old value stays current under another name.
 
-A context has a value if a line has it that comes from the message that says it: the message itself, or a statement made from it. The data lies
-in ../shared/data, or in --data.
+A context has a value if a line has it that comes from the message that says it: the message itself, or a statement made from it. `make data` downloads the
+data; --data names another folder.
 """
 
 import argparse
@@ -32,8 +32,7 @@ from engram.api.schemas.knowledge import RELATION_CHARACTERS_MAX
 from engram_client import Engram
 from engram_client.wire import Context, NewMessage, NewStatement
 from tests.server_process import ServerProcess, find_free_port
-
-DATA = Path(__file__).parents[2] / ".." / "shared" / "data"
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 BUDGETS_TOKENS = (150, 300, 1_000)
 AGENTS = ALONE, NUMBERS, ONCE, TWICE = "messages alone", "every number", "changes, once", "changes, twice"
@@ -136,13 +135,15 @@ def main(arguments: Sequence[str]) -> int:
     """Measure and show a table, or say that the data is missing."""
     parser = argparse.ArgumentParser(prog="knowledge_quality", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="one conversation")
-    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    parser.add_argument(
+        "--data", type=Path, default=CONVERSATIONS_DIR, help="folder of the data; default: that of `make data`"
+    )
     options = parser.parse_args(arguments)
     notes = Console(stderr=True)
     try:
         conversations = load_conversations("BEAM", options.data)[: 1 if options.quick else None]
     except FileNotFoundError:
-        notes.print(f"SKIPPED: no {FILES['BEAM']} in {options.data}", style="bold yellow")
+        notes.print(f"SKIPPED: no {FILES['BEAM']} in {options.data}; {HOW_TO_DOWNLOAD}", style="bold yellow")
         return 0
     marks: dict[tuple[int, str], list[ContextCheck]] = {
         (budget, agent): [] for budget in BUDGETS_TOKENS for agent in AGENTS

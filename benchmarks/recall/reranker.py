@@ -4,7 +4,7 @@
     python -m benchmarks.recall.reranker FOLDER --questions 1000   all of them with another model
 
 Prints any@5, all@10 and NDCG@10 without it, the differences with it, each with its standard error, and the processor time of a search.
-Without --data the conversations lie in ../shared/data.
+`make data` downloads the conversations; --data names another folder.
 """
 
 import argparse
@@ -17,12 +17,13 @@ from time import process_time
 import numpy as np
 
 from benchmarks.recall.datasets import FILES, MORE_FILES, Conversation, Question, load_conversations, to_message_row
-from benchmarks.recall.search_quality import DATA, HITS, MEASURES, EngramSearch, compute_measures
+from benchmarks.recall.search_quality import HITS, MEASURES, EngramSearch, compute_measures
 from engram.errors import ConfigError
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.pretrained.cross_encoder import MINILM, CrossEncoder, get_cross_encoder
 from engram.recall.ranking import rerank
 from engram.recall.ranking.rank import parse_query, score_scope, select_top_hits
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 REPORTED_MEASURES = ("any@5", "all@10", "NDCG@10")
 
@@ -84,7 +85,9 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="recall_reranker", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("model", nargs="?", default=MINILM, help=f"name or folder; default: {MINILM}")
     parser.add_argument("--questions", type=int, default=50, help="of each set, evenly spread; default: 50")
-    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    parser.add_argument(
+        "--data", type=Path, default=CONVERSATIONS_DIR, help="folder of the data; default: that of `make data`"
+    )
     options = parser.parse_args(arguments)
     if options.questions < 1:
         parser.error(f"--questions is {options.questions}: it must be 1 or more")
@@ -100,7 +103,7 @@ def main(arguments: Sequence[str]) -> int:
         try:
             conversations = load_conversations(name, options.data)
         except FileNotFoundError as error:
-            sys.stderr.write(f"SKIPPED {name}: {error}\n")
+            sys.stderr.write(f"SKIPPED {name}: {error}; {HOW_TO_DOWNLOAD}\n")
             continue
         took_s: list[float] = []
         every = -(-sum(len(talk.questions) for talk in conversations) // options.questions)

@@ -7,7 +7,7 @@
                                                    the same with another embedder; shows, and writes nothing
 
 any@k: one of the answers is among the first k; all@k: every one is. Session level: hits are grouped by the session
-they are in, in the order of their best hit. The data lies in ../shared/data, or in --data.
+they are in, in the order of their best hit. `make data` downloads the data; --data names another folder.
 """
 
 import argparse
@@ -36,9 +36,8 @@ from engram.recall.index.embedding_spaces import UNNAMED_MODEL
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.rank import EmbedFunction, parse_query, rank_messages
 from engram.recall.text.terms import hash_terms, split_words
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
-PROJECT = Path(__file__).parents[2]
-DATA = PROJECT / ".." / "shared" / "data"
 RESULTS = Path(__file__).parents[1] / "results"
 
 MEASURES = ("any@5", "any@10", "all@5", "all@10", "MRR", "NDCG@10")
@@ -179,7 +178,9 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="recall_quality", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="one conversation of each data set, and keep nothing")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
-    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    parser.add_argument(
+        "--data", type=Path, default=CONVERSATIONS_DIR, help="folder of the data; default: that of `make data`"
+    )
     embedders.add_embedder_options(parser)
     options = parser.parse_args(arguments)
     try:
@@ -198,7 +199,9 @@ def _measure_datasets(options: argparse.Namespace, embedder: AnyEmbedder) -> int
             try:
                 conversations = load_conversations(name, options.data)
             except FileNotFoundError:
-                notes.print(f"SKIPPED {name}: no {FILES[name]} in {options.data}", style="bold yellow")
+                notes.print(
+                    f"SKIPPED {name}: no {FILES[name]} in {options.data}; {HOW_TO_DOWNLOAD}", style="bold yellow"
+                )
                 continue
             lines += measure(name, conversations[:1] if options.quick else conversations, embedder)
     encoded = msgspec.json.format(msgspec.json.encode(lines), indent=2)

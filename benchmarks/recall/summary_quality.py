@@ -4,8 +4,8 @@
 
 Each conversation is cut into portions as a node cuts them, and each portion is summarized by the extractive summarizer. Of
 every message that answers a question, the sentence that shares most with question and answer must be in the summary. Beside
-it stands what the first sentence of each message would have kept, taken in order for as long as the summary is. The data
-lies in ../shared/data, or in --data.
+it stands what the first sentence of each message would have kept, taken in order for as long as the summary is. `make data` downloads
+the data; --data names another folder.
 """
 
 import argparse
@@ -25,8 +25,8 @@ from engram.inference.sentence_scoring import split_sentences
 from engram.inference.summarizer import TranscriptLine
 from engram.recall.text.terms import hash_terms, split_words
 from engram.workers.extractive_summarizer import extract_terms
+from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
-DATA = Path(__file__).parents[2] / ".." / "shared" / "data"
 PORTION = 31
 """Messages in a portion: as many as a node summarizes by default when a conversation exceeds its limit by one."""
 
@@ -74,7 +74,7 @@ def measure(haystacks: Sequence[Haystack]) -> SummaryRetention:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Print a line a data set; return 2 when the data is not there."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.recall.summary_quality")
-    parser.add_argument("--data", type=Path, default=DATA)
+    parser.add_argument("--data", type=Path, default=CONVERSATIONS_DIR)
     data = parser.parse_args(arguments).data
     try:
         sets = {
@@ -82,7 +82,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             "BEAM": load_beam(BeamSelection(data / "beam_100k_dev.json.xz", "auto", "", {}, 0))[0],
         }
     except InvalidDatasetError as error:
-        print(error, file=sys.stderr)
+        print(f"{error}; {HOW_TO_DOWNLOAD}", file=sys.stderr)
         return 2
     for name, haystacks in sets.items():
         retention = measure(haystacks)

@@ -28,7 +28,16 @@ from rich.table import Table
 
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
-from engram.events import TENANT_DEFAULT, Chunk, Event, MessageAppended, MessageEmbedded, Role, encode
+from engram.events import (
+    TENANT_DEFAULT,
+    Chunk,
+    Event,
+    MessageAppended,
+    MessageEmbedded,
+    Role,
+    SessionRestriction,
+    encode,
+)
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.log.consensus.types import Entry, HardState
@@ -37,7 +46,8 @@ from engram.log.disk.write_plan import AppendRequest
 from engram.observability.metrics import Metrics
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.as_of import AsOfReader, AsOfServices
-from engram.recall.context.reader import ContextReader, ContextRequest
+from engram.recall.context.reader import ContextReader
+from engram.recall.context.request import ContextRequest
 from engram.recall.diff import diff_session
 from engram.recall.index.persistence import IndexPersister
 from engram.recall.search import Searcher
@@ -259,6 +269,7 @@ async def _read_context(contexts: ContextReader, setup: BenchmarkSetup, now_ms: 
             format="text",
         ),
         "default",
+        SessionRestriction(),
     )
 
 

@@ -1,7 +1,7 @@
 """What does the hook for coding agents cost, with a running node?
 
-    python -m benchmarks.speed.bench_hook            twenty of each event; writes nothing
-    python -m benchmarks.speed.bench_hook --quick    two
+    python -m benchmarks.speed.bench_hook            twenty of each event, with 20 000 stored turns; writes nothing
+    python -m benchmarks.speed.bench_hook --quick    two, and few stored turns
 
 Measured is the processor time of the hook's whole process, in turns with a Python that does nothing.
 """
@@ -19,10 +19,14 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measurement.random_conversations import ConversationGenerator
+from engram_client import Engram
 from tests.client.hooks.home import Home
 
 ANSWER_TEXTS = 7
 LONG_PROMPT_TEXTS = 300
+STORED_TURNS = 20_000
+SESSION_TURNS = 20
+LOAD_S_MAX = 300
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -34,7 +38,7 @@ def main(arguments: Sequence[str]) -> int:
         repository = home.repository("shop", "git@example.com:example/shop")
         try:
             home.event("SessionStart", "first", repository)
-            home.wait_for_node()
+            _store_turns(home.wait_for_node(), 100 if "--quick" in arguments else STORED_TURNS)
             for number in range(rounds):
                 for event, run in _build_events(home, repository, number).items():
                     costs_ms.setdefault(event, []).append(_measure_children_ms(run))
@@ -44,7 +48,18 @@ def main(arguments: Sequence[str]) -> int:
     for event, values in costs_ms.items():
         table.add_row(event, f"{statistics.median(values):.0f}", f"{max(values):.0f}")
     Console().print(table)
+    Console().print(f"failures of the hook: {home.told or 'none'}")
     return 0
+
+
+def _store_turns(url: str, count: int) -> None:
+    generator = ConversationGenerator(count)
+    with Engram(url, timeout_s=LOAD_S_MAX) as engram:
+        for number in range(count // SESSION_TURNS):
+            session = engram.session(f"earlier-{number}", user_id="me", agent_id="example.com/example/shop")
+            session.add_all([(role, generator.text()) for role in ("user", "assistant") * SESSION_TURNS])
+        # The node builds its indexes for the first context, which a hook does not wait for.
+        engram.context("warm up", user_id="me", agent_id="example.com/example/shop")
 
 
 def _build_events(home: Home, repository: Path, number: int) -> Mapping[str, Callable[[], object]]:

@@ -1,10 +1,10 @@
 """What does learning cost a write, and what do notes cost a context?
 
-    python -m benchmarks.speed.bench_learning              under a minute; writes nothing
-    python -m benchmarks.speed.bench_learning --quick      some seconds, less exact
+    python -m benchmarks.speed.bench_learning              two minutes; writes nothing
+    python -m benchmarks.speed.bench_learning --quick      a minute, less exact
 
 Writes go to a node without a model, and to one that learns with a scripted model that answers after a second. Contexts are those of a
-user with 200 notes among 2 000 messages in 40 sessions, with `profile=false` and without. The turns of each pair alternate, so that other
+user with 1 000 notes among 2 000 messages in 40 sessions, with `profile=false` and without. The turns of each pair alternate, so that other
 programs on the machine disturb both equally; a ratio is the median of the ratios within the pairs.
 """
 
@@ -40,8 +40,11 @@ SEED = 20261226
 ANSWER_S = 1.0
 IDLE_S_MAX = 5.0
 SESSIONS, SESSION_MESSAGES = 40, 50
-NOTE_EVERY = 10
+NOTE_EVERY = 2
 """One in so many messages has a note."""
+NOTES_MIN = 990
+"""The texts are random, so the node's validation may drop a few of the 1 000 notes."""
+LEARN_REQUESTS_MAX = 10
 USER = "someone"
 
 
@@ -73,7 +76,7 @@ Pairs = Sequence[tuple[TurnResult, TurnResult]]
 def main(arguments: Sequence[str]) -> int:
     """Measure and show a table."""
     parser = argparse.ArgumentParser(prog="bench_learning", description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("--quick", action="store_true", help="some seconds, less exact")
+    parser.add_argument("--quick", action="store_true", help="a minute, less exact")
     sizes = QUICK if parser.parse_args(arguments).quick else FULL
     generator, load_before = ConversationGenerator(SEED), os.getloadavg()[0]
     with tempfile.TemporaryDirectory() as name, FakeNoteTaker() as model:
@@ -126,8 +129,12 @@ def _store_user(server: ServerProcess, generator: ConversationGenerator) -> None
         for number in range(SESSIONS)
     ]
     _measure_turn(server, [requests])
-    progress = _request_json(server, "POST", f"/users/{USER}/learn?wait=50&after=0")
-    if len(progress["notes"]) != SESSIONS * SESSION_MESSAGES // NOTE_EVERY:
+    learn = partial(_request_json, server, "POST", f"/users/{USER}/learn?wait=50&after=0")
+    progress = learn()
+    for _ in range(LEARN_REQUESTS_MAX - 1):
+        if progress["pending_messages"]:
+            progress = learn()
+    if progress["pending_messages"] or len(progress["notes"]) < NOTES_MIN:
         raise UnexpectedResponseError(f"{len(progress['notes'])} notes, {progress['pending_messages']} unread messages")
     if "Noted: " not in _request_json(server, "GET", session_path("stored-0", "/context?scope=user"))["context"]:
         raise UnexpectedResponseError("the context has no note")
