@@ -1,44 +1,61 @@
 # engram. `make serve` and `make test` do all the set-up they need; nothing is installed outside this folder.
 #
-# make serve            run a node on 127.0.0.1:3000, data in ./data (settings: docs/settings.md)
-# make test             the quick tests; ARGS='tests/api -k search': those, however long they take
-# make verify           what CI runs: all checks and tests, but drills and extras only if their files changed since `make verify-all`
-# make verify-all       everything; updates .ci/verified.json if it passes
-# make stress           ARGS=tests/x.py: those tests ROUNDS=20 times beside a busy loop, to bring out a race
-# make durations        how long the tests took: by folder, and the slowest
-# make coverage         all tests, and which lines of engram they reach
-# make frameworks       the client's adapters with the agent frameworks they are for, in an environment of their own
-# make hosts            the hooks with the real Claude Code and Codex and a mock model, in a network namespace without a network
-# make console          the console in Chromium, its scripts checked before; PICTURES=1: take the pictures of the manual
-# make client-ts        the TypeScript client: format, lint, types, package, and its tests under Deno and Node
-# make charts           the Helm chart by Helm and by the schemas of Kubernetes; ARGS=--write: write the manifests that it makes
-# make docs             build the manual as a site, in site/; ARGS=serve: read it at 127.0.0.1:8000
-# make reference        write the generated pages of docs/ from the code
-# make dist             dist/: the wheels and source archives of server and client, and the npm package
-# make package          install those wheels with the newest of what they need, and run the README, the tutorial and the demo
-# make publish          upload dist/ to PyPI and npm, from a tagged commit (CONTRIBUTING.md)
-# make sbom             dist/: also what an image or an installation of the server contains, as CycloneDX
-# make audit            ask PyPI whether holes are known in what is pinned; mirrors do not know that
-# make fix              format, and repair what the linter can repair
-# make property         the property tests, long
-# make simulate         clusters in one thread: SEED=7 repeats one, COUNT=200000 JOBS=2 runs many; ARGS=--commands: operators' orders
-# make disk             the log's file on a failing disk: TRIALS=100000
-# make histories        record what clients see of a cluster under faults, and judge it
-# make mutants          break engram in one place at a time, and see that a test notices
-# make soak             every kind of request for as long as you like, each promise checked: MINUTES=60 ARGS='--fronts 2' or '--nodes 3'
-# make crash            kill -9 a server under load, 20 rounds
-# make drill-forgetting delete, then look for the text in every file
-# make drill-projections lose, break and put back Redis, LanceDB and the read models under load: ROUNDS=30 SEED=7
-# make drill            hurt a cluster under load in every way that it has to stand, and plot how soon it writes again
-# make drill-upgrade    upgrade clusters of the released version under load: ROUNDS=10 SEED=7; UPGRADE_FROM=81004bc
-# make drill-cells      two clusters behind nginx, with S3: move users under kills, back up, restore, read with DuckDB (docs/scaling.md)
-# make cluster          three nodes in containers: build, form the cluster, verify it, take it down (needs Docker)
-# make bench            measure, and write benchmarks/results/
-# make peers            keep and find notes beside LangGraph's SqliteStore and mem0, in an environment of their own
-# make recall           measure how well memories are found, where the data is at hand
-# make quality          the same over HTTP, on LongMemEval, LoCoMo and BEAM: which aims are met, with a picture
-# make pins             write requirements/*.txt anew from pyproject.toml; ARGS=--keep: only the hashes
-# make clean            remove what the commands above made, but no data
+# make test              the quick tests; ARGS='tests/api -k search' runs those, however long they take
+# make verify            what CI runs: every check and test, but drills and extras only if they have not passed on these files
+# make verify-all        everything; records in .ci/verified.json which drills and extras passed
+# make fix               format, and repair what the linter can repair
+# make docs              build the manual as a site, in site/; ARGS=serve shows it at 127.0.0.1:8000
+# make reference         regenerate the pages of routes, errors, settings, commands, metrics and events
+#
+# Run and set up
+# make serve             run a node on 127.0.0.1:3000, with its data in ./data (settings: docs/settings.md)
+# make cluster           build three nodes in containers, form and verify the cluster, and remove it (needs Docker)
+# make data              download the public data that benchmarks and some tests read, into downloads/ or DATA_DIR
+# make clean             remove the environment, builds and caches, but no data
+#
+# Drills and extras, which `make verify` runs when they are due
+# make record            run those that are due, or CHECKS='drills console', and record each that passes without a skip
+# make drills            the tests marked `drill`: short runs of clusters under faults, containers and deletion
+# make frameworks        test the client's adapters with their agent frameworks, in a separate environment
+# make hosts             test the hooks with the real Claude Code and Codex and a mock model, without a network
+# make client-ts         check the TypeScript client's format, lint, types and package, and test it under Deno and Node
+# make console           check the console's scripts, and test it in Chromium; PICTURES=1 takes the manual's pictures
+# make charts            validate the Helm chart with Helm and Kubernetes' schemas; ARGS=--write regenerates the manifests
+# make bench-once        run small versions of the main speed benchmarks, to check that they still work
+#
+# Longer tests
+# make property          run the property tests with many examples
+# make simulate          simulate clusters in one thread: SEED=7 repeats one, COUNT=200000 JOBS=2 runs many, ARGS=--commands adds operators
+# make disk              test the log's file on a failing disk: TRIALS=100000
+# make histories         record what clients see of a cluster under faults, and check it for linearizability
+# make soak              send every kind of request, and check each guarantee: MINUTES=60 ARGS='--fronts 2' or '--nodes 3'
+# make crash             kill -9 a node under load: ROUNDS=20
+# make drill             inject every kind of fault into a cluster under load, and plot how soon it accepts writes again
+# make drill-forgetting  delete, then look for the text in every file
+# make drill-projections lose, corrupt and restore Redis, LanceDB and the read models under load: ROUNDS=30 SEED=7
+# make drill-upgrade     upgrade clusters of a released version under load: ROUNDS=10 SEED=7 UPGRADE_FROM=81004bc
+# make drill-cells       two clusters behind nginx, with S3: move users during kills, back up, restore, and read with DuckDB
+#
+# The tests themselves
+# make mutants           break engram in one place at a time, and check that a test fails
+# make coverage          run all tests, and show which lines of engram they reach
+# make stress            repeat the tests in ARGS ROUNDS=20 times beside a busy loop, to expose a race
+# make durations         show how long the tests took, by folder, and the slowest
+#
+# Benchmarks
+# make bench             measure speed, and write benchmarks/results/
+# make peers             compare adding and searching with LangGraph's SqliteStore and mem0, in a separate environment
+# make recall            measure in process how well memories are found (needs `make data`)
+# make quality           measure the same over HTTP, compare it with the targets, and plot it (needs `make data`)
+# make quality-judged    have a chat model take notes, answer and judge; shows the cost first (needs `make data` and a key)
+#
+# Releases (CONTRIBUTING.md)
+# make pins              regenerate requirements/*.txt from pyproject.toml; ARGS=--keep updates only the hashes
+# make dist              build the wheels and source archives of server and client, and the npm package, in dist/
+# make package           install those wheels with their newest dependencies, and run the README, the tutorial and the demo
+# make sbom              add to dist/ a CycloneDX list of what an image or an installation of the server contains
+# make audit             ask PyPI for known vulnerabilities in the pinned packages; most mirrors cannot answer
+# make publish           upload dist/ to PyPI and npm, from a tagged commit
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -60,15 +77,15 @@ JOBS ?= 1
 MINUTES ?= 60
 VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' engram/__init__.py)
 
-# One thread: the matrices are small, and a second one only takes the core from the event loop.
+# One thread: the matrices are small, and a second one would only compete with the event loop.
 export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks hosts charts console client-ts docs reference dist publish package sbom audit coverage bench-once fix property simulate disk \
-	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality pins clean
+.PHONY: help setup serve data test verify verify-all record drills stress durations format-check lint types imports frameworks hosts charts console client-ts docs reference dist publish package sbom audit coverage bench-once fix property simulate disk \
+	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade drill-cells cluster bench peers recall quality quality-judged pins clean
 
 help:
-	@sed -n '3,/^$$/s/^# //p' Makefile
+	@sed -n -E '3,/^$$/s/^# ?//p' Makefile
 
 setup: $(VENV)/dev.stamp
 
@@ -124,26 +141,46 @@ $(VENV)/release.stamp: requirements/release.txt | $(BIN)/python
 serve: $(VENV)/runtime.stamp
 	@exec $(BIN)/python -m engram serve
 
+data: $(VENV)/runtime.stamp
+	@$(BIN)/python -m tools.public_data
+
 # In several processes (tests/conftest.py): the tests of a module stay together, as they share its servers.
-PARALLEL := -n auto --dist loadfile --no-loadscope-reorder -p tests.running.durations
+WORKERS := -n auto --dist loadfile --no-loadscope-reorder
+PARALLEL := $(WORKERS) -p tests.running.durations
 
 test: $(VENV)/dev.stamp
 	@$(if $(ARGS),,echo 'the quick tests: two minutes on two cores; make verify runs the others, too' >&2)
 	$(BIN)/python -m pytest $(or $(ARGS),$(PARALLEL) --maxprocesses $$(getconf _NPROCESSORS_ONLN))
 
-EXPENSIVE_CHECKS = $(shell $(BIN)/python -m tools.verified due)
+ALL_CHECKS := drills frameworks hosts client-ts console charts bench-once
+# If the tool fails, every check is due: an empty answer would skip them all.
+DUE_CHECKS = $(shell $(BIN)/python -m tools.verified due || echo $(ALL_CHECKS))
+EXPENSIVE_CHECKS = $(DUE_CHECKS)
 
 # The checks run beside one another: some wait for the network, or for a server. What one prints is shown when it ends.
 # The tests come last, so that their closing line is at the end of what a reader sees.
 verify: $(VENV)/dev.stamp
 	@echo 'beside the usual checks: $(or $(EXPENSIVE_CHECKS),nothing)' >&2
 	@THOROUGH=1 $(MAKE) --no-print-directory -j3 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target) \
-		format-check lint types imports docs package $(filter-out drills,$(EXPENSIVE_CHECKS))
-	THOROUGH=1 $(BIN)/python -m pytest $(PARALLEL) $(if $(filter drills,$(EXPENSIVE_CHECKS)),tests,-m 'not drill')
+		format-check lint types imports docs package $(filter-out %drills,$(EXPENSIVE_CHECKS))
+	@$(if $(filter %drills,$(EXPENSIVE_CHECKS)),$(MAKE) --no-print-directory $(filter %drills,$(EXPENSIVE_CHECKS)))
+	THOROUGH=1 $(BIN)/python -m pytest $(PARALLEL) -m 'not drill'
 
-verify-all: EXPENSIVE_CHECKS = drills frameworks hosts client-ts console charts bench-once
+verify-all: EXPENSIVE_CHECKS = $(ALL_CHECKS:%=record-%)
 verify-all: verify
-	$(BIN)/python -m tools.verified record
+	@echo 'still due: $(or $(DUE_CHECKS),nothing)' >&2
+
+record: $(VENV)/dev.stamp
+	@for check in $(or $(CHECKS),$(DUE_CHECKS)); do $(BIN)/python -m tools.verified record $$check; done
+	@due=$$($(BIN)/python -m tools.verified due); echo "still due: $${due:-nothing}" >&2
+
+$(ALL_CHECKS:%=record-%): record-%: $(VENV)/dev.stamp
+	@$(BIN)/python -m tools.verified record $*
+
+# One process for each core, as a drill starts several nodes. The ignored tests belong to the extras: here they would only report skips.
+drills: $(VENV)/dev.stamp
+	THOROUGH=1 $(BIN)/python -m pytest $(WORKERS) --maxprocesses $$(getconf _NPROCESSORS_ONLN) --durations=10 -m drill tests \
+		--ignore=tests/client/frameworks --ignore=tests/console --ignore=tests/deployment/test_chart.py $(ARGS)
 
 stress: $(VENV)/dev.stamp
 	@$(if $(ARGS),,echo 'name the tests: make stress ARGS=tests/log/test_driver.py' >&2; exit 2)
@@ -179,11 +216,9 @@ console: $(VENV)/browser.stamp
 		DENO_NO_UPDATE_CHECK=1 $(abspath $(VENV))/browser/bin/deno $$step; done
 	$(VENV)/browser/bin/python -m pytest tests/console $(ARGS)
 
-# PyPI has Deno and Node for most machines; npm's registry is not needed. Where there is neither, nothing of this can be tested.
-client-ts: $(VENV)/dev.stamp
-	@if $(MAKE) --no-print-directory $(VENV)/typescript.stamp; then \
-		$(VENV)/typescript/bin/python -m pytest tests/client/test_typescript.py $(ARGS); \
-	else echo 'client-ts: skipped, as neither Deno nor Node could be installed: see above' >&2; fi
+# Deno and Node come from PyPI, so npm's registry is not needed.
+client-ts: $(VENV)/typescript.stamp
+	$(VENV)/typescript/bin/python -m pytest tests/client/test_typescript.py $(ARGS)
 
 charts: $(VENV)/charts.stamp
 	$(VENV)/charts/bin/python $(if $(filter --write,$(ARGS)),-m tools.manifests,-m pytest tests/deployment/test_chart.py $(ARGS))
@@ -215,7 +250,7 @@ publish:
 package: dist $(VENV)/dev.stamp
 	$(BIN)/python -m tests.installation
 
-# The image has the same packages from the same pins; what its base image has besides, the maker of that one tells.
+# The image has the same packages from the same pins; the base image's maker lists what that adds.
 # Not validated: the tool takes minutes for that, and three seconds for the list.
 sbom: dist $(VENV)/audit.stamp
 	@rm -rf $(VENV)/installed && $(BIN)/python -m venv --without-pip $(VENV)/installed
@@ -240,8 +275,10 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.speed.bench_keys --quick
 	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick
 	$(BIN)/python -m benchmarks.speed.bench_learning --quick
+	$(BIN)/python -m benchmarks.speed.bench_files --quick
 	$(BIN)/python -m benchmarks.speed.bench_hook --quick
 	$(BIN)/python -m benchmarks.scale.bench_many_users --quick
+	$(BIN)/python -m benchmarks.scale.bench_memory --quick
 
 coverage: $(VENV)/dev.stamp
 	THOROUGH=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) tests --cov $(ARGS)
@@ -318,6 +355,9 @@ recall: $(VENV)/dev.stamp
 
 quality: $(VENV)/bench.stamp
 	scripts/run_quality_benchmarks.sh $(ARGS)
+
+quality-judged: $(VENV)/dev.stamp
+	QUALITY_MODE=judged scripts/run_quality_benchmarks.sh $(ARGS)
 
 pins: $(BIN)/python
 	$(BIN)/python requirements/pin.py $(ARGS)

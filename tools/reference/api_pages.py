@@ -40,6 +40,7 @@ _GUIDES = {
     "memory": "[recall](recall.md)",
     "users": "[users](users.md)",
     "documents": "[concepts](concepts.md)",
+    "files": "[files](files.md)",
     "core memory": "[concepts](concepts.md)",
     "knowledge": "[knowledge](knowledge.md)",
     "learning": "[learning](learning.md)",

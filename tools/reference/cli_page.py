@@ -18,8 +18,9 @@ Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prin
 `engram --version` prints the version.
 
 * Every command but `demo` reads the [settings](settings.md).
-* Only one process at a time can use a data folder. So a command that reads or changes one needs its node stopped. With `--url` it
-  works on a running node instead.
+* Only one process at a time can use a data folder. So a command that reads or changes one needs its node stopped. Each such
+  command takes `--data-dir`, which overrides `ENGRAM_DATA_DIR` but not `RAFT_DB_PATH` or `LANCE_DB_PATH`. With `--url` it works on a
+  running node instead; passing both options is an error.
 * The API key comes from the file that `--key-file` names, or from `ENGRAM_KEY`. Without either, and without `--url`, commands use
   `ENGRAM_OPERATOR_KEY` for the node that the settings describe.
 * An `https://` URL is checked against this machine's certificate authorities, or those in the file that `ENGRAM_CA_FILE` names.
@@ -34,6 +35,8 @@ Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prin
 
 _GUIDES = {
     "[console](console.md)": ("demo",),
+    "[files](files.md)": ("add",),
+    "[reading the past](time-travel.md)": ("diff", "replay"),
     "[operations](operations.md)": ("serve", "reembed"),
     "[reliability](reliability.md)": ("verify", "rebuild"),
     "[moving data](moving-data.md)": ("backup", "export", "restore", "import"),

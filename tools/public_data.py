@@ -1,0 +1,261 @@
+"""`make data`: download the public data that benchmarks and tests read, and cut the subsets that they use.
+
+The data is not part of the project, and has its own licences. It goes to `downloads/`, or to the folder that DATA_DIR names.
+What is there already is left alone, and an interrupted download continues where it stopped.
+"""
+
+import hashlib
+import json
+import lzma
+import os
+import shutil
+import sys
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
+from http import HTTPStatus
+from http.client import HTTPException
+from pathlib import Path
+from typing import Final, NamedTuple
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import msgspec
+from rich.console import Console
+from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn
+
+DATA_DIR: Final = Path(__file__).parents[1] / Path(os.environ.get("DATA_DIR") or "downloads").expanduser()
+"""A relative DATA_DIR starts at the project's folder, as it does for make."""
+
+CONVERSATIONS_DIR: Final = DATA_DIR / "data"
+RAFT_SCRIPTS_DIR: Final = DATA_DIR / "raft-testdata"
+
+HOW_TO_DOWNLOAD: Final = "`make data` downloads it"
+
+TIMEOUT_S: Final = 60
+CHUNK_BYTES: Final = 1 << 16
+
+
+class DownloadError(Exception):
+    """A file could not be downloaded, or is not the expected one."""
+
+
+class Dataset(NamedTuple):
+    """Files at a fixed revision, and what is made of them."""
+
+    target: str
+    """The file or folder that is made, relative to the data folder."""
+    base_url: str
+    files: Sequence[str]
+    sha256: str
+    """Of the bytes of all files, in their order."""
+    build: Callable[[Path, Path], object]
+    """Takes the folder with the downloaded files, and the path to write."""
+
+
+def write_xz_json(value: object, output: Path) -> None:
+    """Write `value` as the benchmarks read it."""
+    output.write_bytes(lzma.compress(json.dumps(value).encode(), preset=1))
+
+
+def cut_list(name: str, length: int | None, folder: Path, output: Path) -> None:
+    """Keep the first `length` entries of a JSON list, or all of them."""
+    write_xz_json(json.loads((folder / name).read_bytes())[:length], output)
+
+
+def cut_questions(name: str, question_ids: Collection[str], folder: Path, output: Path) -> None:
+    """Keep LongMemEval's entries with these ids, ordered by id."""
+    # One entry at a time: the whole file would take gigabytes as objects.
+    entries = (
+        json.loads(bytes(raw)) for raw in msgspec.json.decode((folder / name).read_bytes(), type=list[msgspec.Raw])
+    )
+    kept = {entry["question_id"]: entry for entry in entries if entry["question_id"] in question_ids}
+    if missing := sorted(set(question_ids) - set(kept)):
+        raise DownloadError(f"{name} lacks the questions {', '.join(missing)}")
+    write_xz_json([kept[question_id] for question_id in sorted(kept)], output)
+
+
+def join_chats(chats: Mapping[str, tuple[str, str]], folder: Path, output: Path) -> None:
+    """Put BEAM's chats, each given as the files of its messages and of its questions, into one file."""
+    joined = {
+        key: {
+            "chat": json.loads((folder / chat).read_bytes()),
+            "probing_questions": json.loads((folder / questions).read_bytes()),
+        }
+        for key, (chat, questions) in chats.items()
+    }
+    write_xz_json(joined, output)
+
+
+def _beam_dataset(
+    tier: str, key_prefix: str, numbers: Sequence[int], truncated: Collection[int], sha256: str
+) -> Dataset:
+    chats = {
+        f"{key_prefix}{number}": (
+            f"{number}/{'chat_trunecated' if number in truncated else 'chat'}.json",  # BEAM's spelling
+            f"{number}/probing_questions/probing_questions.json",
+        )
+        for number in numbers
+    }
+    return Dataset(
+        target=f"data/beam_{tier.lower()}_dev.json.xz",
+        base_url=f"{_GITHUB}/mohammadtavakoli78/BEAM/b2a3ee8ba12d68f83143dda191097dc3e028ddd3/chats/{tier}",
+        files=[name for names in chats.values() for name in names],
+        sha256=sha256,
+        build=partial(join_chats, chats),
+    )
+
+
+_GITHUB: Final = "https://raw.githubusercontent.com"
+
+_RAFT_SCRIPTS: Final = {
+    "confchange/testdata": (
+        "joint_autoleave", "joint_idempotency", "joint_learners_next", "joint_safety", "simple_idempotency",
+        "simple_promote_demote", "simple_safety", "update", "zero",
+    ),
+    "quorum/testdata": (
+        "joint_commit", "joint_vote", "majority_commit", "majority_vote",
+    ),
+    "testdata": (
+        "async_storage_writes", "async_storage_writes_append_aba_race", "campaign", "campaign_learner_must_vote",
+        "checkquorum", "confchange_disable_validation", "confchange_v1_add_single", "confchange_v1_remove_leader",
+        "confchange_v1_remove_leader_stepdown", "confchange_v2_add_double_auto", "confchange_v2_add_double_implicit",
+        "confchange_v2_add_single_auto", "confchange_v2_add_single_explicit", "confchange_v2_replace_leader",
+        "confchange_v2_replace_leader_stepdown", "forget_leader", "forget_leader_prevote_checkquorum",
+        "forget_leader_read_only_lease_based", "heartbeat_resp_recovers_from_probing", "lagging_commit", "prevote",
+        "prevote_checkquorum", "probe_and_replicate", "replicate_pause", "single_node",
+        "slow_follower_after_compaction", "snapshot_succeed_via_app_resp", "snapshot_succeed_via_app_resp_behind",
+    ),
+}  # fmt: skip
+
+_LONGMEMEVAL_QUESTIONS: Final = (
+    "031748ae_abs", "09d032c9", "0edc2aef", "2788b940", "35a27287", "38146c39", "4d6b87c8", "57f827a0", "6a1eabeb",
+    "6d550036", "71017277", "75832dbd", "81507db6", "852ce960", "95228167", "9ee3ecd6", "a89d7624", "c4a1ceb8",
+    "d851d5ba", "e47becba", "eace081b", "gpt4_2ba83207", "gpt4_59149c77", "gpt4_59c863d7", "gpt4_7f6b06db",
+    "gpt4_93159ced_abs", "gpt4_ab202e7f",
+)  # fmt: skip
+
+DATASETS: Final = (
+    Dataset(
+        target="raft-testdata",
+        base_url=f"{_GITHUB}/etcd-io/raft/cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2",
+        files=["LICENSE", *(f"{folder}/{name}.txt" for folder, names in _RAFT_SCRIPTS.items() for name in names)],
+        sha256="c08fbfdfc5e6b181f12c56c129f8fbb9f9f3033ffec49502890834a886f8f051",
+        build=shutil.copytree,
+    ),
+    Dataset(
+        target="data/locomo_dev.json.xz",
+        base_url=f"{_GITHUB}/snap-research/locomo/3eb6f2c585f5e1699204e3c3bdf7adc5c28cb376/data",
+        files=["locomo10.json"],
+        sha256="79fa87e90f04081343b8c8debecb80a9a6842b76a7aa537dc9fdf651ea698ff4",
+        build=partial(cut_list, "locomo10.json", 5),
+    ),
+    Dataset(
+        target="data/locomo_audit_errors.json.xz",
+        base_url=f"{_GITHUB}/dial481/locomo-audit/9493fb4b4af4256ed17a18e8fd0b3cfdeec29539",
+        files=["errors.json"],
+        sha256="f298ef46263fada20688a1d672be37d4f488c6da3b19343eea55ae5c1b5fe55e",
+        build=partial(cut_list, "errors.json", None),
+    ),
+    _beam_dataset(
+        tier="100K",
+        key_prefix="",
+        numbers=range(1, 11),
+        truncated=(5, 7, 10),
+        sha256="2ed70fd3f44c46b7ffaeae2ba61eeeb4bd0b505dd05dd0abcbe5e86e220b4058",
+    ),
+    _beam_dataset(
+        tier="500K",
+        key_prefix="500K-",
+        numbers=(1, 2, 3, 4, 5, 11, 12, 13),
+        truncated=(),
+        sha256="a2fb90638c3c3ad160e81995c5938f673db0a5f99de5c29dd432f90d34522d54",
+    ),
+    Dataset(
+        target="data/longmemeval_s_dev.json.xz",
+        base_url="https://huggingface.co/datasets/xiaowu0162/longmemeval-cleaned/resolve/98d7416c24c778c2fee6e6f3006e7a073259d48f",
+        files=["longmemeval_s_cleaned.json"],
+        sha256="d6f21ea9d60a0d56f34a05b609c79c88a451d2ae03597821ea3d5a9678c3a442",
+        build=partial(cut_questions, "longmemeval_s_cleaned.json", _LONGMEMEVAL_QUESTIONS),
+    ),
+)
+
+
+def download_file(url: str, path: Path, progress: Progress) -> None:
+    """Download `url` to `path`, or only the rest if `path` has its beginning and the server can send a part."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    offset = path.stat().st_size if path.exists() else 0
+    request = Request(url, headers={"Range": f"bytes={offset}-"} if offset else {})  # noqa: S310 - the URLs are constants
+    try:
+        response = urlopen(request, timeout=TIMEOUT_S)  # noqa: S310
+    except HTTPError as error:
+        error.close()
+        if error.code == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:  # the file is complete
+            return
+        raise
+    if response.status != HTTPStatus.PARTIAL_CONTENT:
+        offset = 0
+    total = None if response.length is None else offset + response.length
+    task = progress.add_task(path.name, total=total, completed=offset)
+    with response, path.open("ab" if offset else "wb") as file:
+        while chunk := response.read1(CHUNK_BYTES):
+            file.write(chunk)
+            progress.advance(task, len(chunk))
+        if total is not None and file.tell() < total:
+            raise ConnectionError(f"the connection closed after {file.tell()} of {total} bytes")
+    progress.remove_task(task)
+
+
+def fetch_dataset(dataset: Dataset, folder: Path, progress: Progress) -> None:
+    """Download, check and build `dataset`. Its target appears whole or not at all.
+
+    Raises:
+        DownloadError: A download failed, and is kept for the next run; or the checksum differs, and the files are deleted.
+    """
+    target = folder / dataset.target
+    work = target.with_name(f".{target.name}.partial")
+    sources, output = work / "sources", work / "output"
+    digest = hashlib.sha256()
+    for name in dataset.files:
+        url = f"{dataset.base_url}/{name}"
+        try:
+            download_file(url, sources / name, progress)
+        except (OSError, HTTPException) as error:
+            raise DownloadError(f"{url}: {error}; run `make data` again to continue") from error
+        digest.update((sources / name).read_bytes())
+    if digest.hexdigest() != dataset.sha256:
+        shutil.rmtree(work)
+        raise DownloadError(
+            f"the files of {dataset.base_url} have the SHA-256 {digest.hexdigest()}, not {dataset.sha256}"
+        )
+    if output.is_dir():  # left by a run that was interrupted here
+        shutil.rmtree(output)
+    dataset.build(sources, output)
+    output.rename(target)
+    shutil.rmtree(work)
+
+
+def fetch_missing(datasets: Sequence[Dataset], folder: Path) -> int:
+    """Fetch the data sets that `folder` lacks, and return the exit code: 1 if one of them failed."""
+    console = Console(stderr=True, markup=False, highlight=False, soft_wrap=True)
+    failures = 0
+    for dataset in datasets:
+        if (folder / dataset.target).exists():
+            console.print(f"{dataset.target}: already there")
+            continue
+        console.print(f"{dataset.target}: downloading from {dataset.base_url}")
+        columns = (TextColumn("  {task.description}"), BarColumn(), DownloadColumn())
+        try:
+            with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as progress:
+                fetch_dataset(dataset, folder, progress)
+        except (DownloadError, OSError) as error:
+            console.print(f"{dataset.target}: FAILED: {error}", style="bold red")
+            failures += 1
+    console.print(f"{len(datasets) - failures} of {len(datasets)} data sets are in {folder}")
+    return int(failures > 0)
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(fetch_missing(DATASETS, DATA_DIR))
+    except KeyboardInterrupt:
+        sys.exit("interrupted: run `make data` again to continue")
