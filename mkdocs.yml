@@ -48,9 +48,11 @@ nav:
           - coding-agents.md
           - mem0.md
           - users.md
+          - files.md
           - knowledge.md
           - learning.md
           - models.md
+          - time-travel.md
           - console.md
       - Operate:
           - operations.md
