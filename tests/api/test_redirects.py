@@ -206,7 +206,8 @@ async def test_a_write_without_a_reachable_leader_gets_retry_after(
 
     for route in WRITES:
         with subtests.test(route=route.operation_id):
-            response = await exchange(server, request(route.method, target(route)))
+            body = b"A follower reads a file itself." if route.operation_id == "put_file" else b""
+            response = await exchange(server, request(route.method, target(route), body))
 
             assert (response.status, response.json()["code"], response.headers["retry-after"]) == (
                 503,

@@ -9,6 +9,7 @@ import re
 import pytest
 
 from engram.learning.model_check import load_cases
+from engram.recall.files.selection import compile_name_pattern
 from engram.recall.text import instructions
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE
 from tests.regexes.backtracking import find_slow_input
@@ -22,11 +23,14 @@ BUILDERS = {
         for pattern in patterns
     ],
     "engram.knowledge.extraction._compile_rule": [],  # its patterns are in a table of the module
+    "engram.recall.files.selection.compile_name_pattern": [
+        compile_name_pattern(name) for name in ("a.a", "2025/lease.pdf")
+    ],
     "engram.recall.text.instructions.compile_patterns": [
         instructions.compile_patterns(language) for language in PHRASES_BY_LANGUAGE
     ],
 }
-"""Functions that compile patterns at run time, and all that they can return."""
+"""Functions that compile patterns at run time, and what they return."""
 
 
 def slow(regexes: list[Regex]) -> list[str]:

@@ -145,7 +145,8 @@ class FileIndexCache:
         return await self._reads.record_changes(session_key, after=last_slot, previous_names=index.slots.keys())
 
     async def _load_tools(self) -> IndexTools:
-        self._tokens = self._tokens or await asyncio.to_thread(TokenCounter)
+        if self._tokens is None:
+            self._tokens = await asyncio.to_thread(TokenCounter)
         return IndexTools(await self._embedder.load(), self._tokens, self._check_running)
 
     def _build(self, index: FileIndex, changes: RecordChanges, tools: IndexTools) -> asyncio.Future[FileIndex]:

@@ -173,11 +173,14 @@ def _find_named_files(blocks: Sequence[PassageBlock], starts: Sequence[int], que
                 mentions.setdefault(name.lower(), []).append(range(start + span.start, start + span.stop))
     named: list[range] = []
     for mention in sorted(mentions, key=len, reverse=True):  # "2025/lease.pdf" is no mention of "lease.pdf"
-        question, count = re.subn(
-            rf"(?<![A-Za-z0-9_.-]){re.escape(mention)}(?![A-Za-z0-9_]|[.-]\w)", " ", question, flags=re.IGNORECASE
-        )
+        question, count = compile_name_pattern(mention).subn(" ", question)
         named += mentions[mention] if count else ()
     return named, question
+
+
+def compile_name_pattern(name: str) -> re.Pattern[str]:
+    """Return the pattern that finds a file's name where it is not a part of a longer one."""
+    return re.compile(rf"(?<![A-Za-z0-9_.-]){re.escape(name)}(?![A-Za-z0-9_]|[.-]\w)", re.IGNORECASE)
 
 
 def _is_plain_word(name: str) -> bool:

@@ -88,7 +88,7 @@ async def test_a_file_with_a_missing_part_is_reported(http: ClientSession) -> No
 async def test_files_count_as_text_in_the_quota_of_a_tenant(http: ClientSession) -> None:
     keyed = KeyedClient(http, {})
     operator = (await keyed.create_key(None, rights=["operator"]))[1]["key"]
-    await keyed.request("PUT", "/tenants/default", operator, json={"limits": {"bytes": 1000}})
+    await keyed.request("PUT", "/tenants/default", operator, json={"bytes": 1000})
     key = (await keyed.create_key(operator, rights=["write"], tenant="default"))[1]["key"]
 
     first, _ = await keyed.request("PUT", f"/files/a.md?{ANN}", key, data=LEASE.encode())
