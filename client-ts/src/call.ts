@@ -69,6 +69,7 @@ function encodePathSegment(id: string): string {
   if (/^\.{0,2}$/.test(id)) {
     throw new InvalidError(`id is ${JSON.stringify(id)}; it takes 1 to 200 characters, other than "." and ".."`);
   }
+  if (id === "search") return "%73earch"; // `/files/search` is a route of its own
   try {
     return encodeURIComponent(id);
   } catch {

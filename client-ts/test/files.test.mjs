@@ -20,6 +20,10 @@ test("a file is in its user's contexts, unless files are off", async () => {
   assert.equal((await bob.context(QUESTION)).text, "");
 });
 
+test("a file may have the name of a route", async () => {
+  assert.equal((await engram.user(uniqueId("ann")).addFile("search", CATS)).name, "search");
+});
+
 test("a text, bytes, a part of a buffer and a Blob are the same file", async () => {
   const user = engram.user(uniqueId("ann"));
   const bytes = new TextEncoder().encode(CATS);

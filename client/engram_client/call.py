@@ -20,6 +20,9 @@ QueryValue = str | int | float | bool | datetime | None
 AsOf = int | datetime | str | None
 """The past state to read, as a log index or a time; None: the current state."""
 
+_RESERVED_SEGMENTS: Final = {".": "%2E", "..": "%2E%2E", "search": "%73earch"}
+"""Ids that would change the path if they were not encoded: `/files/search` is a route of its own."""
+
 QUERY_BYTES_MAX: Final = 4_000
 """Length of a percent-encoded query. Nodes accept request lines of up to 8 190 bytes, which contain ids, too."""
 
@@ -98,9 +101,9 @@ def truncate_query(query: str | None) -> str | None:
 
 
 def _quote_path_segment(identifier: str) -> str:
-    """Return an id as a percent-encoded path segment, `.` and `..` too: unencoded they would change the path."""
+    """Return an id as a percent-encoded path segment."""
     identifier = check_identifier("id", identifier)
-    return identifier.replace(".", "%2E") if identifier in {".", ".."} else quote(identifier, safe="")
+    return _RESERVED_SEGMENTS.get(identifier) or quote(identifier, safe="")
 
 
 def _format_query_value(value: QueryValue) -> str:

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import httpx2
 import pytest
-from tests.file_formats.samples import build_docx, build_pdf
 
 from engram.limits import FILE_BYTES_MAX
 from engram_client import AsyncEngram, Engram, InvalidError, NotFoundError, TooLargeError, User
 from engram_client.testing import Faulty
 from engram_client.uploads import UPLOAD_BYTES_MAX
+from tests.file_formats.samples import build_docx, build_pdf
 from tests.server_process import ServerProcess
 
 CATS = "Cats are allowed in the flat. Dogs need written consent."
@@ -100,6 +100,12 @@ def test_files_are_listed_read_and_forgotten(user: User) -> None:
     assert [user.files.forget(listed), user.files.forget(name)] == [True, False]
     with pytest.raises(NotFoundError):
         user.files.read(name)
+
+
+def test_a_file_may_have_the_name_of_a_route(user: User) -> None:
+    user.add_file(CATS.encode(), name="search")
+
+    assert user.files.read("search").text == CATS
 
 
 def test_a_search_covers_the_agents_files_if_it_is_named(engram: Engram, user: User) -> None:

@@ -191,7 +191,7 @@ async def test_a_filter_that_a_kind_cannot_answer_is_refused(api, ann):
     assert "role, name or metadata, which facts do not have" in error["detail"]
 
 
-@pytest.mark.parametrize("kinds", [[], ["files"], ["fact"], "facts", [None]])
+@pytest.mark.parametrize("kinds", [[], ["pictures"], ["fact"], "facts", [None]])
 async def test_wrong_kinds_are_refused_by_name(api, kinds):
     assert "kinds" in (await search(api, "x", status=400, kinds=kinds))["detail"]
 

@@ -200,7 +200,8 @@ def _read_file(path: Path) -> bytes:
 
 
 def _build_path(name: str) -> str:
-    return f"/files/{quote(name, safe='')}"
+    segment = "%73earch" if name == "search" else quote(name, safe="")  # `/files/search` is a route of its own
+    return f"/files/{segment}"
 
 
 def _escape(line: str) -> str:

@@ -24,10 +24,12 @@ async def fill(http: ClientSession) -> None:
         await send_request(http, "PUT", f"{home}/core-memory", {"id": "x", "fact": "Likes tea."})
         await send_request(http, "POST", f"{home}/knowledge", STATEMENT)
     await send_request(http, "PUT", "/documents/x/x", {"value": {}})
+    await send_request(http, "PUT", "/files/x?user_id=x", {"any": "text"})
 
 
 def build_path(route: Route) -> str:
-    return "/".join("x" if segment.startswith("{") else segment for segment in route.path.split("/"))
+    path = "/".join("x" if segment.startswith("{") else segment for segment in route.path.split("/"))
+    return f"{path}?user_id=x" if route.tag == "files" else path
 
 
 def has_secret(node: Node) -> bool:

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import httpx2
 import pytest
-from tests.file_formats.samples import build_pdf
 
 from engram.cli.file_scan import scan_paths
 from engram.limits import FILE_BYTES_MAX
 from engram_client import Engram, User
 from tests.cli.conftest import Output, Run
+from tests.file_formats.samples import build_pdf
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -64,6 +64,12 @@ def test_files_are_named_from_the_folders_parent(add: Run, user: User, monkeypat
 
     assert (output.code, output.out) == (0, "3 added, 0 replaced, 0 unchanged, 0 skipped, 0 failed\n")
     assert list_names(user) == ["lease.txt", "notes/2026/100% Zoë?.md", "notes/a.txt"]
+
+
+def test_a_file_may_have_the_name_of_a_route(add: Run, user: User) -> None:
+    write({"search": b"Milk"})
+
+    assert (add("search").code, list_names(user)) == (0, ["search"])
 
 
 def test_only_changed_files_are_sent_again(add: Run, user: User) -> None:

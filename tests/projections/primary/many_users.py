@@ -140,12 +140,19 @@ def requests_of_ann() -> list[Request]:
         Request("PUT", "/documents/users.ann.new/k", {}, {"value": {}}, has_user_key=True),
         Request("PUT", "/documents/drafts.ann/k", {}, {"value": {}}, has_user_key=True),
         Request("GET", "/export", ANN),
+        Request("PUT", "/files/lease.txt", ANN, "Cats are allowed.", has_user_key=True),
+        Request("GET", "/files", ANN),
+        Request("GET", "/files/lease.txt", ANN),
+        Request("POST", "/files/search", {}, {"query": "cats", **ANN}),
+        Request("DELETE", "/files/lease.txt", ANN),
         *requests,
     ]
 
 
 def route_requests(route: Route) -> Iterator[Request]:
     if route.needs not in {"read", "write", "forget"} or route.path == "/events":  # it reads the log, up to a limit
+        return
+    if route.tag == "files":  # they take exactly one owner, so `requests_of_ann` lists them
         return
     fields, path = route.query_type.__struct_fields__, target(route.path, namespace="users.ann", name="tea")
     anybody = ANYBODY[1:] if route.path in {"/context", "/search"} else ANYBODY  # they require an owner

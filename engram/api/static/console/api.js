@@ -69,7 +69,9 @@ export function buildApiUrl(path, parameters = {}) {
     value !== null && value !== undefined && value !== ""
   );
   const query = new URLSearchParams(entries.map(([name, value]) => [name, String(value)])).toString();
-  return new URL(path.map(encodeURIComponent).join("/") + (query && `?${query}`), document.baseURI).href;
+  // `/files/search` is a route of its own.
+  const encoded = path.map(encodeURIComponent).join("/").replace(/^files\/search$/, "files/%73earch");
+  return new URL(encoded + (query && `?${query}`), document.baseURI).href;
 }
 
 /**
