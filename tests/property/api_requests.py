@@ -33,6 +33,7 @@ STAMPS = frozenset(
         "from_at",
         "to_at",
         "last_applied_index",
+        "source_index",
         "created_at_ms",
         "sha256",
         "request_id",

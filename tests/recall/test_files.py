@@ -13,7 +13,7 @@ from engram.inference.tokens import TokenCounter
 from engram.limits import FILE_TEXT_BYTES_MAX
 from engram.projections.primary.rows import RecordChanges, RecordRow
 from engram.recall.files.index import BLOCK_PASSAGES, FileIndex, IndexTools, apply_changes
-from engram.recall.files.selection import FileScope, PassageQuery, select_passages
+from engram.recall.files.selection import FileScope, PassageQuery, _score_passages, select_passages
 
 DECEMBER_MS = 1_796_083_200_000
 LEASE = "# Rent\nThe rent is due monthly.\n# Pets\nCats are allowed. Dogs need written consent."
@@ -57,28 +57,39 @@ def test_the_longest_text_fits_the_parts_that_a_deletion_names() -> None:
     assert len(drafts) == 1 + PARTS_MAX
 
 
-TEXTS = st.sampled_from([LEASE, "A zebra lives in the garden.", build_sections("Box {} has cat food.", BLOCK_PASSAGES)])
+TEXTS = {
+    "lease": LEASE,
+    "line": "A zebra lives in the garden.",
+    "block": build_sections("Box {} has cat food.", BLOCK_PASSAGES),
+}
+
+
+def list_scores(index: FileIndex, question: str) -> dict[str, float]:
+    ranks = _score_passages(index.blocks, question, DECEMBER_MS, get_builtin_embedder()).ranks
+    passages = [passage for block in index.blocks for passage in block.passages]
+    return {f"{each.line_id} {each.text}": rank for each, rank in zip(passages, ranks.tolist(), strict=True)}
 
 
 @pytest.mark.slow
 @settings(deadline=None, max_examples=15)
-@given(st.lists(st.tuples(st.sampled_from("abc"), st.none() | TEXTS), max_size=6))
+@given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from([None, *TEXTS])), max_size=6))
 def test_updates_give_what_a_new_index_has_and_leave_earlier_ones_alone(steps: list[tuple[str, str | None]]) -> None:
-    first = index = put(FileIndex(), {"a": LEASE, "first": "Cats sleep a lot."})
-    files, before = {"a": LEASE, "first": "Cats sleep a lot."}, select(first, "cats", is_filtered=False)
+    files = {"a": LEASE, "first": "Cats sleep a lot."}
+    first = index = put(FileIndex(), files)
+    before = list_scores(first, "cats")
 
-    for name, text in steps:
+    for name, kind in steps:
         files.pop(name, None)
-        if text is None:
+        if kind is None:
             index = apply_changes(index, RecordChanges((), list_record_names(name)), load_tools())
         else:
-            index, files[name] = put(index, {name: text}), text
+            index, files[name] = put(index, {name: TEXTS[kind]}), TEXTS[kind]
 
+    rebuilt = put(FileIndex(), files)
     for question in ("Are cats allowed?", "zebra", "What is in box 7?"):
-        assert select(index, question, is_filtered=False) == select(
-            put(FileIndex(), files), question, is_filtered=False
-        )
-    assert select(first, "cats", is_filtered=False) == before
+        # The last digits of a matrix product depend on the position of a row in its block.
+        assert list_scores(index, question) == pytest.approx(list_scores(rebuilt, question), abs=1e-3)
+    assert list_scores(first, "cats") == before
 
 
 def test_small_files_share_blocks() -> None:
