@@ -1,5 +1,6 @@
 """`python -m engram` and the console script `engram`."""
 
+import gc
 import logging
 import os
 import signal
@@ -25,6 +26,7 @@ def main() -> None:
         if sys.argv[1:2] == ["serve"]:  # serve handles SIGTERM once its loop runs; other commands keep the default
             signal.signal(signal.SIGTERM, _exit_on_signal)
             stack_dump.enable()
+        gc.disable()  # what imports create stays, so collections would only cost time
         from engram.cli import main as run  # noqa: PLC0415 - a signal may arrive during this slow import
 
         exit_code = run(sys.argv[1:], _finish_startup)

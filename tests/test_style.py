@@ -45,6 +45,12 @@ LATE_IMPORTS = {
     "engram/cli/commands/certs.py": "cryptography takes a tenth of a second to import, and most commands never do",
     "engram/tls/http.py": "cryptography takes a tenth of a second to import, and most nodes never do",
     "engram/tls/nodes.py": "cryptography takes a tenth of a second to import, and most nodes never do",
+    "engram/api/auth/key_format.py": "cryptography takes a tenth of a second to import, and a node without keys never does",
+    "engram/api/auth/tokens.py": "PyJWT imports cryptography",
+    "engram/api/auth/oidc.py": "PyJWT imports cryptography",
+    "engram/cli/progress.py": "rich takes a twentieth of a second to import, and a node shows no progress",
+    "engram/observability/logs.py": "rich takes a twentieth of a second to import, and a node that logs JSON never does",
+    "engram/node/storage.py": "gRPC and the modules of a cluster take a tenth of a second to import, and a standalone node never does",
     "engram/observability/tracing.py": "OpenTelemetry is an extra",
     "engram/projections/redis/client.py": "redis takes a tenth of a second to import, and most nodes never do",
 }

@@ -1,6 +1,7 @@
 """An upload on a follower, passed on to the leader as its text: the file itself can be larger than a message between nodes."""
 
 import asyncio
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -8,10 +9,12 @@ from engram.api.forwarding import ForwardedRequest, build_forwarded_headers, sen
 from engram.api.handlers.files import EXTRACTED_TYPE, extract_content, read_upload
 from engram.api.http.responses import RelayedReply
 from engram.api.request_context import RequestContext
-from engram.log.cluster import Cluster
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 
-async def forward_file(context: RequestContext, cluster: Cluster, target: str) -> RelayedReply:
+async def forward_file(context: RequestContext, cluster: "Cluster", target: str) -> RelayedReply:
     """Return what the leader answers to an upload; raises like `forward_request` and `TextExtractor.extract`."""
     context.authorize("write")  # other writes leave this to the leader, but nobody may use the parsers without a key
     async with read_upload(context) as (data, digest):

@@ -6,6 +6,7 @@ follower again. The leader sends the request to its own HTTP port, where it is c
 
 from collections.abc import Mapping, Sequence
 from io import BytesIO
+from typing import TYPE_CHECKING
 
 import aiohttp
 import msgspec
@@ -14,7 +15,9 @@ from aiohttp import web
 from engram.api.http.bodies import read_body_bytes
 from engram.api.http.responses import REQUEST_ID_HEADER, RelayedReply
 from engram.errors import TimedOutError
-from engram.log.cluster import Cluster
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 FORWARDED_HEADER = "Engram-Forwarded"
 """Header of a forwarded request; it is not forwarded again."""
@@ -69,7 +72,7 @@ _response_decoder = msgspec.msgpack.Decoder(ForwardedResponse)
 
 
 async def forward_request(
-    cluster: Cluster, request: web.BaseRequest, target: str, request_id: str, deadline_s: float
+    cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str, deadline_s: float
 ) -> RelayedReply:
     """Return what the leader answers to `request`, whose path and query are `target`.
 
@@ -83,7 +86,7 @@ async def forward_request(
     )
 
 
-async def send_to_leader(cluster: Cluster, request: ForwardedRequest) -> RelayedReply:
+async def send_to_leader(cluster: "Cluster", request: ForwardedRequest) -> RelayedReply:
     """Send a request to the leader and return its response; raises like `forward_request`."""
     response = _response_decoder.decode(await cluster.forward_to_leader(_encoder.encode(request), LEADER_TIMEOUT_S))
     if not response.status:

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from engram.api.audit import AuditLog
 from engram.api.auth.authenticator import Authenticator
@@ -12,7 +12,6 @@ from engram.api.http.bodies import BODY_DEADLINE_S
 from engram.api.http.open_streams import OpenStreams
 from engram.file_formats.extractor import TextExtractor
 from engram.ingest import TextPreparer
-from engram.log.cluster import Cluster
 from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
 from engram.projections.maintenance.periodic_digests import Digests
@@ -20,6 +19,9 @@ from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 REQUEST_WAIT_S = 5.0
 """How long a request waits for an index to be applied or an erasure to be done, before it answers with an error."""
@@ -68,7 +70,7 @@ class HandlerServices:
     new_id: Callable[[], str]
     readiness: Callable[[], Awaitable[Sequence[DependencyStatus]]]
     version: str
-    cluster: Cluster | None = None
+    cluster: "Cluster | None" = None
     """None: the node runs standalone."""
     digests: Callable[[], Digests | None] = lambda: None
     """The latest digests of the read models; None before the first."""

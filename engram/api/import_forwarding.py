@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import aclosing
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qsl, urlencode
 
 import msgspec
@@ -17,7 +17,9 @@ from engram.errors import CorruptionError, ImportStoppedError, NoLeaderError, Ti
 from engram.import_export.export_format import ExportHeader, ExportReader, ExportWriter
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
 from engram.import_export.import_online import REFUSALS_MAX
-from engram.log.cluster import Cluster
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 _OK_STATUS: Final = 200
 _FIRST_LINE_PARAMETER: Final = "first_line"
@@ -26,7 +28,7 @@ _result_decoder = msgspec.json.Decoder(Imported)
 
 
 async def forward_import(
-    cluster: Cluster, request: web.BaseRequest, target: str, request_id: str, now_ms: int
+    cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str, now_ms: int
 ) -> RelayedReply:
     """Return what the leader answers to an import: to all parts together, or to the first that it refuses.
 
@@ -63,7 +65,7 @@ async def forward_import(
 class _ImportForwarder:
     """Sends the parts of an import to the leader, and adds up their results."""
 
-    def __init__(self, cluster: Cluster, request: web.BaseRequest, target: str, request_id: str) -> None:
+    def __init__(self, cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str) -> None:
         self._cluster = cluster
         self._path, query = split_target(target)
         self._query = dict(parse_qsl(query, keep_blank_values=True))

@@ -1,6 +1,6 @@
 """Routes requests that only the leader handles: redirects them, forwards them, or reports that there is no leader."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from engram.api.file_forwarding import forward_file
@@ -13,14 +13,16 @@ from engram.api.import_forwarding import forward_import
 from engram.api.request_context import QueryContext
 from engram.api.route import Route
 from engram.errors import NoLeaderError, NotClusteredError, UnavailableError
-from engram.log.cluster import Cluster
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 _NO_CLUSTER_MESSAGE = "belongs to no cluster yet: `engram cluster init`, or POST /cluster/init, forms one"
 _NO_LEADER_MESSAGE = "no leader is known: an election is under way, or too few nodes are reachable"
 _PRINTABLE = "".join(map(chr, range(0x21, 0x7F)))
 
 
-def redirect_to_leader(cluster: Cluster | None, raw_target: str) -> UnavailableError:
+def redirect_to_leader(cluster: "Cluster | None", raw_target: str) -> UnavailableError:
     """Return the error that redirects a request to the leader, or that says why there is none to redirect to.
 
     A node never redirects to itself: it does not lead, so the client would be redirected again and again.
@@ -53,7 +55,7 @@ def to_origin_form(raw_target: str) -> str:
     return quote(target.encode("utf-8", "surrogateescape"), safe=_PRINTABLE)
 
 
-async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: Cluster) -> RelayedReply:
+async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: "Cluster") -> RelayedReply:
     """Redirect the client to the leader, or forward its request if a redirect cannot work.
 
     Raises:

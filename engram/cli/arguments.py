@@ -8,8 +8,7 @@ import msgspec
 
 from engram.cli import argument_types
 from engram.events import Event, Right
-from engram.import_export.importers.csv_times import DateOrder
-from engram.import_export.importers.formats import FORMAT_NAMES
+from engram.import_export.import_choices import FORMAT_NAMES, DateOrder
 
 
 def _add_data_dir(command: argparse._ActionsContainer, description: str = "the data folder of a stopped node") -> None:

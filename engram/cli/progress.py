@@ -2,15 +2,18 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
-from rich import progress
-from rich.console import Console
+if TYPE_CHECKING:
+    from rich.console import Console
 
 
 class ProgressReporter:
     """Prints messages, and the progress of one step at a time."""
 
-    def __init__(self, console: Console | None = None) -> None:
+    def __init__(self, console: "Console | None" = None) -> None:
+        from rich.console import Console  # noqa: PLC0415 - `engram serve` shows no progress
+
         self._console = console or Console(stderr=True, highlight=False, soft_wrap=True)
 
     def report(self, text: str) -> None:
@@ -24,6 +27,8 @@ class ProgressReporter:
             self.report(f"{name}: {total}")
             yield lambda _: None
             return
+        from rich import progress  # noqa: PLC0415 - likewise
+
         columns = (
             progress.TextColumn("{task.description}"),
             progress.BarColumn(),

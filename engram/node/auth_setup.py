@@ -14,6 +14,7 @@ from engram.api.audit import AUDIT_FOLDER, AuditLog
 from engram.api.auth.authenticator import Authenticator
 from engram.api.auth.claims import IssuerPolicy
 from engram.api.auth.oidc import OidcIssuer
+from engram.api.auth.tokens import load_jws
 from engram.api.handler_services import DependencyStatus
 from engram.api.handlers import readiness
 from engram.errors import ConfigError, EngramError
@@ -117,6 +118,8 @@ class AuthSetup:
         )
         if self._issuer is not None:
             self._issuer.load_key_file()
+        if storage.cluster is not None:
+            load_jws()  # on the event loop, the import would delay heartbeats
         folder = audit_folder(config)
         self.audit = None if folder is None else AuditLog(Path(folder), clock)
         self.guard = create_origin_guard(config, storage.cluster)

@@ -1,17 +1,19 @@
 """The TLS certificates of a node, and how long they are valid."""
 
 from collections.abc import Coroutine, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from engram.api.handler_services import DependencyStatus
 from engram.api.handlers import readiness
 from engram.api.http.tls import TlsAddress
-from engram.log.cluster import Cluster
 from engram.settings.config import Config
 from engram.tls.http import HttpTls
 from engram.tls.nodes import NodeTls
 from engram.tls.reload import CertificateReloader, ReloadableCertificate
 from engram.util.clock import Clock
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 
 def load_node_tls(config: Config) -> NodeTls | None:
@@ -28,7 +30,7 @@ def load_node_tls(config: Config) -> NodeTls | None:
 class NodeCertificates:
     """The certificates of one node; most nodes have none."""
 
-    def __init__(self, config: Config, nodes: NodeTls | None, cluster: Cluster | None, clock: Clock) -> None:
+    def __init__(self, config: Config, nodes: NodeTls | None, cluster: "Cluster | None", clock: Clock) -> None:
         """Load the certificate for HTTP; `nodes` has the one for connections between nodes. May block.
 
         Raises:

@@ -34,12 +34,10 @@ from engram.inference.remote.prefixes import PrefixedModel
 from engram.inference.remote.summarizer import OpenAISummarizer
 from engram.inference.summarizer import MockSummarizer, Summarizer
 from engram.learning.prompt import ANSWER_TOKENS_MAX
-from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.options import ReplicaOptions
 from engram.log.replica import Replica
-from engram.log.transport_adapter import TransportAdapter
 from engram.node.address_file import remove_stale_address
 from engram.node.certificates import load_node_tls
 from engram.node.lost_log_recovery import open_store
@@ -66,7 +64,9 @@ from engram.workers.extractive_summarizer import create_extractive_summarizer
 from engram.workers.learning.metered_model import MeteredModel
 from engram.workers.learning.worker import LearningLimits, LearningWorker
 
-if TYPE_CHECKING:  # most commands need no metrics, and their library takes long to load
+if TYPE_CHECKING:  # a standalone node needs no gRPC, and most commands no metrics
+    from engram.log.cluster import Cluster
+    from engram.log.transport_adapter import TransportAdapter
     from engram.observability.metrics import Metrics
 
 STANDALONE_ID = 1
@@ -91,7 +91,7 @@ class NodeStorage:
     projector: Projector
     recorder: Recorder
     usage: UsageHistory
-    cluster: Cluster | None
+    cluster: "Cluster | None"
     """None: standalone."""
     space_guard: FreeSpaceGuard
     tls: NodeTls | None
@@ -313,7 +313,9 @@ def _build_raft_options(config: Config) -> ReplicaOptions:
 
 def _create_transport_adapter(
     config: Config, log: SqliteLog, replica: Replica, store: PrimaryStore, clock: Clock, tls: NodeTls | None
-) -> TransportAdapter:
+) -> "TransportAdapter":
+    from engram.log.transport_adapter import TransportAdapter  # noqa: PLC0415 - only a cluster needs gRPC
+
     return TransportAdapter(
         replica, log, address=config.raft_address, http_address=config.http_address, listen=str(config.raft_bind),
         peers=config.peers, clock=clock, rng=random.SystemRandom(), tls=tls,
@@ -322,8 +324,10 @@ def _create_transport_adapter(
 
 
 def _create_cluster(
-    config: Config, log: SqliteLog, replica: Replica, adapter: TransportAdapter, clock: Clock
-) -> Cluster:
+    config: Config, log: SqliteLog, replica: Replica, adapter: "TransportAdapter", clock: Clock
+) -> "Cluster":
+    from engram.log.cluster import Cluster  # noqa: PLC0415 - likewise
+
     return Cluster(
         replica, log, adapter, peers=config.peers, http_peers=config.http_peers, clock=clock,
         replaces_lost_disks=config.replaces_lost_disks,
@@ -401,7 +405,7 @@ def equivalent_vector_spaces(config: Config) -> set[EmbeddingSpace]:
     return {EmbeddingSpace(name, dimension) for name in factory.list_vector_model_names(pretrained)}
 
 
-def create_origin_guard(config: Config, cluster: Cluster | None = None) -> OriginGuard:
+def create_origin_guard(config: Config, cluster: "Cluster | None" = None) -> OriginGuard:
     """Return the guard that checks requests, made from the settings and the members of the cluster."""
     addresses = [config.http_address, config.raft_address, *config.http_peers.values(), *config.peers.values()]
     server = None if config.openai_base_url is None else parse_host_and_port(config.openai_base_url)

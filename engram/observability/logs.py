@@ -7,11 +7,12 @@ put whole SQL parameters or request bodies into their debug lines.
 import logging
 import traceback
 from datetime import UTC, datetime
-from typing import Literal, TextIO
+from typing import TYPE_CHECKING, Literal, TextIO
 
 import msgspec
-from rich.console import Console
-from rich.text import Text
+
+if TYPE_CHECKING:
+    from rich.text import Text
 
 ROOT_LOGGER_NAME = "engram"
 
@@ -65,6 +66,8 @@ class PrettyHandler(logging.Handler):
     """Lines for people: coloured on a terminal, plain in a pipe, and never wrapped, so that `grep` finds them."""
 
     def __init__(self, stream: TextIO) -> None:
+        from rich.console import Console  # noqa: PLC0415 - a node that logs JSON starts without it
+
         super().__init__()
         self._console = Console(file=stream, soft_wrap=True, highlight=False, markup=False, emoji=False)
 
@@ -74,7 +77,9 @@ class PrettyHandler(logging.Handler):
         except Exception:  # noqa: BLE001 - a line that cannot be written must not stop the node
             self.handleError(record)
 
-    def _format_line(self, record: logging.LogRecord) -> Text:
+    def _format_line(self, record: logging.LogRecord) -> "Text":
+        from rich.text import Text  # noqa: PLC0415 - likewise
+
         line = Text(f"{_format_time(record)} ", style="dim", end="")
         line.append(f"{record.levelname:<7} ", style=_STYLES.get(record.levelname, ""))
         line.append(record.getMessage(), style="not dim")

@@ -9,9 +9,10 @@ import re
 import zlib
 from functools import cache
 from secrets import choice, token_bytes
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
 BASE62_DIGITS: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 ID_CHARACTERS: Final = 12
@@ -42,7 +43,7 @@ def generate_key() -> tuple[str, PublicCredential]:
     key_id = "".join(choice(BASE62_DIGITS) for _ in range(ID_CHARACTERS))
     seed = token_bytes(SEED_BYTES)
     text = f"{KEY_PREFIX}{key_id}_{_encode_base62(int.from_bytes(seed, 'big'), SECRET_CHARACTERS)}"
-    signer = TokenSigner(key_id, Ed25519PrivateKey.from_private_bytes(seed))
+    signer = TokenSigner(key_id, _load_private_key(seed))
     return text + _checksum(text), PublicCredential(key_id, signer.public_key)
 
 
@@ -50,7 +51,7 @@ class TokenSigner(NamedTuple):
     """The private key that signs tokens, with its key id."""
 
     key_id: str
-    private_key: Ed25519PrivateKey
+    private_key: "Ed25519PrivateKey"
 
     @property
     def public_key(self) -> bytes:
@@ -66,7 +67,7 @@ def parse_key(text: str) -> TokenSigner | None:
     number = _decode_base62(match[2][:SECRET_CHARACTERS])
     if number.bit_length() > 8 * SEED_BYTES:
         return None
-    return TokenSigner(match[1], Ed25519PrivateKey.from_private_bytes(number.to_bytes(SEED_BYTES, "big")))
+    return TokenSigner(match[1], _load_private_key(number.to_bytes(SEED_BYTES, "big")))
 
 
 @cache
@@ -76,12 +77,20 @@ def derive_operator_signer(digest: bytes) -> TokenSigner:
     That key can be any text, so it is no seed itself. The seed is derived from its hash, and so is the same on every node.
     """
     seed = hmac.digest(digest, b"engram: tokens of the operator's key", "sha256")
-    return TokenSigner(OPERATOR_KEY_ID, Ed25519PrivateKey.from_private_bytes(seed))
+    return TokenSigner(OPERATOR_KEY_ID, _load_private_key(seed))
 
 
-def load_public_key(public_key: bytes) -> Ed25519PublicKey:
+def load_public_key(public_key: bytes) -> "Ed25519PublicKey":
     """Return the verifier for signatures of a key, given its public key as raw bytes."""
-    return Ed25519PublicKey.from_public_bytes(public_key)
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - a node without keys never needs it
+
+    return ed25519.Ed25519PublicKey.from_public_bytes(public_key)
+
+
+def _load_private_key(seed: bytes) -> "Ed25519PrivateKey":
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - likewise
+
+    return ed25519.Ed25519PrivateKey.from_private_bytes(seed)
 
 
 def _checksum(text: str) -> str:

@@ -15,12 +15,11 @@ from urllib.parse import urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
-import jwt
 import msgspec
 
 from engram.api.auth.claims import IssuerPolicy, TokenGrant, parse_claims
 from engram.api.auth.rights import Access
-from engram.api.auth.tokens import ED25519, TOKEN_CACHE_SIZE, build_jws, check_validity_period
+from engram.api.auth.tokens import ED25519, TOKEN_CACHE_SIZE, check_validity_period, load_jws
 from engram.errors import ConfigError, UnauthenticatedError
 from engram.util.clock import Clock
 from engram.util.lru import LRU
@@ -65,7 +64,6 @@ class LoadedKeys(NamedTuple):
     """On the monotonic clock, which the processes of a machine share."""
 
 
-_jws = build_jws({"enforce_minimum_key_length": True})
 _key_set_decoder = msgspec.json.Decoder(KeySet)
 
 
@@ -234,8 +232,10 @@ async def _fetch_jwks(url: str, context: ssl.SSLContext, proxy: str | None) -> b
 
 def _verify_signature(text: str, key: PublishedKey) -> bytes:
     """Verify the signature of a token, and return its claims as JSON; raises UnauthenticatedError when it is wrong."""
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
     try:
-        claims: bytes = _jws.decode(text, key.public_key, algorithms=key.algorithms)
+        claims: bytes = load_jws(checks_key_length=True).decode(text, key.public_key, algorithms=key.algorithms)
     except (jwt.PyJWTError, RecursionError):
         raise UnauthenticatedError("the token is not signed with the key that it names") from None
     return claims
@@ -243,6 +243,8 @@ def _verify_signature(text: str, key: PublishedKey) -> bytes:
 
 def _parse_jwk(jwk: Mapping[str, Any]) -> PublishedKey | None:
     """Return a published key; None: it is invalid, or not for signatures with one of ALGORITHMS."""
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
     if jwk.get("use", "sig") != "sig":
         return None
     public_jwk = {name: value for name, value in jwk.items() if name not in _PRIVATE_JWK_PARAMETERS}

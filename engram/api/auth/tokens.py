@@ -5,13 +5,11 @@ of the key, and it is invalid as soon as the key is.
 """
 
 from collections.abc import Callable
+from functools import cache
 from hashlib import sha256
-from typing import Annotated, Final, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
-import jwt
 import msgspec
-from jwt.algorithms import OKPAlgorithm
-from jwt.types import SigOptions
 from msgspec import UNSET, Meta, UnsetType
 
 from engram.api.auth.key_format import TokenSigner, load_public_key
@@ -19,6 +17,9 @@ from engram.api.auth.rights import MEMORY_RIGHTS, Access, expand_rights
 from engram.errors import UnauthenticatedError
 from engram.events import Right, SessionRestriction
 from engram.util.lru import LRU
+
+if TYPE_CHECKING:
+    import jwt
 
 ALGORITHM: Final = "EdDSA"
 ED25519: Final = "Ed25519"
@@ -55,20 +56,22 @@ class VerifiedToken(NamedTuple):
     claims: TokenClaims
 
 
-def build_jws(options: SigOptions | None = None) -> jwt.PyJWS:
-    """Return a signer and verifier of JWTs that knows Ed25519 by both names."""
-    jws = jwt.PyJWS(options=options)
-    jws.register_algorithm(ED25519, OKPAlgorithm())
+@cache
+def load_jws(*, checks_key_length: bool = False) -> "jwt.PyJWS":
+    """Return a signer and verifier of JWTs that knows Ed25519 by both names. The first call imports its libraries, in some 70 ms."""
+    import jwt  # noqa: PLC0415 - a node that gets no token never needs it
+
+    jws = jwt.PyJWS(options={"enforce_minimum_key_length": True} if checks_key_length else None)
+    jws.register_algorithm(ED25519, jwt.algorithms.OKPAlgorithm())
     return jws
 
 
-_jws = build_jws()
 _claims_decoder = msgspec.json.Decoder(TokenClaims)
 
 
 def sign_token(signer: TokenSigner, claims: TokenClaims) -> str:
     """Return a token."""
-    return _jws.encode(
+    return load_jws().encode(
         msgspec.json.encode(claims), signer.private_key, algorithm=ALGORITHM, headers={"kid": signer.key_id}
     )
 
@@ -77,8 +80,10 @@ def token_key_id(text: str) -> str | None:
     """Return the `kid` of a token; None: it is no token."""
     if text.count(".") != 2:  # noqa: PLR2004 - head, claims and signature
         return None
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
     try:
-        return str(_jws.get_unverified_header(text).get("kid", ""))
+        return str(load_jws().get_unverified_header(text).get("kid", ""))
     except (jwt.PyJWTError, RecursionError):
         return None
 
@@ -118,8 +123,12 @@ def check_validity_period(not_before_s: float, expires_s: float, now_ms: int) ->
 
 
 def _decode_token(text: str, public_key: bytes) -> TokenClaims:
+    import jwt  # noqa: PLC0415 - see `load_jws`
+
     try:
-        return _claims_decoder.decode(_jws.decode(text, load_public_key(public_key), algorithms=[ALGORITHM, ED25519]))
+        return _claims_decoder.decode(
+            load_jws().decode(text, load_public_key(public_key), algorithms=[ALGORITHM, ED25519])
+        )
     except msgspec.MsgspecError as error:
         raise UnauthenticatedError(f"the claims of the token are invalid: {error}") from None
     except (jwt.PyJWTError, RecursionError):

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct
 
@@ -13,7 +13,9 @@ from engram.api.query_params import AfterIndexParam, SessionIdParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.errors import InvalidError, NoLeaderError, NotReadyError, UnauthenticatedError
-from engram.log.cluster import Cluster
+
+if TYPE_CHECKING:  # a standalone node does not load gRPC
+    from engram.log.cluster import Cluster
 
 BACKUP_TYPE = "application/octet-stream"
 
@@ -103,7 +105,7 @@ async def _wait_unless_stale(context: QueryContext[DumpQuery]) -> None:
         context.read_index = context.applied_index
 
 
-async def _fetch_read_index(cluster: Cluster, applied_index: int) -> int:
+async def _fetch_read_index(cluster: "Cluster", applied_index: int) -> int:
     try:
         return await cluster.read_index()
     except (NoLeaderError, NotReadyError) as error:

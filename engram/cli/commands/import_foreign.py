@@ -24,10 +24,10 @@ from engram.cli.offline import check_data_dir_empty
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
 from engram.events import Role
+from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES, DateOrder
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.csv_messages import SKIP, CsvOptions, looks_like_chat_log, read_chat_log
-from engram.import_export.importers.csv_times import DateOrder
-from engram.import_export.importers.formats import CSV_FORMAT, FORMAT_NAMES, detect_format
+from engram.import_export.importers.formats import detect_format
 from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
 from engram.import_export.importers.session_resolver import TargetNode
 from engram.import_export.line_reader import describe_file_type

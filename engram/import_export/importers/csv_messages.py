@@ -8,6 +8,7 @@ from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
 from engram.errors import CorruptionError
+from engram.import_export.import_choices import DateOrder
 from engram.import_export.importers import plain_messages
 from engram.import_export.importers.conversation import ForeignConversation, id_or_hash, is_valid_id
 from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns, normalize
@@ -20,7 +21,7 @@ from engram.import_export.importers.csv_rows import (
     iter_possible_headers,
     read_rows,
 )
-from engram.import_export.importers.csv_times import DateOrder, TimeColumn
+from engram.import_export.importers.csv_times import TimeColumn
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import as_json_object
 from engram.import_export.importers.spool import RecordSpool

@@ -3,13 +3,12 @@
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, tzinfo
-from typing import Final, Literal, get_args
+from typing import Final, get_args
 
 from engram.errors import CorruptionError
+from engram.import_export.import_choices import DateOrder
 from engram.import_export.importers.times import parse_time_ms
 from engram.recall.text.terms import MONTHS
-
-DateOrder = Literal["dmy", "mdy", "ymd"]
 
 _MONTH_NUMBERS: Final = {name[:length]: number for number, name in enumerate(MONTHS, 1) for length in (3, 4, None)}
 

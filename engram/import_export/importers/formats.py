@@ -39,11 +39,6 @@ FORMATS: Final[Mapping[str, ForeignFormat]] = {
     "messages": ForeignFormat(plain_messages.matches_format, plain_messages.read_records, reads_unmatched=True),
 }
 
-CSV_FORMAT: Final = "csv"
-"""The only format that is not JSON, so it has no records to detect it by."""
-
-FORMAT_NAMES: Final = (*FORMATS, CSV_FORMAT)
-
 
 def detect_format(record: Record) -> str | None:
     """Return the format of a record; None: unknown."""

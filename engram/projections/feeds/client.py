@@ -2,7 +2,9 @@
 
 import asyncio
 import logging
+import os
 import random
+import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -64,6 +66,8 @@ class FeedsClient:
         self._channel: RpcChannel | None = None
         """None: no process is ready."""
         self._process_ready = asyncio.Event()
+        self._file_lock = asyncio.Lock()
+        """Held while a process opens the file of the read models, and while that is replaced."""
         self._status = FeedsStatus(NOT_OPEN, plan.space, 0)
         self._job: MaintenanceJob | None = None
         self._waiting_erasures = 0
@@ -147,30 +151,31 @@ class FeedsClient:
     @asynccontextmanager
     async def replacing_file(self) -> AsyncIterator[None]:
         """Context in which to replace the file of the read models: afterwards the process reads the new one."""
-        channel = self._channel
-        if channel is None:  # a process that starts opens the file after the replacement
-            yield
-            return
-        with suppress(TimedOutError):
-            await channel.call(rpc_methods.LOCK_FILE)
-        try:
-            yield
-        finally:
+        async with self._file_lock:
+            channel = self._channel
+            if channel is None:  # a process that starts opens the file after the replacement
+                yield
+                return
             with suppress(TimedOutError):
-                await channel.call(rpc_methods.REOPEN)
+                await channel.call(rpc_methods.LOCK_FILE)
+            try:
+                yield
+            finally:
+                with suppress(TimedOutError):
+                    await channel.call(rpc_methods.REOPEN)
 
     async def run(self) -> Never:
         """Keep the process running until cancelled, which ends it."""
         await supervise("feeds", PROCESS_ENTRY_POINT, self._serve_connection, clock=self._clock, rng=self._rng)
 
-    async def _serve_connection(self, sockets: Sequence[socket.socket], _: int) -> None:
+    async def _serve_connection(self, sockets: Sequence[socket.socket], pid: int) -> None:
         [sock] = sockets
         async with open_channel(sock, self._rpc_handlers()) as channel:
             try:
-                async with self._store.open_lock:
+                async with self._file_lock, self._store.open_lock:
                     plan = self._plan
                     await channel.call(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
-                self._channel = channel
+                    self._channel = channel
                 if (
                     self._plan.target_space is not None and self._plan.target_space != plan.target_space
                 ):  # ordered meanwhile
@@ -179,6 +184,12 @@ class FeedsClient:
                     self._notify(rpc_methods.REFILL, self._plan.refill)
                 self._process_ready.set()
                 await channel.ended.wait()
+            except asyncio.CancelledError:
+                if (
+                    self._channel is None
+                ):  # it has written nothing, and would not notice the end before its imports are done
+                    os.kill(pid, signal.SIGKILL)
+                raise
             except TimedOutError:
                 _log.debug("the feeds process exited during startup")
             except EngramError as error:

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from engram.api.auth.authenticator import Authenticator
 from engram.api.auth.claims import IssuerPolicy
 from engram.api.auth.oidc import OidcIssuer
-from engram.api.auth.tokens import build_jws
+from engram.api.auth.tokens import load_jws
 from engram.api.handlers import readiness
 from engram.errors import ConfigError, UnauthenticatedError
 from engram.events import SessionRestriction
@@ -173,7 +173,7 @@ async def test_the_error_for_a_token_without_rights_names_the_claim(client: Keye
 async def test_ed25519_may_have_the_name_of_rfc_9864(publisher: Publisher, issuer: OidcIssuer) -> None:
     publisher.keys = [{**build_public_jwk("EdDSA", "new"), "alg": "Ed25519"}]
     await issuer.refresh_keys()
-    named = build_jws().encode(
+    named = load_jws().encode(
         jwt.PyJWS().decode(sign_token(), SIGNERS["EdDSA"].public_key(), algorithms=["EdDSA"]),
         SIGNERS["EdDSA"], algorithm="Ed25519", headers={"kid": "new"},
     )  # fmt: skip

@@ -166,6 +166,24 @@ async def test_request_during_process_start_is_carried_out(tmp_path: Path) -> No
         await until(lambda: not node.feeds.is_refilling and node.feeds.space == EmbeddingSpace("model-b", 4))
 
 
+async def test_process_that_starts_during_a_replacement_reads_the_new_file(tmp_path: Path) -> None:
+    async with running_feeds(tmp_path) as node:
+        fresh = await PrimaryStore.open(tmp_path / "fresh.db")
+        await apply(fresh, node.log.committed)
+        await fresh.close()
+        os.kill(node.pid(), signal.SIGKILL)
+        await until(lambda: len(node.plans) == 2)
+
+        async def nothing_is_left() -> None: ...
+
+        async with node.feeds.replacing_file():
+            assert await node.store.replace_file(fresh, nothing_is_left)
+        await node.store.apply([node.log.append(appended("m9"), embedded("m9"))])
+
+        await until(lambda: node.feeds.status().cursor == 5)
+        assert len(node.plans) == 2
+
+
 async def test_process_reads_the_replaced_file_and_refills_for_another_model(tmp_path: Path) -> None:
     async with running_feeds(tmp_path) as node:
         fresh = await PrimaryStore.open(tmp_path / "fresh.db")
