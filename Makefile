@@ -271,6 +271,7 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.speed.bench_events --quick
 	$(BIN)/python -m benchmarks.speed.bench_client --quick
 	$(BIN)/python -m benchmarks.speed.bench_revision --against HEAD --quick
+	$(BIN)/python -m benchmarks.speed.bench_start --against HEAD --quick
 	$(BIN)/python -m benchmarks.speed.bench_cost --quick
 	$(BIN)/python -m benchmarks.speed.bench_keys --quick
 	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick

@@ -55,6 +55,12 @@ def group_written_bytes(leader: int) -> float:
     return _sum_over_group(leader, read_written_bytes)
 
 
+def group_rss_bytes(leader: int) -> float:
+    """Return the resident memory of the processes of a group."""
+    pages = _sum_over_group(leader, lambda pid: int(Path(f"/proc/{pid}/statm").read_text().split()[1]))
+    return pages * os.sysconf("SC_PAGE_SIZE")
+
+
 def _sum_over_group(leader: int, read: Callable[[int], float]) -> float:
     total = 0.0
     for entry in Path("/proc").iterdir():

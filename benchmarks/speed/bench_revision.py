@@ -76,10 +76,12 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-def check_out(revision: str, folder: Path) -> Path:
-    """Write the files of `revision` into `folder` and return it."""
+def check_out(revision: str, folder: Path, *other_folders: str) -> Path:
+    """Write the server's files of `revision`, and those in `other_folders`, into `folder` and return it."""
     folder.mkdir()
-    archive = subprocess.run(["git", "archive", revision, "engram"], cwd=PROJECT, check=True, capture_output=True)
+    archive = subprocess.run(
+        ["git", "archive", revision, "engram", *other_folders], cwd=PROJECT, check=True, capture_output=True
+    )
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
     if not (folder / "engram/inference" / VECTORS_FILE.name).exists():
         _create_wordllama_stub(folder / "wordllama")

@@ -15,6 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.errors import EngramError, TimedOutError
+from engram.processes.on_demand import IDLE_S
 from engram.processes.rpc import RpcChannel, open_channel
 from engram.processes.rpc_method import RequestT, RpcHandler, RpcMethod
 from engram.processes.supervisor import supervise
@@ -32,6 +33,12 @@ from engram.util.clock import Clock
 PROCESS_ENTRY_POINT: Final = "engram.node.feeds_main:serve"
 
 NOT_OPEN: Final = LanceStatus(0, 0, 0, None, ready=False)
+
+IDLE_POLL_S: Final = 1.0
+"""How often the applied index is compared with what the process has done. Writes wake nobody."""
+
+RESUME_TIMEOUT_S: Final = 10.0
+"""How long a search waits for a process that was ended for being idle; its start takes a second or two."""
 
 _log = logging.getLogger(__name__)
 
@@ -63,6 +70,12 @@ class FeedsClient:
         self._observer = observer
         self._clock = clock
         self._rng = rng
+        self._work_requested = asyncio.Event()
+        self._resumed = asyncio.Event()
+        """Cleared from the end of an idle process until the next one has opened LanceDB, or has failed."""
+        self._resumed.set()
+        self._is_searched = False
+        """Once it is, the process stays: otherwise rare searches would each wait for its start."""
         self._channel: RpcChannel | None = None
         """None: no process is ready."""
         self._process_ready = asyncio.Event()
@@ -100,6 +113,7 @@ class FeedsClient:
         """
         erasure = LanceErasure(tenant, session_id, message_id, up_to_index, record)
         self._waiting_erasures += 1
+        self._work_requested.set()
         try:
             while True:
                 await self._process_ready.wait()
@@ -114,6 +128,11 @@ class FeedsClient:
         self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int, text: str = ""
     ) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`, and `k` with words of `text`; None if the store cannot answer in time."""
+        self._is_searched = True
+        self._work_requested.set()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(RESUME_TIMEOUT_S):
+                await self._resumed.wait()
         if self._channel is None or not self._status.lance.ready:
             return None
         try:
@@ -125,11 +144,13 @@ class FeedsClient:
     def switch_space(self, space: EmbeddingSpace) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
         self._plan = self._plan._replace(target_space=space)
+        self._work_requested.set()
         self._notify(rpc_methods.SWITCH_SPACE, space)
 
     def refill(self) -> None:
         """Drop everything, and write it again."""
         self._plan = self._plan._replace(refill=self._plan.refill + 1)
+        self._work_requested.set()
         self._notify(rpc_methods.REFILL, self._plan.refill)
 
     async def verify(self, job: MaintenanceJob) -> None:
@@ -138,10 +159,11 @@ class FeedsClient:
         Raises:
             EngramError: The verification failed.
         """
-        await self._process_ready.wait()
-        assert self._channel is not None
         self._job = job
+        self._work_requested.set()
         try:
+            await self._process_ready.wait()
+            assert self._channel is not None
             _copy_job_fields(job, await self._channel.call(rpc_methods.VERIFY, job))
         except TimedOutError as error:
             raise TimedOutError("the process that ran the verification has ended; start it again") from error
@@ -165,41 +187,93 @@ class FeedsClient:
                     await channel.call(rpc_methods.REOPEN)
 
     async def run(self) -> Never:
-        """Keep the process running until cancelled, which ends it."""
-        await supervise("feeds", PROCESS_ENTRY_POINT, self._serve_connection, clock=self._clock, rng=self._rng)
+        """Keep the process running while it has work, until cancelled, which ends it."""
+        while True:
+            async with asyncio.TaskGroup() as group:
+                process = group.create_task(
+                    supervise("feeds", PROCESS_ENTRY_POINT, self._serve_connection, clock=self._clock, rng=self._rng)
+                )
+                await self._wait_until_idle()
+                self._resumed.clear()
+                self._disconnect()  # before anything else runs: a new request must wait for the next process
+                process.cancel()
+            while not self._has_work():
+                await self._wait_for_request()
+
+    async def _wait_until_idle(self) -> None:
+        applied_index, active_s = self._store.applied_index, self._clock.monotonic_s()
+        while True:
+            if await self._wait_for_request() or applied_index != self._store.applied_index:
+                applied_index, active_s = self._store.applied_index, self._clock.monotonic_s()
+            is_healthy = self._channel is not None and self._resumed.is_set() and self._status.lance.ready
+            if is_healthy and self._clock.monotonic_s() - active_s >= IDLE_S and not self._has_work():
+                return
+
+    async def _wait_for_request(self) -> bool:
+        """Return whether work was requested, after at most IDLE_POLL_S."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(IDLE_POLL_S):
+                await self._work_requested.wait()
+        was_requested = self._work_requested.is_set()
+        self._work_requested.clear()
+        return was_requested
+
+    def _has_work(self) -> bool:
+        return (
+            self._status.settled_index != self._store.applied_index
+            or self._waiting_erasures > 0
+            or self._job is not None
+            or self._is_searched
+            or self.is_refilling
+            or self._plan.target_space not in {None, self.space}
+            or self._file_lock.locked()
+        )
 
     async def _serve_connection(self, sockets: Sequence[socket.socket], pid: int) -> None:
         [sock] = sockets
         async with open_channel(sock, self._rpc_handlers()) as channel:
             try:
-                async with self._file_lock, self._store.open_lock:
-                    plan = self._plan
-                    await channel.call(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
-                    self._channel = channel
-                if (
-                    self._plan.target_space is not None and self._plan.target_space != plan.target_space
-                ):  # ordered meanwhile
-                    self._notify(rpc_methods.SWITCH_SPACE, self._plan.target_space)
-                if self._plan.refill != plan.refill:
-                    self._notify(rpc_methods.REFILL, self._plan.refill)
-                self._process_ready.set()
+                await self._begin(channel, pid)
                 await channel.ended.wait()
-            except asyncio.CancelledError:
-                if (
-                    self._channel is None
-                ):  # it has written nothing, and would not notice the end before its imports are done
-                    os.kill(pid, signal.SIGKILL)
-                raise
             except TimedOutError:
                 _log.debug("the feeds process exited during startup")
             except EngramError as error:
                 _log.warning("the feeds process cannot start", extra={"error": str(error)})
+            except asyncio.CancelledError:
+                if self._resumed.is_set():  # it is not ended for being idle
+                    self._report_process_ended()
+                raise
             finally:
-                self._channel = None
-                self._process_ready.clear()
-                self._status = self._status._replace(
-                    lance=self._status.lance._replace(ready=False, last_error="open: its process has ended")
-                )
+                self._disconnect()
+            self._report_process_ended()
+
+    async def _begin(self, channel: RpcChannel, pid: int) -> None:
+        try:
+            async with self._file_lock, self._store.open_lock:
+                plan = self._plan
+                await channel.call(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
+                self._channel = channel
+        except asyncio.CancelledError:
+            os.kill(
+                pid, signal.SIGKILL
+            )  # it has written nothing, and would not notice the end before its imports are done
+            raise
+        # What was ordered meanwhile.
+        if self._plan.target_space is not None and self._plan.target_space != plan.target_space:
+            self._notify(rpc_methods.SWITCH_SPACE, self._plan.target_space)
+        if self._plan.refill != plan.refill:
+            self._notify(rpc_methods.REFILL, self._plan.refill)
+        self._notify_scrubbing(self._store.is_scrubbing)
+        self._process_ready.set()
+
+    def _disconnect(self) -> None:
+        self._channel = None
+        self._process_ready.clear()
+
+    def _report_process_ended(self) -> None:
+        lance = self._status.lance._replace(ready=False, last_error="open: its process has ended")
+        self._status = self._status._replace(lance=lance, settled_index=None)
+        self._resumed.set()
 
     def _rpc_handlers(self) -> Sequence[RpcHandler]:
         return [
@@ -211,6 +285,10 @@ class FeedsClient:
         ]
 
     def _on_status(self, status: FeedsStatus) -> None:
+        if not self._resumed.is_set():
+            if not (status.lance.ready or status.lance.last_error):
+                return  # the idle process's status holds until the next one knows better
+            self._resumed.set()
         has_new_space = status.space != self.space
         self._status = status
         self._plan = self._plan._replace(space=status.space, refilled=status.refilled)

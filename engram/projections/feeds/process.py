@@ -147,7 +147,9 @@ class _FeedsProcess:
         while True:
             if not self._feed.is_refilling:
                 self._refilled = self._refill
-            status, digests = FeedsStatus(self._feed.status(), self._feed.space, self._refilled), self._digests.latest
+            settled_index = self._feed.settled_index if self._digests.is_settled else None
+            status = FeedsStatus(self._feed.status(), self._feed.space, self._refilled, settled_index)
+            digests = self._digests.latest
             if status != last_reported[0]:
                 self._channel.notify(rpc_methods.STATUS, status)
             if digests is not None and digests is not last_reported[1]:

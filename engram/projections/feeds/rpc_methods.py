@@ -40,6 +40,8 @@ class FeedsStatus(NamedTuple):
     lance: LanceStatus
     space: EmbeddingSpace
     refilled: int
+    settled_index: int | None = None
+    """The log index up to which the process has nothing left to do; None while it has."""
 
 
 class FeedEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -86,6 +86,10 @@ class DocumentFeed:
             self._next_poll_s = now_s + max(POLL_S, (now_s - started_s) / TIME_SHARE_MAX)
         return written
 
+    def is_settled(self, applied_index: int) -> bool:
+        """Return whether no document up to this log index waits to be copied, and no file to be merged."""
+        return self._table.describe is None or (self._after >= applied_index and not self._adds_since_optimize)
+
     def _reset_cursor(self) -> None:
         self._after = self._table.cursor
         self._next_poll_s = self._clock.monotonic_s()

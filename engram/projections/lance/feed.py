@@ -171,6 +171,8 @@ class LanceFeed:
         self._indexed_s = clock.monotonic_s()
         self._has_old_versions = False
         self._retry_s = self._options.retry_s
+        self.settled_index: int | None = None
+        """The log index up to which nothing is left to copy, merge or index; None while there is."""
 
     @property
     def space(self) -> EmbeddingSpace:
@@ -262,6 +264,7 @@ class LanceFeed:
 
     async def _run_round(self) -> None:
         self._wake.clear()
+        applied_index = self._source.applied_index
         self._raise_search_error()
         await self._clear_if_requested()
         if self._may_have_legacy_table:
@@ -276,6 +279,10 @@ class LanceFeed:
         await self._index_if_due(is_idle=self._store.cursor == cursor)
         self._last_error = None
         self._retry_s = self._options.retry_s
+        has_work = (
+            is_full or is_behind or self._adds_since_optimize or self._has_old_versions or self._store.backlog.parts
+        )
+        self.settled_index = applied_index if not has_work and self._documents.is_settled(applied_index) else None
         if not (is_full or is_behind):
             await self._pause(self._options.period_s)
 

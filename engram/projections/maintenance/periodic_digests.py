@@ -139,16 +139,21 @@ class PeriodicDigester:
         """Passes since the last whole one."""
         self.latest: Digests | None = None
         """None before the first pass."""
+        self._due_s = clock.monotonic_s()
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the digests are current, and the pause after their pass is over: a new process would not know of it."""
+        return not self._has_new_entries() and self._clock.monotonic_s() >= self._due_s
 
     async def run(self) -> None:
         """Take digests whenever there are new entries, until cancelled. A pass that fails is tried again later."""
-        due_s = self._clock.monotonic_s()
         while True:
-            if self._has_new_entries() and self._clock.monotonic_s() >= due_s:
+            if self._has_new_entries() and self._clock.monotonic_s() >= self._due_s:
                 has_priority = self._aborted_passes % (ABORTED_PASSES_MAX + 1) == ABORTED_PASSES_MAX
                 throttle = DigestThrottle(self._path, self._store, self._clock, has_priority=has_priority)
                 await self._compute_digests(throttle)
-                due_s = self._clock.monotonic_s() + max(INTERVAL_S, PASS_PAUSE_FACTOR * throttle.worked_s)
+                self._due_s = self._clock.monotonic_s() + max(INTERVAL_S, PASS_PAUSE_FACTOR * throttle.worked_s)
             await self._sleep(POLL_S)
 
     def _has_new_entries(self) -> bool:

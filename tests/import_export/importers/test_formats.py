@@ -7,6 +7,7 @@ import pytest
 
 from engram.errors import CorruptionError
 from engram.import_export.export_format import ExportReader
+from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES
 from engram.import_export.importers import formats
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.formats import FORMATS
@@ -89,3 +90,7 @@ def test_only_an_unusable_owner_stops_an_import_of_unexpected_shapes(kind: str, 
     assert all(entry.events for entry in ExportReader().feed(lines))
     assert all(refusal.lower().startswith(("user", "agent", "a record names")) for refusal in refusals), refusals
     assert conversion.messages + conversion.facts
+
+
+def test_the_command_offers_every_format() -> None:
+    assert (*FORMATS, CSV_FORMAT) == FORMAT_NAMES

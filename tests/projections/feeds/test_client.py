@@ -6,7 +6,7 @@ import random
 import signal
 import subprocess
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -81,6 +81,7 @@ async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterat
         plans.append(len(log.committed))
         return plans[-1]
 
+    await asyncio.to_thread(folder.mkdir, exist_ok=True)
     store = await PrimaryStore.open(folder / "projections.db")
     await apply(store, log.committed)
     feeds = FeedsClient(
@@ -205,3 +206,60 @@ async def test_process_reads_the_replaced_file_and_refills_for_another_model(tmp
 
         assert is_refilling
         assert rows == 3 + 3, "each was written twice"
+
+
+async def check_write_resumes(node: FeedsHarness) -> None:
+    await node.store.apply([node.log.append(appended("m9"), embedded("m9"))])
+    while (status := node.feeds.status()).cursor != 5:
+        assert status.ready, "readiness does not flicker"
+        await pause(POLL_S)
+    await until(lambda: node.feeds.digests.log_index == 5)
+
+
+async def check_erasure_resumes(node: FeedsHarness) -> None:
+    assert await asyncio.to_thread(files_with, node.folder / "lancedb", MARKER)
+    await node.feeds.forget("s", "default", "m1", 4)
+    assert await asyncio.to_thread(files_with, node.folder / "lancedb", MARKER) == []
+
+
+async def check_verification_resumes(node: FeedsHarness) -> None:
+    job = MaintenanceJob("verify", 1)
+    await node.feeds.verify(job)
+    assert (job.log_index, job.findings) == (4, [])
+
+
+async def check_search_resumes(node: FeedsHarness) -> None:
+    await node.feeds.search_nearest(np.ones(4, np.float32), SearchScope("default", session_ids={"s"}), 9)
+    assert len(node.plans) == 2, "it waited for the process"
+
+
+async def check_refill_resumes(node: FeedsHarness) -> None:
+    node.feeds.refill()
+    await until(lambda: not node.feeds.is_refilling)
+
+
+async def check_other_space_resumes(node: FeedsHarness) -> None:
+    node.feeds.switch_space(EmbeddingSpace("model-b", 4))
+    await until(lambda: node.feeds.space == EmbeddingSpace("model-b", 4))
+
+
+@pytest.mark.drill
+@pytest.mark.timeout(400)
+async def test_an_idle_process_ends_and_each_kind_of_work_starts_it_again(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    checks = [
+        check_write_resumes, check_erasure_resumes, check_verification_resumes, check_search_resumes,
+        check_refill_resumes, check_other_space_resumes,
+    ]  # fmt: skip
+    async with AsyncExitStack() as stack:  # they wait together, as each takes a minute and a half to become idle
+        nodes = [await stack.enter_async_context(running_feeds(tmp_path / check.__name__)) for check in checks]
+        while await asyncio.to_thread(nodes[0].pid) is not None:
+            await pause(1.0)
+        assert [(node.feeds.status().ready, len(node.plans)) for node in nodes] == [(True, 1)] * len(checks)
+
+        for check, node in zip(checks, nodes, strict=True):
+            await check(node)
+
+        assert [len(node.plans) for node in nodes] == [2] * len(checks)
+    assert "a process of this node ended; it is started again" not in caplog.messages
