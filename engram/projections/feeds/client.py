@@ -254,9 +254,8 @@ class FeedsClient:
                 await channel.call(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
                 self._channel = channel
         except asyncio.CancelledError:
-            os.kill(
-                pid, signal.SIGKILL
-            )  # it has written nothing, and would not notice the end before its imports are done
+            # It has written nothing, and would not notice the end before its imports are done.
+            os.kill(pid, signal.SIGKILL)
             raise
         # What was ordered meanwhile.
         if self._plan.target_space is not None and self._plan.target_space != plan.target_space:

@@ -9,11 +9,11 @@ pytest.importorskip("mcp", reason="the MCP SDK is not installed: make setup")
 
 from mcp.client.client import Client
 from mcp.client.stdio import StdioServerParameters
-from tests.file_formats.samples import build_pdf
 
 from engram_client import Engram
 from tests.client.frameworks.test_mcp import call, call_expecting_error
 from tests.client.hooks.home import BIN, Home
+from tests.file_formats.samples import build_pdf
 
 
 @pytest.mark.node
