@@ -73,6 +73,10 @@ class Rows(PrimaryStore):
         self.read = asyncio.Event()
         """Set by every read."""
 
+    @property
+    def applied_index(self) -> int:
+        return max((row.log_index for row in self.rows), default=0)
+
     async def chunks_embedded_after(self, cursor: int, limit: int) -> list[EmbeddedRow]:
         self.before_read()
         self.read.set()
