@@ -57,13 +57,21 @@ async def callers(home: NodeHost, limits: Limits) -> tuple[Caller, Caller]:
     return home.caller(**limited), home.caller(**await make(["tenant"], operator))
 
 
+def _mask_key_ids(request: ApiRequest, response: Any) -> Any:
+    """Return a response with the number of revoked keys in place of their ids, which are random."""
+    status, bodies = response
+    if request.route != "delete_user" or status != 200:
+        return response
+    return status, [body | {"keys": len(body["keys"])} for body in bodies]
+
+
 async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
     names = {"s1": "t1", "s2": "t2"}
     strangers = names | ({} if "session_prefix" in limits else {"ann": "carl"})
     async with AsyncExitStack() as opened:
         homes = [NodeHost(Path(opened.enter_context(scratch_folder()))) for _ in range(2)]
         shared, alone = [await opened.enter_async_context(home) for home in homes]
-        (ours, theirs), (private, _) = await callers(shared, limits), await callers(alone, limits)
+        (ours, theirs), (private, private_owner) = await callers(shared, limits), await callers(alone, limits)
         for step in steps:
             if isinstance(step, str):
                 await shared.move(step)
@@ -74,13 +82,12 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
                 if template.route == "delete_user" and "session_prefix" in limits:
                     continue  # both have the same users then, so it would erase our sessions, too
                 await theirs.send(replace_names(template, strangers))
+                if template.route == "change_learning":  # these settings are the tenant's, and every key may read them
+                    await private_owner.send(replace_names(template, strangers))
             elif who == "we" or template.route not in MAKING:
                 request = template if who == "we" else replace_names(template, names)
                 actual, expected = await ours.send(request), await private.send(request)
-                if request.route == "delete_user" and actual[0] == 200:
-                    for body in (*actual[1], *expected[1]):
-                        body["keys"] = len(body["keys"])  # the ids of revoked keys are random
-                assert actual == expected, request
+                assert _mask_key_ids(request, actual) == _mask_key_ids(request, expected), request
 
 
 WE_MAKE = ApiRequest("create_session", body={"session_id": "s1", **owned_by("ann")})
