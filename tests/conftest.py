@@ -113,7 +113,7 @@ def blockbuster() -> Iterator[BlockBuster]:
             function.can_block_in("coverage/collector.py", "lock_data")
             function.can_block_in("asyncio/runners.py", {"close"})  # of a loop that has ended, for its threads
             function.can_block_in("benchmarks/measurement/random_conversations.py", "common_words")
-            function.can_block_in("engram/disk/inline_queries.py", {"_run_inline", "_transact_inline"})
+            function.can_block_in("engram/disk/inline_queries.py", {"try_query_inline", "_transact_inline"})
         yield watch
 
 

@@ -45,6 +45,9 @@ STARTUP_FREE_BYTES: Final = MEBIBYTE
 ERASE_FREE_BYTES: Final = 8 * MEBIBYTE
 """Free space needed to delete something, whatever its size: log and read models are erased in parts."""
 
+AMPLE_BYTES: Final = 64 * MEBIBYTE
+"""Free space beyond twice the reserve from which a disk is unlikely to fill up before the next check."""
+
 SPARE_FILE_NAME: Final = "spare"
 
 Result = TypeVar("Result")
@@ -100,6 +103,8 @@ class FreeSpaceGuard:
         """Set once writes have been accepted for the first time."""
         self.free_bytes: Mapping[str, int] = {}
         """Free bytes of each folder at the last check."""
+        self.has_ample_space = False
+        """Whether all disks were far from full at the last check."""
 
     @classmethod
     async def create(
@@ -140,6 +145,7 @@ class FreeSpaceGuard:
         written_bytes = self._written_bytes
         self.free_bytes = await asyncio.to_thread(self._measure_free_bytes)
         self._written_bytes -= written_bytes
+        self.has_ample_space = min(self.free_bytes.values()) >= 2 * self._reserve_bytes + AMPLE_BYTES
         refusal = self._find_refusal_reason()
         if (refusal is None) != (self._refusal_reason is None):
             _log.warning("%s", refusal or "the disk has free space again: writes are accepted")

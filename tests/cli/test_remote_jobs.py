@@ -28,6 +28,7 @@ async def url(tmp_path: Path) -> AsyncIterator[str]:
         await server.start()
         async with aiohttp.ClientSession(server.url) as http, http.post("/sessions/s1/messages", json=MESSAGE):
             pass
+        await node.store.commit_open_batch()  # tests change the file
         yield server.url
         await server.stop()
 

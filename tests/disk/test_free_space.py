@@ -25,7 +25,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 from tests.deadlines import DEADLINE_S
 from tests.node.test_server import request
-from tests.projections.histories import appended, to_entries
+from tests.projections.histories import appended, apply, deferring_store, to_entries
 from tests.server_process import ServerProcess
 from tests.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
 
@@ -178,6 +178,17 @@ async def test_read_models_wait_for_free_space_and_serve_reads_meanwhile(small_d
         (small_disk / "filler").unlink()
     assert (await store.counts()).messages == 8
     await store.close()
+
+
+async def test_deferred_rows_are_written_into_the_spare_space_when_the_disk_fills_suddenly(small_disk: Path) -> None:
+    guard = make_guard(small_disk, Disk(1024 * MEBIBYTE))
+    await guard.refresh()
+    async with deferring_store(small_disk, guard) as store:
+        await apply(store, to_entries([appended(f"m{number}", "x" * 50_000) for number in range(4)]), batch=1)
+        fill(small_disk)
+
+        assert (await store.counts()).messages == 4
+        assert not (small_disk / SPARE_FILE_NAME).exists()
 
 
 async def test_without_waiting_a_full_disk_is_an_error(small_disk: Path) -> None:

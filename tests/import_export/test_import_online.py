@@ -86,11 +86,11 @@ def test_import_copies_a_node_into_a_running_one(nodes: tuple[ServerProcess, Ser
     # of the deletion of a message its place and its end; that of a session that never came is of no use
     assert "2007 events are new here, 0 were here already, 1 of no use here" in first.stderr
     assert "0 events are new here, 2005 were here already, 3 of no use here" in repeated.stderr
-    source_contents, target_contents = (read_contents(node.data / "projections.db") for node in nodes)
-    assert target_contents == source_contents
     for path in ("/sessions/s1/core-memory", "/sessions/s2/context?query=text&max_tokens=500"):
         ours, theirs = [asyncio.run(get_json(url, path)) for url in (source.url, target.url)]
         assert without_indexes(ours) == without_indexes(theirs)
+    source_contents, target_contents = (read_contents(node.data / "projections.db") for node in nodes)
+    assert target_contents == source_contents
 
 
 def without_indexes(value: Any) -> Any:

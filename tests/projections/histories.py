@@ -3,11 +3,13 @@
 import asyncio
 import tempfile
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 
+from engram.disk.free_space import FreeSpaceGuard
 from engram.events import (
     Chunk,
     Event,
@@ -113,6 +115,19 @@ def scratch_folder() -> tempfile.TemporaryDirectory[str]:
 async def open_store(folder: Path, boot_id: str = BOOT) -> PrimaryStore:
     """Open the store in `folder`. The default `boot_id` simulates a machine that has never rebooted."""
     return await PrimaryStore.open(folder / "projections.db", boot_id=boot_id)
+
+
+@asynccontextmanager
+async def deferring_store(folder: Path, space_guard: FreeSpaceGuard | None = None) -> AsyncIterator[PrimaryStore]:
+    """Open the store in `folder`, and let it defer writes, as that of a standalone node does."""
+    store = await PrimaryStore.open(folder / "projections.db", boot_id=BOOT, space_guard=space_guard)
+    deferring = asyncio.get_running_loop().create_task(store.defer_writes())
+    await asyncio.sleep(0)
+    try:
+        yield store
+    finally:
+        deferring.cancel()
+        await store.close()
 
 
 async def apply(store: PrimaryStore, entries: Sequence[LogEntry], *, batch: int = 1024) -> list[list[Verdict]]:

@@ -91,12 +91,12 @@ def is_complete(events: Sequence[Event]) -> bool:
 
 
 @asynccontextmanager
-async def two_nodes() -> AsyncIterator[tuple[Node, Node, Path]]:
+async def two_nodes() -> AsyncIterator[tuple[Node, Node]]:
     with scratch_folder() as folder:
         for name in ("source", "target"):
             (Path(folder) / name).mkdir()
         async with running_node(Path(folder) / "source") as source, running_node(Path(folder) / "target") as target:
-            yield source, target, Path(folder)
+            yield source, target
 
 
 async def exported(node: Node) -> bytes:
@@ -125,8 +125,9 @@ async def record(node: Node, history: Sequence[Sequence[Event]]) -> None:
         await recorder.record(events)
 
 
-async def contents(folder: Path) -> dict[str, list[tuple[Any, ...]]]:
-    return await asyncio.to_thread(read_contents, folder / "projections.db")
+async def contents(node: Node) -> dict[str, list[tuple[Any, ...]]]:
+    await node.store.commit_open_batch()
+    return await asyncio.to_thread(read_contents, node.store.path)
 
 
 VECTOR = Chunk(start=0, end=1, vector=Letters().embed(["hello"])[0].astype("<f2").tobytes())
@@ -149,11 +150,11 @@ BEGUN_BY_WHAT_WAS_FORGOTTEN = in_time(
 @given(histories(pause_ms_min=0))
 def test_import_reproduces_every_read_model_of_the_source(history: list[list[Event]]) -> None:
     async def check() -> None:
-        async with two_nodes() as (source, target, folder):
+        async with two_nodes() as (source, target):
             await record(source, history)
             tally = await import_export(target, await exported(source))
             assert tally.refused == 0
-            assert await contents(folder / "target") == await contents(folder / "source")
+            assert await contents(target) == await contents(source)
 
     asyncio.run(check())
 
@@ -161,7 +162,7 @@ def test_import_reproduces_every_read_model_of_the_source(history: list[list[Eve
 @given(histories(pause_ms_min=1))
 def test_the_same_export_twice_records_nothing_the_second_time(history: list[list[Event]]) -> None:
     async def check() -> None:
-        async with two_nodes() as (source, target, _):
+        async with two_nodes() as (source, target):
             await record(source, history)
             content = await exported(source)
             await import_export(target, content)
@@ -181,15 +182,15 @@ def test_importing_an_older_export_into_its_source_restores_nothing(
     history: list[list[Event]], cut: int, manner: Mapping[str, Any]
 ) -> None:
     async def check() -> None:
-        async with two_nodes() as (source, _, folder):
+        async with two_nodes() as (source, _):
             await record(source, history[:cut])
             older = await exported(source)
             await record(source, history[cut:])
-            before = await contents(folder / "source")
+            before = await contents(source)
 
             tally = await import_export(source, older, **manner)
 
-            assert await contents(folder / "source") == before
+            assert await contents(source) == before
             assert (tally.statuses[ImportStatus.NEW], tally.refused) == (0, 0)
 
     asyncio.run(check())
@@ -200,7 +201,7 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
     history: list[list[Event]], cut: int
 ) -> None:
     async def check() -> None:
-        async with two_nodes() as (source, target, folder):
+        async with two_nodes() as (source, target):
             await record(source, history[:cut])
             older = await exported(source)
             await record(source, history[cut:])
@@ -208,7 +209,7 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
             for content in (older, newer):
                 await import_export(target, content)
 
-            assert await contents(folder / "target") == await contents(folder / "source")
+            assert await contents(target) == await contents(source)
             assert (await import_export(target, older)).statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
@@ -217,14 +218,14 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
 @given(histories(pause_ms_min=1))
 def test_sessions_that_were_deleted_by_mistake_can_be_had_back(history: list[list[Event]]) -> None:
     async def check() -> None:
-        async with two_nodes() as (source, _, folder):
+        async with two_nodes() as (source, _):
             await record(source, history)
-            before, older = await contents(folder / "source"), await exported(source)
+            before, older = await contents(source), await exported(source)
             at_ms = 1 + max(event.at_ms for events in history for event in events)
             await record(source, [stamped([session_deleted(session_id)], at_ms) for session_id in ("s1", "s2")])
 
             await import_export(source, older, deletions="undo")
 
-            assert await contents(folder / "source") == before
+            assert await contents(source) == before
 
     asyncio.run(check())

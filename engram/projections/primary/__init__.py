@@ -1,7 +1,7 @@
 """The primary store, `projections.db`: one SQLite file with the state machine's state and the read models. It can be rebuilt from the log.
 
 * `store.py` has `PrimaryStore`, the only writer. It folds a batch in one transaction: `load_state` reads what the batch needs, the state
-  machine decides, and `writes` stores the changes. `db_file` opens, closes and replaces the file.
+  machine decides, and `writes` stores the changes. `open_batch` gathers those of several batches. `db_file` opens, closes and replaces the file.
 * `reads.py` has the async read methods. Each wraps a plain function of a connection, from `queries`, `record_queries`, `embeddings`,
   `summaries` or a smaller module. `rows` has the result types, and `cache` the recently read messages.
 * `session_selection` names the index by which sessions of a user, an agent or a prefix are read. No request of one user reads rows of

@@ -15,7 +15,9 @@ from tests.api.node import running_node
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, document, message
 from tests.deadlines import DEADLINE_S
+from tests.node.test_server import request
 from tests.projections.histories import appended, summarized
+from tests.server_process import ServerProcess
 
 
 @pytest.fixture
@@ -30,6 +32,19 @@ async def url(tmp_path: Path) -> AsyncIterator[str]:
         await node.projector.wait_applied(2, timeout_s=DEADLINE_S)
         yield server.url
         await server.stop()
+
+
+@pytest.mark.node
+def test_diff_and_replay_see_the_last_write_of_a_node_that_was_killed(tmp_path: Path, free_port: int, run: Run) -> None:
+    with ServerProcess(tmp_path, free_port) as server:
+        request(f"{server.url}/sessions/s1/messages", "POST", {"role": "user", "content": "last words"})
+        server.kill()
+
+    assert "last words" in run("diff", "--session", "s1", "--from", "1", "--data-dir", str(server.data)).out
+    assert (
+        "last words"
+        in run("replay", "--to", "2099-01-01T00:00:00Z", "--session", "s1", "--data-dir", str(server.data)).out
+    )
 
 
 def test_diff_prints_one_line_per_change(folder: DataFolder, run: Run) -> None:
