@@ -122,6 +122,16 @@ async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> No
         assert node.metrics.registry.get_sample_value("engram_memory_long_term_store_rows_total") == 2
 
 
+async def test_the_process_writes_gathered_rows_when_the_node_stops(tmp_path: Path) -> None:
+    async with running_feeds(tmp_path) as node:
+        later = [appended("m4", "MARKER-4712"), embedded("m4", chunks=[vector(end=len(MARKER))])]
+        await apply(node.store, to_entries([*HISTORY, later])[-1:])
+        await until(lambda: node.feeds.status().lag_rows == 1)
+        assert files_with(tmp_path / "lancedb", "MARKER-4712") == []
+
+    assert files_with(tmp_path / "lancedb", "MARKER-4712")
+
+
 async def test_what_a_killed_process_left_of_an_unfinished_index_is_removed(tmp_path: Path) -> None:
     left = tmp_path / ".tmpAb12Cd"
     left.mkdir()

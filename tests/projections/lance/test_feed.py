@@ -11,8 +11,19 @@ from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
 from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
-from engram.projections.primary.rows import EmbeddingSpace
-from tests.projections.embedded import DIMENSION, LOG_END, Rows, as_query, files_with, row, search_message_ids, store_at
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
+from tests.cluster.waiting import pause
+from tests.projections.embedded import (
+    DIMENSION,
+    LOG_END,
+    NEVER,
+    Rows,
+    as_query,
+    files_with,
+    row,
+    search_message_ids,
+    store_at,
+)
 
 ALL = SearchScope("default")
 EAGER = FeedOptions(period_s=0.001, batch_rows_max=10, retry_s=0.001, retry_max_s=0.002)
@@ -337,6 +348,132 @@ class CountReads:
 
     def __call__(self) -> None:
         self.times += 1
+
+
+GATHERING = EAGER._replace(gather_rows=4, gather_periods=NEVER)
+
+
+@asynccontextmanager
+async def gathering(folder: Path, options: FeedOptions = GATHERING) -> AsyncIterator[Bench]:
+    """Run a feed that has written row 1, and holds row 2 back."""
+    async with running(folder, Rows(new_rows(1)), options) as bench:
+        await bench.until_fed()
+        bench.rows.rows.append(row(2, "MARKER-4711")._replace(message_index=2))
+        await pass_periods(bench, 3)
+        assert (bench.feed.status().cursor, bench.feed.status().lag_rows) == (1, 1)
+        yield bench
+
+
+async def pass_periods(bench: Bench, periods: int) -> None:
+    bench.rows.before_read = reads = CountReads()
+    await bench.until(lambda: reads.times > periods)
+
+
+def new_rows(*indexes: int) -> list[EmbeddedRow]:
+    return [row(index)._replace(message_index=index) for index in indexes]
+
+
+async def test_few_rows_wait_until_there_are_enough(tmp_path: Path) -> None:
+    async with gathering(tmp_path) as bench:
+        bench.rows.rows += new_rows(3, 4, 5)
+
+        await bench.until_fed()
+
+        assert bench.counts.batches == [1, 4]
+
+
+async def test_few_rows_wait_for_a_limited_number_of_periods(tmp_path: Path) -> None:
+    async with gathering(tmp_path, GATHERING._replace(gather_periods=20)) as bench:
+        await pass_periods(bench, 20)
+
+        assert bench.counts.batches == [1, 1]
+
+
+async def test_the_rest_of_a_backlog_does_not_wait(tmp_path: Path) -> None:
+    async with running(tmp_path, Rows(new_rows(*range(1, 12))), GATHERING) as bench:
+        await pass_periods(bench, 3)
+
+        assert bench.counts.batches == [10, 1]
+
+
+async def test_a_search_finds_gathered_rows_and_later_ones_do_not_wait(tmp_path: Path) -> None:
+    async with gathering(tmp_path) as bench:
+        nearest = await bench.feed.search_nearest(as_query(2), ALL, 1)
+        bench.rows.rows += new_rows(3)
+        await pass_periods(bench, 2)
+
+        assert nearest is not None
+        assert ([hit.message_id for hit in nearest.hits], nearest.cursor) == (["m2"], 2)
+        assert bench.counts.batches == [1, 1, 1]
+
+
+async def test_new_vectors_of_a_stored_message_do_not_wait(tmp_path: Path) -> None:
+    async with gathering(tmp_path) as bench:
+        bench.rows.rows = [*bench.rows.rows[1:], row(3, message_id="m1")._replace(message_index=1)]
+
+        await pass_periods(bench, 2)
+
+        assert sorted(each.log_index for each in await bench.store.read_range(0, LOG_END)) == [2, 3]
+
+
+async def test_a_refill_does_not_end_before_its_last_rows(tmp_path: Path) -> None:
+    async with gathering(tmp_path) as bench:
+        bench.feed.refill()
+
+        await bench.until(lambda: not bench.feed.is_refilling)
+
+        assert await bench.store.count() == 2
+
+
+async def test_the_feed_is_not_settled_while_it_gathers(tmp_path: Path) -> None:
+    async with running(tmp_path, Rows([row(1)]), GATHERING._replace(optimize_period_s=0)) as bench:
+        await bench.until_fed()
+        await pass_periods(bench, 2)
+        bench.clock.seconds += 3000
+        await bench.until(lambda: bench.feed.settled_index == 1)
+
+        bench.rows.rows += new_rows(2)
+        await pass_periods(bench, 3)
+
+        assert (bench.feed.status().lag_rows, bench.feed.settled_index) == (1, None)
+
+
+@asynccontextmanager
+async def pausing(folder: Path) -> AsyncIterator[Bench]:
+    """Run a feed that holds row 2 back, and is between two rounds when it is stopped."""
+    async with running(folder, Rows([row(1)]), GATHERING._replace(period_s=NEVER)) as bench:
+        await bench.until_fed()
+        bench.rows.rows.append(row(2, "MARKER-4711")._replace(message_index=2))
+        await bench.feed.forget("other", "default", None, 1)  # starts a round
+        async with asyncio.timeout(20):
+            while not bench.feed.status().lag_rows:
+                await pause(0.001)
+        yield bench
+
+
+async def test_a_stop_writes_the_gathered_rows(tmp_path: Path) -> None:
+    async with pausing(tmp_path):
+        pass
+
+    assert await stored_ids(tmp_path) == ["m1", "m2"]
+
+
+async def test_a_gathered_row_that_is_deleted_is_never_written(tmp_path: Path) -> None:
+    async with pausing(tmp_path) as bench:
+        del bench.rows.rows[1]
+
+    assert files_with(tmp_path, "MARKER-4711") == []
+    assert await stored_ids(tmp_path) == ["m1"]
+
+
+async def test_a_stop_reports_gathered_rows_that_it_cannot_write(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with pausing(tmp_path / "lance"):
+        (tmp_path / "lance").rename(tmp_path / "away")
+        (tmp_path / "lance").write_text("a file where the folder was")
+
+    assert "after the next start" in caplog.text
 
 
 async def test_rebuild_rewrites_everything_and_reports_progress(tmp_path: Path) -> None:
