@@ -9,11 +9,21 @@ from pathlib import Path
 import pytest
 
 from engram.disk.free_space import AMPLE_BYTES, FreeSpaceGuard
+from engram.events import RecordPut
 from engram.projections.primary import store as store_module
 from engram.projections.primary.store import OPEN_BATCH_BYTES_MAX, PrimaryStore
 from tests.cluster.waiting import wait_until
 from tests.deadlines import DEADLINE_S
-from tests.projections.histories import appended, apply, deferring_store, deleted, pinned, to_entries
+from tests.projections.histories import (
+    appended,
+    apply,
+    deferring_store,
+    deleted,
+    pinned,
+    summarized,
+    summary_abandoned,
+    to_entries,
+)
 
 TWO_MESSAGES = to_entries([appended("m1"), appended("m2")])
 
@@ -42,6 +52,19 @@ async def test_messages_wait_for_a_query_but_not_for_a_look_up_of_their_session(
     assert await count_in_file(store) == 0
     assert (await store.counts()).messages == 2
     assert await count_in_file(store) == 2
+
+
+async def test_a_session_with_deferred_rows_has_the_counts_of_all_else_in_it(store: PrimaryStore) -> None:
+    document = RecordPut(session_id="s", at_ms=1, key="home", value="{}")
+    earlier = [appended("m1"), appended("m2"), summarized("m1", source_index=1), summary_abandoned("m2")]
+    await apply(store, to_entries([*earlier, pinned("f1"), document, appended("m3")]), batch=1)
+
+    deferred = await store.session("s", "default")
+    assert await count_in_file(store) == 2
+    await store.commit_open_batch()
+
+    assert deferred == await store.session("s", "default")
+    assert (deferred.fact_count, deferred.summary_count, deferred.record_count) == (1, 1, 1)
 
 
 async def test_an_old_batch_is_committed_without_a_query(tmp_path: Path) -> None:
