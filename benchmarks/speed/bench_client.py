@@ -3,9 +3,9 @@
     python -m benchmarks.speed.bench_client            five rounds; writes results/client.json
     python -m benchmarks.speed.bench_client --quick    one small round; writes nothing
 
-A real node gets the same requests from the client and from the HTTP library that the client uses, in short alternating turns, so that
-changes in the machine's speed affect both equally. Measured is the processor time of this process, in which both run; the median of the
-rounds is shown with the lowest and the highest.
+A real node gets the same requests from the client and from httpx2, in short alternating turns, so that changes in the machine's speed
+affect both equally. Measured is the processor time of this process, in which both run; the median of the rounds is shown with the lowest
+and the highest. The synchronous client calls a node on this machine with a lighter library, so what it adds can be less than nothing.
 """
 
 import argparse
