@@ -237,14 +237,20 @@ def test_rebuildable_folder_is_deleted_only_when_the_disk_is_full(small_disk: Pa
 def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
     tmp_path: Path, small_disk: Path, free_port: int, doomed: str, *, has_others: bool
 ) -> None:
-    """With `has_others`, another program fills the disk completely, and then also the space that the node frees in response."""
+    """With `has_others`, another program fills the disk completely, and then also the space that the node frees in response.
+
+    The only room for the deletion is then that of the long-term store, so the test lets the first messages get there.
+    """
     folders = {"ENGRAM_DATA_DIR": str(small_disk / "data"), "ENGRAM_DISK_RESERVE_MB": "4", "ENGRAM_FRONTS": "0"}
     with ServerProcess(tmp_path, free_port, folders) as server:
         messages = f"{server.url}/sessions/large/messages"
         response = ""
         for number in range(100):
             message = {"role": "tool", "content": f"{number} boats in the harbour " * 15_000}
-            response = response or request(messages, "POST", message)
+            if response := request(messages, "POST", message):
+                break
+            if has_others and number == 20:
+                wait_for_long_term_store(small_disk / "data", f"harbour {number} boats")
 
         assert response.startswith("507"), server.log
         if has_others:
@@ -260,6 +266,15 @@ def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
         else:
             pytest.fail(server.log)
         server.stop()
+
+
+def wait_for_long_term_store(folder: Path, text: str) -> None:
+    for _ in range(int(DEADLINE_S / 0.1)):
+        with suppress(FileNotFoundError):  # files were merged meanwhile
+            if any(text.encode() in path.read_bytes() for path in folder.glob("lancedb/*/data/*")):
+                return
+        _ = Event().wait(0.1)
+    pytest.fail(f"the long-term store does not get {text!r}")
 
 
 def read_all(folder: Path) -> str:

@@ -382,6 +382,15 @@ async def test_few_rows_wait_until_there_are_enough(tmp_path: Path) -> None:
         assert bench.counts.batches == [1, 4]
 
 
+async def test_much_text_does_not_wait(tmp_path: Path) -> None:
+    async with gathering(tmp_path) as bench:
+        bench.rows.rows.append(row(3, "x" * GATHERING.gather_characters)._replace(message_index=3))
+
+        await pass_periods(bench, 2)
+
+        assert bench.counts.batches == [1, 2]
+
+
 async def test_few_rows_wait_for_a_limited_number_of_periods(tmp_path: Path) -> None:
     async with gathering(tmp_path, GATHERING._replace(gather_periods=20)) as bench:
         await pass_periods(bench, 20)
