@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from base64 import b64decode
+from binascii import a2b_base64
 from collections.abc import Sequence
 from functools import cache
 from itertools import pairwise
@@ -100,7 +100,8 @@ def read_ranks(path: Path) -> dict[bytes, int]:
     digest = hashlib.sha256(data).hexdigest()
     if digest != VOCABULARY_SHA256:
         raise ConfigError(f"{path} has the SHA-256 {digest}, not {VOCABULARY_SHA256}: install engram again")
-    return {b64decode(token): int(rank) for token, rank in map(bytes.split, data.splitlines())}
+    tokens = data.split()[::2]  # each line has a token and its rank, which is the line's number
+    return dict(zip(map(a2b_base64, tokens), range(len(tokens)), strict=True))
 
 
 class LineCounts(NamedTuple):
