@@ -63,6 +63,17 @@ async def test_a_context_gets_the_exchange_and_never_the_cue(api, note):
     assert all("key" not in each["search"] for each in without_notes["explain"]["candidates"])
 
 
+async def test_a_context_with_one_agent_has_the_notes_of_the_users_other_sessions(api, model):
+    fields = {"message": 1, "quote": "I am allergic to nuts", "text": "The user is allergic to nuts.", "kind": "health"}
+    model.override = lambda prompt: json.dumps({"notes": [fields]}) if fields["quote"] in prompt else None
+    await api.say("shop", fields["quote"], day=1, agent_id="shop")
+    await api.learn()
+
+    context = await api.call("GET", "/context?user_id=ann&agent_id=chat&query=dinner")
+
+    assert fields["text"] in context["context"]
+
+
 async def test_keys_end_with_their_note_and_did_not_exist_before_it(api, note):
     assert await has_refund(api)
     assert not await has_refund(api, f"/search?as_of={note['index'] - 1}")

@@ -192,7 +192,7 @@ async def _resolve_utc_offset_min(
 
 async def _session_utc_offset_min(context: RequestContext) -> int:
     conversation = await context.memory.conversation(context.path_params[0], RECENT_MESSAGES)
-    return 0 if conversation is None else infer_utc_offset_min([*conversation.earlier_question, *conversation.recent])
+    return 0 if conversation is None else infer_utc_offset_min(conversation.messages)
 
 
 def _parse_search_owner(body: OwnersQuery) -> ContextOwner:

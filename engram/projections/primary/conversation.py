@@ -31,6 +31,15 @@ class Conversation(NamedTuple):
     earlier_question: Sequence[MessageRow] = ()
     """If `recent` has no user text: the last earlier message that has some, with a few messages before it, oldest first."""
 
+    @property
+    def messages(self) -> Sequence[MessageRow]:
+        """All of its messages, oldest first."""
+        return [*self.earlier_question, *self.recent]
+
+    def has_messages_of(self, current: SessionRow) -> bool:
+        """Return whether no message was added or deleted between this and a `current` row of the session."""
+        return _was_only_appended_to(self.session, current) and self.session.next_ordinal == current.next_ordinal
+
 
 def read_conversation(
     connection: Connection, horizon: int, session_id: str, tenant: str, limit: int

@@ -164,7 +164,7 @@ def owner_sessions(connection: Connection, horizon: int, owner: NoteOwner) -> li
         sessions = [] if session is None or session.session_key != owner.session_key else [session]
     else:
         sessions = queries.sessions(connection, horizon, tenant=owner.tenant, user_id=owner.user_id, limit=NO_LIMIT)
-    return [session for session in sessions if session.record_count and session.message_count]
+    return [session for session in sessions if session.may_have_notes]
 
 
 def owner_notes(connection: Connection, owner: NoteOwner) -> list[NoteRow]:

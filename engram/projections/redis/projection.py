@@ -11,7 +11,7 @@ from engram.events import SessionRestriction
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
-from engram.projections.primary.rows import FactRow, NoteRow, RecordRow, SessionName, SessionRow, SummaryRow
+from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionName, SessionRow, SummaryRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
@@ -77,6 +77,10 @@ class ShortTermMemory:
     async def session(self, session_id: str, tenant: str) -> SessionRow | None:
         """Return a session; None when it is unknown."""
         return await self._primary.session(session_id, tenant)
+
+    async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
+        """Return `Conversation.messages` of a session that was just read from the primary store, which mostly has them cached."""
+        return await self._primary.latest_messages(session, limit)
 
     async def derive_from_records(
         self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], ResultT]

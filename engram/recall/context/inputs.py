@@ -18,7 +18,7 @@ from engram.recall.context.query import ContextQuery
 from engram.recall.context.recent_messages import find_current_task, select_recent_messages
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.text.date_parsing import infer_utc_offset_min
-from engram.session_ids import home_session_id, is_client_session, is_home_session
+from engram.session_ids import files_session_id, home_session_id, is_client_session, is_home_session
 
 T = TypeVar("T")
 
@@ -38,6 +38,9 @@ class ContextReads(Protocol):
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages; None when it is unknown."""
+
+    async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
+        """Return the messages of `conversation`, for a session that was just read."""
 
     async def summaries(self, session_key: int, *, limit: int, descending: bool) -> Sequence[SummaryRow]:
         """Return summaries of a session in the order of the conversation, or from its end."""
@@ -75,6 +78,7 @@ class ContextSources(NamedTuple):
     own_session_keys: Collection[int]
     """Of the same user's sessions in the scope: their standing instructions apply here."""
     note_owner: NoteOwner | None
+    """None if there can be no notes."""
     session: SessionRow | None = None
     """That of the conversation; None for the context of an owner."""
     facts: Sequence[FactRow] = ()
@@ -107,6 +111,14 @@ class ContextInputs(NamedTuple):
         return "" if self.question is None else self.question.text
 
 
+class _UserMemory(NamedTuple):
+    """Where a user has memory besides messages, as far as the key may see it."""
+
+    home: SessionRow | None = None
+    file_sessions: Sequence[SessionRow] = ()
+    may_have_notes: bool = True
+
+
 class SourceLoader(NamedTuple):
     """Looks up the sessions of one context. Sessions outside `reach` are treated as nonexistent."""
 
@@ -132,30 +144,33 @@ class SourceLoader(NamedTuple):
             raise NotFoundError("session", session_id)
         session = conversation.session
         recent = select_recent_messages(conversation, self.short_term_count, has_summaries=request.include_summaries)
-        scope, home = await self._read_scope(session, request.scope), await self._read_home(session.user_id)
-        user_sessions = [] if home is None else [home]
+        scope = await self._read_scope(session, request.scope)
+        user = await self._find_user_memory(request, session.user_id, scope if request.scope == "user" else None)
+        user_sessions = [] if user.home is None else [user.home]
         if request.scope == "user":
             user_sessions = [row for row in scope if row.session_key != session.session_key]
+        utc_offset_min = request.utc_offset_min
         return ContextSources(
             scope=scope,
-            utc_offset_min=_utc_offset_min(conversation) if request.utc_offset_min is None else request.utc_offset_min,
-            home=home,
+            utc_offset_min=infer_utc_offset_min(conversation.messages) if utc_offset_min is None else utc_offset_min,
+            home=user.home,
             user_sessions=user_sessions,
             own_session_keys=[
                 row.session_key
                 for row in scope
                 if row.session_key == session.session_key or (session.user_id and row.user_id == session.user_id)
             ],
-            note_owner=NoteOwner.of_session(session),
+            note_owner=NoteOwner.of_session(session) if user.may_have_notes else None,
             session=session,
             facts=conversation.facts,
             recent=recent,
             task=find_current_task(conversation, recent),
-            file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id]),
+            file_sessions=[*user.file_sessions, *await self._read_file_sessions(request, None, [session.agent_id])],
         )
 
     async def _load_for_owner(self, owner: ContextOwner, request: ContextRequest) -> ContextSources:
-        sessions, home = await self._read_owner_sessions(owner), await self._read_home(owner.user_id)
+        sessions, agent_ids = await self._read_owner_sessions(owner), [owner.agent_id, *owner.other_agent_ids]
+        user = await self._find_user_memory(request, owner.user_id, sessions if agent_ids == [None] else None)
         utc_offset_min = request.utc_offset_min
         if utc_offset_min is None:
             utc_offset_min = await read_utc_offset_min(self.reads, sessions, self.short_term_count)
@@ -164,16 +179,30 @@ class SourceLoader(NamedTuple):
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
             utc_offset_min=utc_offset_min,
-            home=home,
+            home=user.home,
             user_sessions=[
-                *([] if home is None else [home]),
+                *([] if user.home is None else [user.home]),
                 *(row for row in own if not is_home_session(row.session_id)),
             ],
             own_session_keys=[row.session_key for row in own],
-            note_owner=None if owner.user_id is None else NoteOwner(self.tenant, owner.user_id),
-            file_sessions=await self._read_file_sessions(
-                request, owner.user_id, [owner.agent_id, *owner.other_agent_ids]
-            ),
+            note_owner=NoteOwner(self.tenant, owner.user_id) if owner.user_id and user.may_have_notes else None,
+            file_sessions=[*user.file_sessions, *await self._read_file_sessions(request, None, agent_ids)],
+        )
+
+    async def _find_user_memory(
+        self, request: ContextRequest, user_id: str | None, sessions: Sequence[SessionRow] | None
+    ) -> _UserMemory:
+        """`sessions` are all of the user's within reach, if they were read: then no query is needed."""
+        if user_id is None:
+            return _UserMemory()
+        if sessions is None:
+            return _UserMemory(await self._read_home(user_id), await self._read_file_sessions(request, user_id, ()))
+        by_id = {row.session_id: row for row in sessions}
+        files = None if request.files == "off" else by_id.get(files_session_id("user", user_id))
+        return _UserMemory(
+            home=by_id.get(home_session_id(user_id)),
+            file_sessions=[files] if files is not None and files.record_count else (),
+            may_have_notes=any(row.may_have_notes for row in sessions),
         )
 
     async def _read_file_sessions(
@@ -182,8 +211,8 @@ class SourceLoader(NamedTuple):
         owners = () if request.files == "off" else list_readable_owners(user_id, agent_ids, self.reach)
         return await read_file_sessions(self.reads, self.tenant, owners)
 
-    async def _read_home(self, user_id: str | None) -> SessionRow | None:
-        home = None if user_id is None else await self.reads.session(home_session_id(user_id), self.tenant)
+    async def _read_home(self, user_id: str) -> SessionRow | None:
+        home = await self.reads.session(home_session_id(user_id), self.tenant)
         return home if home is not None and home.is_within(self.reach) else None
 
     async def _read_scope(self, session: SessionRow, scope: Scope) -> Sequence[SessionRow]:
@@ -227,11 +256,4 @@ async def read_utc_offset_min(reads: ContextReads, sessions: Sequence[SessionRow
     """Return how many minutes the user's clock is ahead of UTC, by the last messages of the session that changed last."""
     conversations = (row for row in sessions if is_client_session(row.session_id))
     latest = max(conversations, key=attrgetter("updated_index"), default=None)
-    if latest is None:
-        return 0
-    conversation = await reads.conversation(latest.session_id, latest.tenant, message_count)
-    return 0 if conversation is None else _utc_offset_min(conversation)
-
-
-def _utc_offset_min(conversation: Conversation) -> int:
-    return infer_utc_offset_min([*conversation.earlier_question, *conversation.recent])
+    return 0 if latest is None else infer_utc_offset_min(await reads.latest_messages(latest, message_count))

@@ -9,11 +9,12 @@
 import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
-from itertools import accumulate, chain
+from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
 from engram.recall.context.query import ContextQuery
 from engram.recall.context.relevance import (
@@ -141,10 +142,10 @@ class MemorySelector(NamedTuple):
             is_new = each.row not in selected or (selected[each.row].is_mere_neighbour and not each.is_mere_neighbour)
             if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
-        others = [SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected]
+        others = (SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected)
         return [
             *self._limit_to_read_budget(list(selected.values()), candidates.timeline),
-            *others[: self.unrelated_max],
+            *islice(others, self.unrelated_max),
         ]
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
@@ -159,7 +160,7 @@ class MemorySelector(NamedTuple):
             # Without a subject, they could only match by their date, or by being as vague.
             return [each for each in candidates.ranked if not is_foreign[each.row]]
         lowered = [
-            each._replace(fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each
+            replace(each, fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each
             for each in candidates.ranked
         ]
         return sorted(lowered, key=attrgetter("fit"), reverse=True)

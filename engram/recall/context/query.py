@@ -101,14 +101,15 @@ def build_context_query(
     turns = () if question_message is None or period else _collect_previous_turns(question_message, conversation)
     is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
-    if profile_query := _build_profile_query(text, question_message, is_opening=is_opening and not turns):
-        return profile_query
     specificity_score = compute_specificity(text) if is_early else math.inf
+    is_wordless = is_opening and not turns and specificity_score < WORDLESS_SPECIFICITY_MAX
+    if profile_query := _build_profile_query(text, question_message, is_wordless_opening=is_wordless):
+        return profile_query
     if is_opening:
         may_resume = (
             specificity_score < KEYWORD_SPECIFICITY_MIN
             if is_keywords and not has_back_reference(text)
-            else _is_vague(text)
+            else _is_vague(text, specificity_score)
         )
     else:
         may_resume = is_about_writer and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
@@ -123,7 +124,7 @@ def build_context_query(
     )
 
 
-def _build_profile_query(text: str, message: MessageRow | None, *, is_opening: bool) -> ContextQuery | None:
+def _build_profile_query(text: str, message: MessageRow | None, *, is_wordless_opening: bool) -> ContextQuery | None:
     """Return the query for a text that asks about the user, with no word to search for; None for any other text.
 
     "Tell me about myself" means the same anywhere in a conversation. A question of only the commonest words must open
@@ -139,8 +140,7 @@ def _build_profile_query(text: str, message: MessageRow | None, *, is_opening: b
         others = sum(sorted(map(compute_specificity, words))[:-1])
         if not others or (others < SUBJECTLESS_SPECIFICITY_MAX and (is_about_addressee(rest) or "me" in words)):
             return query
-    is_wordless = is_opening and compute_specificity(text) < WORDLESS_SPECIFICITY_MAX
-    if is_wordless and is_about_author(text) and query_cues.is_question(text):
+    if is_wordless_opening and is_about_author(text) and query_cues.is_question(text):
         return query._replace(may_resume=True)
     return None
 
@@ -161,11 +161,11 @@ def _is_about_user(turn: MessageRow) -> bool:
 
 def _has_subject(message: MessageRow, question: str) -> bool:
     """Return whether a message gives the conversation a subject before the `question`."""
-    return has_user_text(message) and message.text != question and not _is_vague(message.text)
+    text = message.text
+    return has_user_text(message) and text != question and not _is_vague(text, compute_specificity(text))
 
 
-def _is_vague(text: str) -> bool:
-    specificity_score = compute_specificity(text)
+def _is_vague(text: str, specificity_score: float) -> bool:
     return specificity_score < SUBJECTLESS_SPECIFICITY_MAX or (
         specificity_score < VAGUE_SPECIFICITY_MAX and has_back_reference(text)
     )

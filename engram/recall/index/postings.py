@@ -22,20 +22,16 @@ T = TypeVar("T", bound=np.generic)
 class GrowableArray(Generic[T]):
     """A one- or two-dimensional array that grows at its end. Starts as a view of `data`, which it never writes to."""
 
-    __slots__ = ("_data", "_owned", "_size")
+    __slots__ = ("_data", "_owned", "array")
 
     def __init__(self, data: npt.NDArray[T]) -> None:
         self._data = data
-        self._size = len(data)
         self._owned = False
+        self.array = data
+        """The values, without a copy; not to be written to, and not to be kept across a change."""
 
     def __len__(self) -> int:
-        return self._size
-
-    @property
-    def array(self) -> npt.NDArray[T]:
-        """The values, without a copy; not to be written to, and not to be kept across a change."""
-        return self._data[: self._size]
+        return len(self.array)
 
     @property
     def size_bytes(self) -> int:
@@ -45,22 +41,22 @@ class GrowableArray(Generic[T]):
     def extend(self, values: npt.ArrayLike) -> None:
         """Append `values`, which must fit the column's type."""
         added = np.asarray(values, self._data.dtype)
-        size = self._size + len(added)
+        size = len(self.array) + len(added)
         if size > len(self._data) or not self._owned:
             self._grow(max(size + size // HEADROOM, ROWS_MIN))
-        self._data[self._size : size] = added
-        self._size = size
+        self._data[len(self.array) : size] = added
+        self.array = self._data[:size]
 
     def put(self, positions: npt.NDArray[np.integer], values: npt.ArrayLike) -> None:
         """Overwrite the values at `positions`."""
         if not self._owned:
-            self._grow(self._size)
+            self._grow(len(self.array))
         self._data[positions] = values
 
     def _grow(self, capacity: int) -> None:
         grown = np.empty((capacity, *self._data.shape[1:]), self._data.dtype)
-        grown[: self._size] = self._data[: self._size]
-        self._data = grown
+        grown[: len(self.array)] = self.array
+        self._data, self.array = grown, grown[: len(self.array)]
         self._owned = True
 
 
@@ -72,6 +68,9 @@ TAIL_SHARE = 16
 
 SHORT_TAIL_MAX = 2048
 """A session with no more postings is compared with all terms in one step: a user has many such, and each step has its overhead."""
+
+COMPARISONS_MAX = 128 * 1024
+"""Pairs of a query's term and a posting of the tail that are compared at once, a byte each: they fit into the CPU cache."""
 
 COUNT_MAX = 255
 """Counts are bytes: BM25 cannot tell 255 repetitions from more."""
@@ -143,7 +142,7 @@ class Postings:
         """Return the postings of the terms of `query`, which are distinct."""
         tail_terms, tail_rows, tail_counts = self._tail_terms.array, self._tail_rows.array, self._tail_counts.array
         if not len(self._sealed.terms) and len(tail_terms) <= SHORT_TAIL_MAX:
-            slots, positions = (query[:, None] == tail_terms).nonzero()
+            slots, positions = _find_in_tail(query, tail_terms)
             return TermMatches(slots, tail_rows[positions], tail_counts[positions])
         terms, offsets, rows, counts = self._sealed
         firsts, lasts = offsets[terms.searchsorted(query)], offsets[terms.searchsorted(query, side="right")]
@@ -152,12 +151,12 @@ class Postings:
         slots = np.arange(len(query)).repeat(sizes)
         positions = np.arange(len(slots)) + (lasts - ends).repeat(sizes)
         parts = [TermMatches(slots, rows[positions], counts[positions])]
-        for slot, term in enumerate(query if len(tail_terms) else ()):
-            (positions,) = (tail_terms == term).nonzero()
-            if len(positions):
-                parts.append(TermMatches(np.full(len(positions), slot), tail_rows[positions], tail_counts[positions]))
-        if len(parts) == 1:
+        if not len(tail_terms):
             return parts[0]
+        step = max(1, COMPARISONS_MAX // len(tail_terms))
+        for first in range(0, len(query), step):
+            slots, positions = _find_in_tail(query[first : first + step], tail_terms)
+            parts.append(TermMatches(slots + first, tail_rows[positions], tail_counts[positions]))
         slots, rows, counts = map(np.concatenate, zip(*parts, strict=True))
         order = slots.argsort(kind="stable")
         return TermMatches(slots[order], rows[order], counts[order])
@@ -166,6 +165,12 @@ class Postings:
         self._tail_terms = GrowableArray(np.empty(0, np.uint32))
         self._tail_rows = GrowableArray(np.empty(0, np.uint32))
         self._tail_counts = GrowableArray(np.empty(0, np.uint8))
+
+
+def _find_in_tail(query: Uint32s, tail_terms: Uint32s) -> tuple[Numbers, Numbers]:
+    """Return the positions in `query` and in the tail that have the same term, by the first and then by the second."""
+    (cells,) = (query[:, None] == tail_terms).ravel().nonzero()  # in two dimensions it takes several times as long
+    return np.divmod(cells, len(tail_terms))
 
 
 def _merge_tail(sealed: SealedPostings, tail_terms: Uint32s, tail_rows: Uint32s, tail_counts: Uint8s) -> SealedPostings:

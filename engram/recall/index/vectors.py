@@ -119,8 +119,8 @@ class RowVectors:
         `query` is L2-normalized; for one of another dimension nothing is written. Rows without a vector are left as they are.
         Due to quantization a cosine may exceed 1 by a hundredth.
         """
-        numbers, scales, owners = self.chunks
-        if not len(owners) or len(query) != self.dimension:
+        numbers, scales, owners = self._numbers.array, self._scales.array, self._owners.array
+        if not len(owners) or len(query) != numbers.shape[1]:
             return
         values = self._as_floats(numbers) if _float_cache.record_use(self, FLOAT_BYTES * numbers.size) else numbers
         if len(owners) == len(into.cosines) and self._has_one_vector_per_row():
@@ -145,8 +145,10 @@ class RowVectors:
         self._floats: GrowableArray[np.float32] | None = None
 
     def _as_floats(self, numbers: npt.NDArray[np.int8]) -> Floats:
-        floats = self._floats or GrowableArray(np.empty((0, self.dimension), np.float32))
-        if len(floats) < len(numbers):
+        floats = self._floats
+        if floats is None:
+            floats = GrowableArray(np.empty((0, self.dimension), np.float32))
+        if len(floats.array) < len(numbers):
             floats.extend(numbers[len(floats) :])
         self._floats = floats
         return floats.array
@@ -249,7 +251,9 @@ def _compute_cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, quer
     """
     dimension = values.shape[1]
     rows = max(1, BLOCK_BYTES // (FLOAT_BYTES * dimension))
-    if values.dtype == np.int8:
+    if len(values) <= rows:
+        np.matmul(values.astype(np.float32, copy=False), query, out=into)
+    elif values.dtype == np.int8:
         block = np.empty((min(rows, len(values)), dimension), np.float32)
         for start in range(0, len(values), rows):
             floats = block[: len(values) - start]

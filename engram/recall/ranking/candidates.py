@@ -3,6 +3,8 @@
 from collections.abc import Callable, Collection, Sequence
 from typing import Literal, NamedTuple
 
+from msgspec import Struct
+
 from engram.recall.ranking.rank import ParsedQuery, ScoredScope
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.similarity_baseline import Baseline
@@ -11,7 +13,7 @@ from engram.recall.ranking.timeline import Timeline
 RecallReason = Literal["match", "request", "answer", "follow_up", "ending", "later", "time", "previous_conversation"]
 
 
-class Candidate(NamedTuple):
+class Candidate(Struct, frozen=True, gc=False):
     """A row that was ranked."""
 
     row: int

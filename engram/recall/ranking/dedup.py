@@ -4,7 +4,8 @@ Repeats have the same speaker and the same words (`shapes` of a row); if there a
 passed". If a query asks for one of them by its number, "is invoice 17 paid?", that one is shown.
 """
 
-from collections.abc import Mapping
+from bisect import bisect_left, bisect_right
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -42,7 +43,10 @@ def deduplicate(
     if not np.count_nonzero(may_repeat):
         return DeduplicatedRows(order[:top_k], np.ones(min(top_k, len(order)), np.intp))
     ordered_shapes = shapes[order]
-    repeats_by_shape = _group_repeats(shapes, set(ordered_shapes[may_repeat].tolist()), marked)
+    target_shapes = set(ordered_shapes[may_repeat].tolist())
+    members = _find_rows_with_words(shapes, rows, target_shapes, marked)
+    repeats_by_shape = _group_repeats(shapes[members], target_shapes)
+    member_scores = scores[members].tolist()
     seen_groups: set[int] = set()
     positions: list[int] = []
     repeat_counts: list[int] = []
@@ -53,11 +57,11 @@ def deduplicate(
         if same is None:
             positions.append(position)
             repeat_counts.append(1)
-        elif int(same[0]) not in seen_groups:
-            near = same[scores[same] >= scores[position] - SCORE_TOLERANCE]
-            positions.append(int(near[np.lexsort((near, rows.whens_ms[near]))[-1]]))
+        elif same[0] not in seen_groups:
+            score_min = scores.item(position) - SCORE_TOLERANCE
+            positions.append(members.item(next(each for each in reversed(same) if member_scores[each] >= score_min)))
             repeat_counts.append(len(same))
-            seen_groups.add(int(same[0]))
+            seen_groups.add(same[0])
     best, counts = np.array(positions, np.intp), np.array(repeat_counts, np.intp)
     if repeats_by_shape:
         ranked = np.lexsort((-best, -scores[best]))
@@ -65,24 +69,29 @@ def deduplicate(
     return DeduplicatedRows(best, counts)
 
 
-def _group_repeats(shapes: Uint32s, target_shapes: set[int], marked: Numbers | None) -> Mapping[int, Numbers]:
-    """Return for each of `target_shapes` the rows of its repeats, ascending, if there are `REPEATS_MIN` or more."""
+def _find_rows_with_words(
+    shapes: Uint32s, rows: ScopeFrame, target_shapes: set[int], marked: Numbers | None
+) -> Numbers:
+    """Return the marked rows with the words of any of `target_shapes`, and a few others: by their words, then oldest first."""
     words = shapes >> NUMBERS_BITS
     is_target_bucket = np.zeros(HASH_BUCKETS, np.bool_)
     is_target_bucket[[(shape >> NUMBERS_BITS) % HASH_BUCKETS for shape in target_shapes]] = True
-    (candidate_rows,) = is_target_bucket[words % HASH_BUCKETS].nonzero()
+    (members,) = is_target_bucket[words % HASH_BUCKETS].nonzero()
     if marked is not None:
-        candidate_rows = candidate_rows[np.isin(candidate_rows, marked)]
-    rows_by_hash: dict[int, list[int]] = {shape >> NUMBERS_BITS: [] for shape in target_shapes}
-    for word, row in zip(words[candidate_rows].tolist(), candidate_rows.tolist(), strict=True):
-        if word in rows_by_hash:
-            rows_by_hash[word].append(row)
-    groups = {word: np.array(rows_alike, np.intp) for word, rows_alike in rows_by_hash.items()}
-    repeats_by_shape: dict[int, Numbers] = {}
+        members = members[np.isin(members, marked)]
+    ordered: Numbers = members[np.lexsort((rows.whens_ms[members], words[members]))]
+    return ordered
+
+
+def _group_repeats(member_shapes: Uint32s, target_shapes: set[int]) -> Mapping[int, Sequence[int]]:
+    """Return for each of `target_shapes` where its repeats are in `member_shapes`, if there are `REPEATS_MIN` or more."""
+    words, shapes = (member_shapes >> NUMBERS_BITS).tolist(), member_shapes.tolist()
+    repeats_by_shape: dict[int, Sequence[int]] = {}
     for shape in target_shapes:
-        same = groups[shape >> NUMBERS_BITS]  # one array, however many numbers the messages differ in
+        word = shape >> NUMBERS_BITS
+        same: Sequence[int] = range(bisect_left(words, word), bisect_right(words, word))
         if len(same) < NUMBER_VARIANTS_MIN:
-            same = same[shapes[same] == shape]
+            same = [each for each in same if shapes[each] == shape]
         if len(same) >= REPEATS_MIN:
             repeats_by_shape[shape] = same
     return repeats_by_shape

@@ -57,10 +57,15 @@ class Baseline(NamedTuple):
 def select_baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
     """Return which of the rows `by_user` a query is compared with: the latest ones, and of repeats only the last."""
     frame = timeline.frame
-    rows = np.flatnonzero(by_user)[::-1]
-    rows = rows[np.argsort(-frame.whens_ms[rows], kind="stable")[:LATEST_ROWS]]
+    rows = by_user.nonzero()[0][::-1]
+    rows = rows[(-frame.whens_ms[rows]).argsort(kind="stable")[:LATEST_ROWS]]
     marked = np.zeros(len(by_user), np.bool_)
-    marked[rows[np.unique(frame.shapes[rows] >> NUMBERS_BITS, return_index=True)[1]]] = True
+    # Each row's words and its place in one number: a plain sort takes a fraction of the time of a stable one.
+    keys = (frame.shapes[rows] >> NUMBERS_BITS).astype(np.int64) * LATEST_ROWS + np.arange(len(rows))
+    keys.sort()
+    words, places = np.divmod(keys, LATEST_ROWS)
+    marked[rows] = True
+    marked[rows[places[1:][words[1:] == words[:-1]]]] = False
     return marked
 
 
@@ -103,8 +108,11 @@ def _gather_vectors(
         offsets.append(start)
     if not parts:
         return None
-    numbers, scales, owners = map(np.concatenate, zip(*parts, strict=True))
-    rows = owners + np.repeat(offsets, [len(part.owners) for part in parts])
+    numbers, scales, owners = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
+    rows = owners + np.array(offsets).repeat([len(part.owners) for part in parts])
     is_kept = needed[rows]
     is_kept[1:] &= rows[1:] != rows[:-1]
-    return QuantizedVectors(numbers[is_kept], scales[is_kept], rows[is_kept]) if is_kept.any() else None
+    (kept,) = is_kept.nonzero()
+    if len(kept) < len(rows):
+        numbers, scales, rows = numbers.take(kept, axis=0), scales[kept], rows[kept]
+    return QuantizedVectors(numbers, scales, rows) if len(kept) else None

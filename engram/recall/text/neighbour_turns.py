@@ -44,9 +44,10 @@ def find_talk_turns(
     """Return the turns of rows: whether a person speaks, whether an episode starts, who speaks, how many terms."""
     is_reply = np.zeros(len(person), np.bool_)
     is_reply[1:] = person[1:] & person[:-1] & ~starts[1:] & (speakers[1:] != speakers[:-1])
-    return TalkTurns(
-        is_reply, sum_with_neighbours(np.ones(len(person), np.uint8), is_reply), sum_with_neighbours(lengths, is_reply)
-    )
+    counts = np.ones(len(person), np.uint8)
+    if not np.count_nonzero(is_reply):
+        return TalkTurns(is_reply, counts, lengths.copy())
+    return TalkTurns(is_reply, sum_with_neighbours(counts, is_reply), sum_with_neighbours(lengths, is_reply))
 
 
 def sum_with_neighbours(values: npt.NDArray[Number], is_reply: Booleans) -> npt.NDArray[Number]:

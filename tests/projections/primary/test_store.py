@@ -247,6 +247,19 @@ async def test_messages_that_were_read_lately_are_not_read_again(store: PrimaryS
     assert [second_read[0] is first_read[1], second_read[2] is first_read[0]] == [True, True]
 
 
+async def test_the_latest_messages_are_those_of_the_given_row_of_the_session(store: PrimaryStore) -> None:
+    entries = to_entries([[appended("m1"), embedded("m1")], [appended("m2"), embedded("m2")], deleted("m2")])
+    message_ids = []
+
+    for entry in entries:
+        await apply(store, [entry])
+        session = await store.session("s", TENANT_DEFAULT)
+        assert session is not None
+        message_ids += [[row.message_id for row in await store.latest_messages(session, 3)] for _ in range(2)]
+
+    assert message_ids == [["m1"], ["m1"], ["m1", "m2"], ["m1", "m2"], ["m1"], ["m1"]]
+
+
 async def test_deleted_messages_are_dropped_from_the_cache(store: PrimaryStore) -> None:
     entries = to_entries([[appended("m1"), embedded("m1")], [appended("m2"), embedded("m2")], deleted("m1")])
     await apply(store, entries[:-1])

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow, RecallDelta, VectorRow
+from engram.recall.index.postings import COMPARISONS_MAX, TAIL_MIN, Postings, empty_postings
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import EPISODE_GAP_MS, EPISODE_ROWS_MAX, FIRST_PERSON, SPEAKERS_MAX, SessionIndex
 from engram.recall.ranking.rank import RankedRow, parse_query, rank_messages
@@ -162,6 +163,16 @@ def test_a_term_is_found_in_sealed_rows_and_in_the_tail() -> None:
 
     assert find_word_counts(index, "lake") == [(0, 2), (2, 1), (3, 1)]
     assert find_word_counts(index, "violin") == []
+
+
+def test_a_long_query_finds_each_of_its_terms_in_a_long_tail() -> None:
+    postings = Postings(empty_postings())
+    postings.add(range(TAIL_MIN), range(TAIL_MIN), [1] * TAIL_MIN)
+    query = np.arange(3 * COMPARISONS_MAX // TAIL_MIN, dtype=np.uint32)[::-1]
+
+    slots, rows, _ = postings.find_matches(query)
+
+    assert (slots.tolist(), rows.tolist()) == (list(range(len(query))), query.tolist())
 
 
 @pytest.mark.slow
