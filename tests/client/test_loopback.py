@@ -105,6 +105,13 @@ class TestChoiceOfLibrary:
 
         assert len(httpx_log()) == 1
 
+    @pytest.mark.skipif(sys.platform != "linux", reason="127.0.0.2 stands for another machine")
+    def test_other_machines_are_left_to_httpx(self, pool: LoopbackPool) -> None:
+        with ScriptedServer(host="127.0.0.2") as server:
+            response = pool.send(CALL, server.url, {}, PATIENT)
+
+        assert (response, server.requests) == (None, [])
+
     def test_credentials_in_the_url_are_sent(self) -> None:
         with ScriptedServer() as server, Engram(server.url.replace("//", "//ann:secret@")) as engram:
             engram.session("s").add("Hello")
@@ -163,6 +170,12 @@ class TestRequests:
         ]
         assert len(sent) == 8 * len(ids)
         assert sent[: len(sent) // 2] == sent[len(sent) // 2 :]
+
+    def test_a_header_of_the_call_replaces_that_of_the_client(self) -> None:
+        with ScriptedServer() as server, closing(LoopbackPool({"prefer": "client"}, POOL_LIMITS)) as pool:
+            pool.send(CALL, server.url, {"Prefer": "call"}, PATIENT)
+
+        assert [value for name, value in server.requests[0].headers if name.lower() == "prefer"] == ["call"]
 
     def test_a_node_may_listen_on_ipv6(self, send: Send) -> None:
         try:
