@@ -160,7 +160,7 @@ class SourceLoader(NamedTuple):
                 for row in scope
                 if row.session_key == session.session_key or (session.user_id and row.user_id == session.user_id)
             ],
-            note_owner=NoteOwner.of_session(session) if user.may_have_notes else None,
+            note_owner=NoteOwner.of_session(session) if user.may_have_notes or session.may_have_notes else None,
             session=session,
             facts=conversation.facts,
             recent=recent,
@@ -194,7 +194,7 @@ class SourceLoader(NamedTuple):
     ) -> _UserMemory:
         """`sessions` are all of the user's within reach, if they were read: then no query is needed."""
         if user_id is None:
-            return _UserMemory()
+            return _UserMemory(may_have_notes=False)
         if sessions is None:
             return _UserMemory(await self._read_home(user_id), await self._read_file_sessions(request, user_id, ()))
         by_id = {row.session_id: row for row in sessions}
@@ -238,12 +238,21 @@ class SourceLoader(NamedTuple):
             rows = [row for each in owners for row in await self._read_owner_sessions(each)]
             return sorted(rows, key=attrgetter("session_key"))
         visible = self.reach.intersect(SessionRestriction(user_id=owner.user_id, agent_id=owner.agent_id))
-        if visible is None:
-            return ()
-        if visible.user_id is None:
-            return await self.reads.scope_sessions(self.tenant, visible)
-        sessions = await self.reads.owner_sessions(self.tenant, agent_id=visible.agent_id, user_id=visible.user_id)
-        return [row for row in sessions if row.is_within(visible)]
+        return await read_sessions_within(self.reads, self.tenant, visible)
+
+
+async def read_sessions_within(
+    reads: ContextReads, tenant: str, visible: SessionRestriction | None
+) -> Sequence[SessionRow]:
+    """Return the sessions to search, in order of creation: a WideScope if they are many, and not of one user. None has no sessions."""
+    if visible is None:
+        return ()
+    if visible.user_id is None:
+        return await reads.scope_sessions(tenant, visible)
+    sessions = await reads.owner_sessions(tenant, agent_id=visible.agent_id, user_id=visible.user_id)
+    if visible.session_prefix is None:
+        return sessions
+    return [row for row in sessions if row.is_within(visible)]
 
 
 async def read_file_sessions(reads: ContextReads, tenant: str, owners: Iterable[FileOwner]) -> Sequence[SessionRow]:

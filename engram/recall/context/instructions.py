@@ -1,6 +1,6 @@
 """The user's standing instructions, taken from a search result. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from operator import attrgetter
 
@@ -23,7 +23,8 @@ def separate_instructions(
 
     Each row of the section is a message, with only the text of its instruction.
     """
-    instructions = profile.merge_instructions(_extract_active_instructions(result.instruction_hits))
+    disputed = _find_disputed_instructions(result.instruction_hits)
+    instructions = profile.merge_instructions(_extract_active_instructions(result.instruction_hits, disputed))
     session_ids = {
         **profile.instruction_session_ids,
         **{each.message.log_index: each.session.session_id for each in result.instruction_hits},
@@ -40,13 +41,14 @@ def separate_instructions(
         has_whole_texts=False,
         session_ids=session_ids,
     )
-    return section, without.filter_hits(_drop_instruction_hits(result, instructions))
+    return section, without.filter_hits(_drop_instruction_hits(result, instructions, disputed))
 
 
-def _drop_instruction_hits(result: SearchResult, instructions: Sequence[MessageRow]) -> list[SearchHit]:
+def _drop_instruction_hits(
+    result: SearchResult, instructions: Sequence[MessageRow], disputed: Collection[MessageKey]
+) -> list[SearchHit]:
     """Return the hits without those that the instructions section shows whole, and without revoked instructions."""
     active_texts = {message_key(instruction): instruction.text for instruction in instructions}
-    disputed = _find_disputed_instructions(result.instruction_hits)
     texts_by_key = {
         key: active_texts.get(key)
         for each in result.instruction_hits
@@ -60,14 +62,15 @@ def _drop_instruction_hits(result: SearchResult, instructions: Sequence[MessageR
     )
 
 
-def _extract_active_instructions(instruction_hits: Sequence[InstructionHit]) -> Sequence[MessageRow]:
+def _extract_active_instructions(
+    instruction_hits: Sequence[InstructionHit], disputed: Collection[MessageKey]
+) -> Sequence[MessageRow]:
     """Return the messages whose instructions are still in force, each with its text reduced to these instructions."""
     user_messages = [
         NumberedMessage(each.message.text, position)
         for position, each in enumerate(instruction_hits)
         if has_user_text(each.message)
     ]
-    disputed = _find_disputed_instructions(instruction_hits)
     texts_by_position: dict[int, list[str]] = {}
     for instruction in resolve_standing_instructions(user_messages):
         if (

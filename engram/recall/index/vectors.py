@@ -26,6 +26,9 @@ repeatedly, and the cache holds about eight sessions of a thousand messages.
 FLOAT_CACHE_SESSION_DIVISOR: Final = 4
 """One session may take up to 1/4 of that cache."""
 
+FLOAT_CACHE_SESSION_BYTES_MIN: Final = 16 * 1024
+"""Fewer floats are made in less time than the cache takes to note their use, and a user may have hundreds of such sessions."""
+
 Floats = npt.NDArray[np.float32]
 Uint32s = npt.NDArray[np.uint32]
 Numbers = npt.NDArray[np.integer]
@@ -122,7 +125,9 @@ class RowVectors:
         numbers, scales, owners = self._numbers.array, self._scales.array, self._owners.array
         if not len(owners) or len(query) != numbers.shape[1]:
             return
-        values = self._as_floats(numbers) if _float_cache.record_use(self, FLOAT_BYTES * numbers.size) else numbers
+        size_bytes = FLOAT_BYTES * numbers.size
+        is_cached = size_bytes >= FLOAT_CACHE_SESSION_BYTES_MIN and _float_cache.record_use(self, size_bytes)
+        values = self._as_floats(numbers) if is_cached else numbers
         if len(owners) == len(into.cosines) and self._has_one_vector_per_row():
             _compute_cosines(values, scales, query, into.cosines)
             into.has_vector.fill(True)  # noqa: FBT003 - numpy's own

@@ -18,7 +18,6 @@ from engram.recall.ranking.bm25 import idf, sum_by_position
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, ParsedQuery, ScoredScope
 from engram.recall.ranking.similarity_baseline import Baseline, build_baseline, select_baseline_rows
 from engram.recall.ranking.timeline import DATE_TERMS, Timeline
-from engram.recall.text import query_cues
 from engram.recall.text.term_weights import FULL_WEIGHT
 from engram.recall.text.terms import CJK_START, hash_terms
 from engram.recall.text.word_rarity import informativeness
@@ -104,7 +103,7 @@ def compute_fit_scores(
         if baseline is not None:
             typicality += baseline.lookup_typicality(rows) / (1.0 - usual)
             largest = baseline if largest is None or len(baseline.rows) > len(largest.rows) else largest
-    is_about_talk = scope.rows.has_talk and query_names_speaker(indexes, query)
+    is_about_talk = scope.rows.has_talk and bool(scope.named_speakers)
     values = (
         (TALK_SCORE_WEIGHT if is_about_talk else SCORE_WEIGHT) * scope.scores[rows]
         + MEANING_WEIGHT * nearness[rows]
@@ -115,11 +114,6 @@ def compute_fit_scores(
     if len(scope.exact.rows):
         values += IDENTIFIER_GAIN * _compute_identifier_signs(scope, query)[rows]
     return FitScores(values, largest)
-
-
-def query_names_speaker(indexes: Sequence[RecallIndex], query: ParsedQuery) -> bool:
-    """Return whether the query names any of the speakers in the scope."""
-    return bool(query_cues.find_named_speakers(query.text, {name for index in indexes for name in index.speakers}))
 
 
 def compute_speaker_penalties(scope: ScoredScope, query: ParsedQuery, rows: Numbers) -> Floats:
@@ -143,9 +137,9 @@ def mark_relevant_rows(
 def mark_query_repeats(timeline: Timeline, scope: ScoredScope, query: ParsedQuery, rows: Numbers) -> Booleans:
     """Return which of `rows` say what the query says, and so do not answer it: by their vector, or by having its words and no others."""
     is_as_short = timeline.frame.lengths[rows] <= FULL_WEIGHT * (DATE_TERMS + len(hash_terms(query.words)))
-    repeats: Booleans = (scope.similarities.cosines[rows] >= REPEAT_COSINE_MIN) | (
-        is_as_short & _mark_rows_with_all_terms(scope, query)[rows]
-    )
+    repeats: Booleans = scope.similarities.cosines[rows] >= REPEAT_COSINE_MIN
+    if np.count_nonzero(is_as_short):
+        repeats |= is_as_short & _mark_rows_with_all_terms(scope, query)[rows]
     return (
         repeats if scope.matched_by_key is None else repeats & ~scope.matched_by_key[rows]
     )  # a cue may well be the query

@@ -33,7 +33,6 @@ from engram.recall.ranking.relevance_score import (
     compute_speaker_penalties,
     mark_query_repeats,
     mark_relevant_rows,
-    query_names_speaker,
 )
 from engram.recall.ranking.scope_rows import ScopeFrame, ScopeFrameCache
 from engram.recall.ranking.search_keys import KeyedRows, KeyIndex
@@ -115,10 +114,11 @@ def rank_scope(
     indexes = [
         part.session_index if part.cut is None else view_index_as_of(part.session_index, part.cut) for part in parts
     ]
-    message_count = sum(map(len, indexes))
+    sizes = list(map(len, indexes))
+    message_count = sum(sizes)
     among = _build_filter_mask(parts, indexes, request.where)
     filter_match_count = message_count if among is None else int(np.count_nonzero(among))
-    positions = [position for position, index in enumerate(indexes) if len(index)]
+    positions = [position for position, size in enumerate(sizes) if size]
     if not positions or (request.top_k <= 0 and not request.instruction_sessions):
         return RankResult(message_count, filter_match_count)
     indexes, parts = [indexes[position] for position in positions], [parts[position] for position in positions]
@@ -132,7 +132,7 @@ def rank_scope(
     if now_ms is None:
         now_ms = max(int(index.rows.whens_ms.max()) for index in indexes)
     query = request.parsed_query or parse_query(request.query, now_ms, request.utc_offset_min)
-    keyed = _locate_keys(request.keys, parts, indexes) if request.keys else None
+    keyed = _locate_keys(request.keys, parts, indexes, message_count) if request.keys else None
     scope = score_scope(indexes, query, vectors_of, frames, has_many_users=request.has_many_users, keyed=keyed)
     best = RankResult(message_count, filter_match_count, instruction_keys, matched_by_key=scope.matched_by_key)
     if request.include_term_weights:
@@ -152,11 +152,13 @@ def rank_scope(
     )
 
 
-def _locate_keys(keys: KeyIndex, parts: Sequence[ScopeSession], indexes: Sequence[RecallIndex]) -> KeyedRows | None:
+def _locate_keys(
+    keys: KeyIndex, parts: Sequence[ScopeSession], indexes: Sequence[RecallIndex], row_count: int
+) -> KeyedRows | None:
     if not parts[0].has_messages:
         return None
     session_keys = [part.session.session_key for part in parts if part.has_messages]
-    return KeyedRows(keys, session_keys, indexes[: len(session_keys)], sum(map(len, indexes)))
+    return KeyedRows(keys, session_keys, indexes[: len(session_keys)], row_count)
 
 
 class _ScoredSearch(NamedTuple):
@@ -198,22 +200,26 @@ def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankReques
             conversation=set(conversation),
             by_user=by_user,
             baseline=baseline,
-            names_speaker=query_names_speaker(indexes, query),
+            names_speaker=bool(scope.named_speakers),
             is_about_assistant=query.is_about_assistant,
             scope=scope,
             query=query,
         )
     )
-    repeats_by_row = dict(zip(rows.tolist(), repeat_counts.tolist(), strict=True))
-    fit_by_row = {candidate.row: candidate.fit for candidate in ranked}
-    chosen = np.array([(each.row, repeats_by_row.get(each.row, 1)) for each in selected], np.intp).reshape(-1, 2)
-    selected_rows = build_ranked_rows(indexes, scope, chosen[:, 0], chosen[:, 1], part_numbers)
+    place_by_row = {row: place for place, row in enumerate(rows.tolist())}
+    places = [place_by_row.get(each.row) for each in selected]
+    chosen = np.array([each.row for each in selected], np.intp)
+    counts = np.array([1 if place is None else repeat_counts.item(place) for place in places], np.intp)
+    selected_rows = build_ranked_rows(indexes, scope, chosen, counts, part_numbers)
     return best._replace(
         rows=selected_rows,
         ranked_count=len(rows),
         explained=explain_hits(selected_rows, scope, in_order=False) if request.explain else (),
         selected=selected,
-        fits=[fit_by_row.get(each.row) if each.fit is None else each.fit for each in selected],
+        fits=[
+            values.item(place) if each.fit is None and place is not None else each.fit
+            for each, place in zip(selected, places, strict=True)
+        ],
     )
 
 

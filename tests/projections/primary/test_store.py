@@ -260,6 +260,18 @@ async def test_the_latest_messages_are_those_of_the_given_row_of_the_session(sto
     assert message_ids == [["m1"], ["m1"], ["m1", "m2"], ["m1", "m2"], ["m1"], ["m1"]]
 
 
+async def test_the_sessions_of_an_owner_are_read_again_only_after_a_batch(store: PrimaryStore) -> None:
+    entries = to_entries([appended("m1"), appended("m2")])
+    await apply(store, entries[:1])
+    (first,), (again,) = await store.owner_sessions(TENANT_DEFAULT), await store.owner_sessions(TENANT_DEFAULT)
+
+    await apply(store, entries[1:])
+
+    assert again is first
+    assert [row.message_count for row in await store.owner_sessions(TENANT_DEFAULT)] == [2]
+    assert await store.owner_sessions("other") == await store.owner_sessions(TENANT_DEFAULT, user_id="bob") == []
+
+
 async def test_deleted_messages_are_dropped_from_the_cache(store: PrimaryStore) -> None:
     entries = to_entries([[appended("m1"), embedded("m1")], [appended("m2"), embedded("m2")], deleted("m1")])
     await apply(store, entries[:-1])

@@ -14,6 +14,7 @@ from engram.recall.index.vectors import (
     BLOCK_BYTES,
     FLOAT_BYTES,
     FLOAT_CACHE_BYTES,
+    FLOAT_CACHE_SESSION_BYTES_MIN,
     FLOAT_CACHE_SESSION_DIVISOR,
     RowVectors,
     empty_similarities,
@@ -62,9 +63,10 @@ def test_quantized_cosines_are_within_a_percent_of_floats(rows: int, seed: int) 
 def test_cached_floats_give_the_same_cosines(changes: Sequence[Sequence[int]], seed: int) -> None:
     """To the bit: floats are kept of them then, while some are added, replaced and dropped."""
     random = np.random.default_rng(seed)
-    vectors, query = RowVectors(empty_vectors()), random.normal(size=WIDTH).astype(np.float32)
+    width = FLOAT_CACHE_SESSION_BYTES_MIN // FLOAT_BYTES // 4  # they are cached from four vectors on
+    vectors, query = RowVectors(empty_vectors()), random.normal(size=width).astype(np.float32)
     for rows in changes:
-        vectors.replace(random.normal(size=(len(rows), WIDTH)).astype(np.float32), np.array(rows))
+        vectors.replace(random.normal(size=(len(rows), width)).astype(np.float32), np.array(rows))
         repeated, once = empty_similarities(41), empty_similarities(41)
         for _ in range(3):
             vectors.compute_similarities(query, repeated)
@@ -85,6 +87,16 @@ def test_cached_floats_give_the_same_cosines_across_blocks(rows: int) -> None:
 
     assert vectors.has_cached_floats
     np.testing.assert_array_equal(repeated.cosines, once.cosines)
+
+
+def test_the_floats_of_a_short_session_are_not_cached() -> None:
+    vectors = RowVectors(empty_vectors())
+    vectors.replace(np.ones((2, WIDTH), np.float32), np.arange(2))
+
+    for _ in range(2):
+        vectors.compute_similarities(np.ones(WIDTH, np.float32), empty_similarities(2))
+
+    assert not vectors.has_cached_floats
 
 
 def test_the_float_cache_is_bounded_and_keeps_the_latest() -> None:
