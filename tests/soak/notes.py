@@ -20,7 +20,8 @@ def plan_note(session: Session, message_id: str, rng: random.Random) -> str:
     if rng.random() >= NOTED_SHARE or len(word) >= KEY_CHARACTERS_MIN:  # a longer word is taken for a secret
         return word
     session.notes[message_id] = f"Noted: fond of {word}"
-    return f"[{rng.choice(get_args(NoteKind))}] fond of {word}"
+    # The message has every word of its note. Or the note would be erased with an earlier message that happens to have "notes".
+    return f"noted [{rng.choice(get_args(NoteKind))}] fond of {word}"
 
 
 def check_notes(sessions: Collection[Session], response: Mapping[str, Any]) -> str | None:
