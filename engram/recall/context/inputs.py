@@ -5,7 +5,7 @@ A key's restriction is applied here. The key may read every session in `ContextI
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
@@ -18,9 +18,12 @@ from engram.recall.context.query import ContextQuery
 from engram.recall.context.recent_messages import find_current_task, select_recent_messages
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.text.date_parsing import infer_utc_offset_min
-from engram.session_ids import files_session_id, home_session_id, is_client_session, is_home_session
+from engram.session_ids import home_session_id, is_client_session, is_home_session
 
 T = TypeVar("T")
+
+KnownSessions: TypeAlias = Sequence[SessionRow] | None
+"""All sessions of a user that the key may see, if they were already read: then looking among them saves a query."""
 
 LOOK_BACK_MESSAGES: Final = 4
 """Messages read before the conversation, tool calls included: if it begins with an answer, the question is among them."""
@@ -111,14 +114,6 @@ class ContextInputs(NamedTuple):
         return "" if self.question is None else self.question.text
 
 
-class _UserMemory(NamedTuple):
-    """Where a user has memory besides messages, as far as the key may see it."""
-
-    home: SessionRow | None = None
-    file_sessions: Sequence[SessionRow] = ()
-    may_have_notes: bool = True
-
-
 class SourceLoader(NamedTuple):
     """Looks up the sessions of one context. Sessions outside `reach` are treated as nonexistent."""
 
@@ -145,32 +140,34 @@ class SourceLoader(NamedTuple):
         session = conversation.session
         recent = select_recent_messages(conversation, self.short_term_count, has_summaries=request.include_summaries)
         scope = await self._read_scope(session, request.scope)
-        user = await self._find_user_memory(request, session.user_id, scope if request.scope == "user" else None)
-        user_sessions = [] if user.home is None else [user.home]
+        known = scope if request.scope == "user" else None
+        home = await self._read_home(session.user_id, known)
+        user_sessions = [] if home is None else [home]
         if request.scope == "user":
             user_sessions = [row for row in scope if row.session_key != session.session_key]
         utc_offset_min = request.utc_offset_min
         return ContextSources(
             scope=scope,
             utc_offset_min=infer_utc_offset_min(conversation.messages) if utc_offset_min is None else utc_offset_min,
-            home=user.home,
+            home=home,
             user_sessions=user_sessions,
             own_session_keys=[
                 row.session_key
                 for row in scope
                 if row.session_key == session.session_key or (session.user_id and row.user_id == session.user_id)
             ],
-            note_owner=NoteOwner.of_session(session) if user.may_have_notes or session.may_have_notes else None,
+            note_owner=find_note_owner(self.tenant, session.user_id, session, known),
             session=session,
             facts=conversation.facts,
             recent=recent,
             task=find_current_task(conversation, recent),
-            file_sessions=[*user.file_sessions, *await self._read_file_sessions(request, None, [session.agent_id])],
+            file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id], known),
         )
 
     async def _load_for_owner(self, owner: ContextOwner, request: ContextRequest) -> ContextSources:
         sessions, agent_ids = await self._read_owner_sessions(owner), [owner.agent_id, *owner.other_agent_ids]
-        user = await self._find_user_memory(request, owner.user_id, sessions if agent_ids == [None] else None)
+        known = sessions if agent_ids == [None] else None
+        home = await self._read_home(owner.user_id, known)
         utc_offset_min = request.utc_offset_min
         if utc_offset_min is None:
             utc_offset_min = await read_utc_offset_min(self.reads, sessions, self.short_term_count)
@@ -179,40 +176,26 @@ class SourceLoader(NamedTuple):
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
             utc_offset_min=utc_offset_min,
-            home=user.home,
+            home=home,
             user_sessions=[
-                *([] if user.home is None else [user.home]),
+                *([] if home is None else [home]),
                 *(row for row in own if not is_home_session(row.session_id)),
             ],
             own_session_keys=[row.session_key for row in own],
-            note_owner=NoteOwner(self.tenant, owner.user_id) if owner.user_id and user.may_have_notes else None,
-            file_sessions=[*user.file_sessions, *await self._read_file_sessions(request, None, agent_ids)],
-        )
-
-    async def _find_user_memory(
-        self, request: ContextRequest, user_id: str | None, sessions: Sequence[SessionRow] | None
-    ) -> _UserMemory:
-        """`sessions` are all of the user's within reach, if they were read: then no query is needed."""
-        if user_id is None:
-            return _UserMemory(may_have_notes=False)
-        if sessions is None:
-            return _UserMemory(await self._read_home(user_id), await self._read_file_sessions(request, user_id, ()))
-        by_id = {row.session_id: row for row in sessions}
-        files = None if request.files == "off" else by_id.get(files_session_id("user", user_id))
-        return _UserMemory(
-            home=by_id.get(home_session_id(user_id)),
-            file_sessions=[files] if files is not None and files.record_count else (),
-            may_have_notes=any(row.may_have_notes for row in sessions),
+            note_owner=find_note_owner(self.tenant, owner.user_id, None, known),
+            file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
         )
 
     async def _read_file_sessions(
-        self, request: ContextRequest, user_id: str | None, agent_ids: Sequence[str | None]
+        self, request: ContextRequest, user_id: str | None, agent_ids: Sequence[str | None], known: KnownSessions
     ) -> Sequence[SessionRow]:
         owners = () if request.files == "off" else list_readable_owners(user_id, agent_ids, self.reach)
-        return await read_file_sessions(self.reads, self.tenant, owners)
+        return await read_file_sessions(self.reads, self.tenant, owners, known)
 
-    async def _read_home(self, user_id: str) -> SessionRow | None:
-        home = await self.reads.session(home_session_id(user_id), self.tenant)
+    async def _read_home(self, user_id: str | None, known: KnownSessions) -> SessionRow | None:
+        if user_id is None:
+            return None
+        home = await _read_session(self.reads, self.tenant, home_session_id(user_id), known)
         return home if home is not None and home.is_within(self.reach) else None
 
     async def _read_scope(self, session: SessionRow, scope: Scope) -> Sequence[SessionRow]:
@@ -255,10 +238,30 @@ async def read_sessions_within(
     return [row for row in sessions if row.is_within(visible)]
 
 
-async def read_file_sessions(reads: ContextReads, tenant: str, owners: Iterable[FileOwner]) -> Sequence[SessionRow]:
+async def read_file_sessions(
+    reads: ContextReads, tenant: str, owners: Iterable[FileOwner], known: KnownSessions = None
+) -> Sequence[SessionRow]:
     """Return the sessions of those owners who have files."""
-    rows = [await reads.session(owner.session_id, tenant) for owner in owners]
+    rows = [
+        await _read_session(reads, tenant, owner.session_id, known if owner.kind == "user" else None)
+        for owner in owners
+    ]
     return [row for row in rows if row is not None and row.record_count]
+
+
+async def _read_session(reads: ContextReads, tenant: str, session_id: str, known: KnownSessions) -> SessionRow | None:
+    if known is None:
+        return await reads.session(session_id, tenant)
+    return next((row for row in known if row.session_id == session_id), None)
+
+
+def find_note_owner(
+    tenant: str, user_id: str | None, conversation: SessionRow | None, known: KnownSessions
+) -> NoteOwner | None:
+    """Return whose notes apply: the user's, else the conversation's. None if the sessions show that there can be none."""
+    if user_id is None:
+        return NoteOwner.of_session(conversation) if conversation is not None and conversation.may_have_notes else None
+    return NoteOwner(tenant, user_id) if known is None or any(row.may_have_notes for row in known) else None
 
 
 async def read_utc_offset_min(reads: ContextReads, sessions: Sequence[SessionRow], message_count: int) -> int:
