@@ -1,4 +1,16 @@
 """The shared deadline for tests that wait for something but do not test timing."""
 
+import time
+from collections.abc import Callable
+from threading import Event
+
 DEADLINE_S = 60.0
 """Long enough that only a hang reaches it: a busy machine must not fail a test."""
+
+
+def wait_until(condition: Callable[[], object], describe: Callable[[], str] = str) -> None:
+    """Poll until `condition` holds. `describe` gives the details of a failure."""
+    deadline_s = time.perf_counter() + DEADLINE_S
+    while not condition():
+        assert time.perf_counter() < deadline_s, f"the condition did not come true in {DEADLINE_S:g} s {describe()}"
+        Event().wait(0.05)

@@ -23,7 +23,7 @@ from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
-from tests.deadlines import DEADLINE_S
+from tests.deadlines import DEADLINE_S, wait_until
 from tests.node.test_server import request
 from tests.projections.histories import appended, apply, deferring_store, to_entries
 from tests.server_process import ServerProcess
@@ -250,7 +250,7 @@ def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
             if response := request(messages, "POST", message):
                 break
             if has_others and number == 20:
-                wait_for_long_term_store(small_disk / "data", f"harbour {number} boats")
+                wait_until(lambda: is_in_long_term_store(small_disk / "data", "harbour 20 boats"))
 
         assert response.startswith("507"), server.log
         if has_others:
@@ -259,22 +259,14 @@ def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
             fill(small_disk)
         response = request(f"{server.url}/{doomed}", "DELETE")
         assert response == "" or response.startswith("504"), server.log  # on a busy machine it is done after the answer
-        for _ in range(100):
-            if "boats" not in request(messages) + read_all(small_disk / "data"):
-                break
-            _ = Event().wait(0.2)
-        else:
-            pytest.fail(server.log)
+        wait_until(lambda: "boats" not in request(messages) + read_all(small_disk / "data"), lambda: server.log)
         server.stop()
 
 
-def wait_for_long_term_store(folder: Path, text: str) -> None:
-    for _ in range(int(DEADLINE_S / 0.1)):
-        with suppress(FileNotFoundError):  # files were merged meanwhile
-            if any(text.encode() in path.read_bytes() for path in folder.glob("lancedb/*/data/*")):
-                return
-        _ = Event().wait(0.1)
-    pytest.fail(f"the long-term store does not get {text!r}")
+def is_in_long_term_store(folder: Path, text: str) -> bool:
+    with suppress(FileNotFoundError):  # files were merged meanwhile
+        return any(text.encode() in path.read_bytes() for path in folder.glob("lancedb/*/data/*"))
+    return False
 
 
 def read_all(folder: Path) -> str:

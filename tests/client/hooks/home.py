@@ -8,24 +8,14 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from engram_client import Engram
-from tests.deadlines import DEADLINE_S
+from tests.deadlines import DEADLINE_S, wait_until
 
 BIN = Path(sys.executable).parent
 if not (BIN / "engram-hook").exists():  # the environment of `make hosts`, which lies in the main one
     BIN = BIN.parents[1] / "bin"
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline_s = time.perf_counter() + DEADLINE_S
-    while not condition():
-        assert time.perf_counter() < deadline_s, "the condition did not come true"
-        threading.Event().wait(0.05)
 
 
 class Home:

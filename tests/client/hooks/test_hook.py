@@ -22,8 +22,8 @@ from engram_hooks.http_request import send_request
 from engram_hooks.recall import CONVERSATION_TOKENS_MAX
 from engram_hooks.spool import FILES_MAX
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
-from tests.client.hooks.home import BIN, Home, wait_until
-from tests.deadlines import DEADLINE_S
+from tests.client.hooks.home import BIN, Home
+from tests.deadlines import DEADLINE_S, wait_until
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
