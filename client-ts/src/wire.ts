@@ -561,9 +561,9 @@ export interface Shown {
  * or listed in `omitted`. `[… messages left out …]` marks a gap in the conversation, and `[called
  * book_table({"seats":4})]` a tool call, with the first 200 characters of its arguments. Memories are in
  * chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated one is
- * shown once, as in `- [2026-05-20, 40 times] user: ...`. If a memory is newer than the start of the conversation,
- * the first message of each day in the conversation has a date, too. Further lines of a stored text are indented
- * by four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
+ * shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now`
+ * or than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by
+ * four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
  * message.
  */
 export interface Context {
@@ -2417,7 +2417,7 @@ export interface TenantView {
   sessions: number;
   /** The number of its messages. */
   messages: number;
-  /** The size of its messages' text, in UTF-8. */
+  /** The size of its messages, documents, statements, notes and files, in UTF-8. */
   bytes: number;
   /** The number of its valid keys. */
   keys: number;
@@ -2433,7 +2433,7 @@ export interface Quotas {
   requests_per_s?: number | null;
   /** The most messages. */
   messages?: number | null;
-  /** The most bytes of message text, in UTF-8. */
+  /** The most bytes of messages, documents, statements, notes and files. */
   bytes?: number | null;
   /** The most sessions. */
   sessions?: number | null;
@@ -2451,7 +2451,7 @@ export interface TenantStoredView {
   sessions: number;
   /** The number of its messages. */
   messages: number;
-  /** The size of its messages' text, in UTF-8. */
+  /** The size of its messages, documents, statements, notes and files, in UTF-8. */
   bytes: number;
   /** The number of its valid keys. */
   keys: number;

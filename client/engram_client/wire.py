@@ -621,8 +621,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     first 200 characters of its arguments.
 
     Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
-    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If a memory is newer than the start of the conversation,
-    the first message of each day in the conversation has a date, too. Further lines of a stored text are indented by four
+    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now` or
+    than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by four
     spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message.
     """
 
@@ -2583,7 +2583,7 @@ class TenantView(Result, frozen=True, kw_only=True, omit_defaults=True):
     messages: int
     """The number of its messages."""
     bytes: int
-    """The size of its messages' text, in UTF-8."""
+    """The size of its messages, documents, statements, notes and files, in UTF-8."""
     keys: int
     """The number of its valid keys."""
     limits: "Quotas"
@@ -2600,7 +2600,7 @@ class Quotas(Result, frozen=True, kw_only=True, omit_defaults=True):
     messages: int | None = None
     """The most messages."""
     bytes: int | None = None
-    """The most bytes of message text, in UTF-8."""
+    """The most bytes of messages, documents, statements, notes and files."""
     sessions: int | None = None
     """The most sessions."""
     keys: int | None = 1000
@@ -2619,7 +2619,7 @@ class TenantStoredView(Result, frozen=True, kw_only=True, omit_defaults=True):
     messages: int
     """The number of its messages."""
     bytes: int
-    """The size of its messages' text, in UTF-8."""
+    """The size of its messages, documents, statements, notes and files, in UTF-8."""
     keys: int
     """The number of its valid keys."""
     limits: "Quotas"

@@ -50,7 +50,7 @@ MomentParam = Annotated[
 
 AgentIdParam = Annotated[IdParam, Meta(description="Only sessions of this agent.")]
 UserIdParam = Annotated[IdParam, Meta(description="Only sessions of this user.")]
-SessionIdParam = Annotated[IdParam, Meta(description="Only events of this session.")]
+SessionIdParam = Annotated[IdParam, Meta(description="Only those of this session.")]
 AfterIndexParam = Annotated[int, Meta(ge=0, le=INDEX_MAX - 1, description="Events after this log index.")]
 LimitParam = Annotated[int, Meta(ge=1, le=200, description="The most items on a page.")]
 CursorParam = Annotated[

@@ -772,7 +772,7 @@ def _add_tenant_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     )
     for option, description in (
         ("messages", "messages"),
-        ("bytes", "bytes of text in its messages"),
+        ("bytes", "bytes in its messages, documents, statements, notes and files"),
         ("sessions", "sessions"),
         ("keys", "valid keys; 1 000 by default"),
         ("requests-per-s", "requests a second, for each node"),

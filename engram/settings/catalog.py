@@ -383,7 +383,8 @@ RECALL_CACHE_MB = Setting(
     128,
     parsers.integer_parser(1, 1_048_576),
     group=Group.MEMORY,
-    description="RAM for the search indexes of the sessions in use.",
+    description="RAM for the search indexes of the sessions in use. The [caches](operations.md#memory) for documents, "
+    "facts, notes and files follow from it.",
 )
 REDIS_URL = Setting[str | None](
     "REDIS_URL",

@@ -72,9 +72,9 @@ class FileTextQuery(FileReadQuery, frozen=True, kw_only=True):
 async def put_file(context: QueryContext[FileWriteQuery]) -> Reply:
     """Store the text of a file, in place of the one with the same name. The response is sent when it can be found.
 
-    The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel or EPUB. Its format is told by its content
-    and its name, whatever `Content-Type` says. The limits are 50 MiB for the upload, 3 MiB for its text, and 16 MiB for
-    the text of all files of an owner. After an error, the previous version stays.
+    The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF or EPUB. Its format is
+    told by its content and its name, whatever `Content-Type` says. The limits are 50 MiB for the upload, 3 MiB for its
+    text, and 16 MiB for the text of all files of an owner. After an error, the previous version stays.
     """
     owner, [name], files = _parse_owner(context.query), context.path_params, context.memory.files
     files.check_access(owner, writes=True)

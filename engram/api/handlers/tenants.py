@@ -37,7 +37,10 @@ class Quotas(Struct, kw_only=True):
         Annotated[int, Meta(ge=1, le=INDEX_MAX, description="requests per second, counted by each node")] | None
     ) = None
     messages: Annotated[QuotaLimit, Meta(description="the most messages")] | None = None
-    bytes: Annotated[QuotaLimit, Meta(description="the most bytes of message text, in UTF-8")] | None = None
+    bytes: (
+        Annotated[QuotaLimit, Meta(description="the most bytes of messages, documents, statements, notes and files")]
+        | None
+    ) = None
     sessions: Annotated[QuotaLimit, Meta(description="the most sessions")] | None = None
     keys: Annotated[QuotaLimit, Meta(description="the most valid keys")] | None = 1_000
 
@@ -49,7 +52,9 @@ class TenantView(Struct, kw_only=True):
     made_at: Annotated[str, Meta(description="when it was created; null for the default tenant")] | None
     sessions: Annotated[Count, Meta(description="the number of its sessions")]
     messages: Annotated[Count, Meta(description="the number of its messages")]
-    bytes: Annotated[Count, Meta(description="the size of its messages' text, in UTF-8")]
+    bytes: Annotated[
+        Count, Meta(description="the size of its messages, documents, statements, notes and files, in UTF-8")
+    ]
     keys: Annotated[Count, Meta(description="the number of its valid keys")]
     limits: Annotated[Quotas, Meta(description="its quotas")]
     deleted: Annotated[bool, Meta(description="it is closed, and its remaining data is being deleted")]
