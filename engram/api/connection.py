@@ -43,6 +43,7 @@ class ClientConnection(HttpProtocol):
         "_raw_transport",
         "_stall_timer",
         "_written_bytes",
+        "active_at_s",
     )  # fmt: skip
 
     def __init__(
@@ -77,6 +78,8 @@ class ClientConnection(HttpProtocol):
         self._is_half_closed = False
         """Whether the client has closed its side, and waits for responses."""
         self._last_request: web.BaseRequest | None = None
+        self.active_at_s = self._event_loop.time()
+        """When the latest request began, or else the connection, by the event loop's clock."""
         self._is_reading_head = False
         self._stall_timer = StallTimer()
         self._written_bytes = 0
@@ -159,6 +162,7 @@ class ClientConnection(HttpProtocol):
         self, message: RawRequestMessage, payload: StreamReader, writer: AbstractStreamWriter, task: asyncio.Task[None]
     ) -> web.BaseRequest:
         """Return the request that is served next on this connection."""
+        self.active_at_s = self._event_loop.time()
         if self._last_request is not None:
             self._written_bytes += self._last_request.writer.output_size
         if self._closes_after_response or (self._is_half_closed and not self.queued_bodies):

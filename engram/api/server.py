@@ -182,6 +182,12 @@ class HttpConnectionRunner:
         server = None if self._runner is None else self._runner.server
         return 0 if server is None else len(server.connections)
 
+    def count_active_connections(self, since_s: float) -> int:
+        """Return how many open connections have begun, or have begun a request, since that time of the event loop."""
+        server = None if self._runner is None else self._runner.server
+        connections = () if server is None else server.connections
+        return sum(isinstance(each, ClientConnection) and each.active_at_s >= since_s for each in connections)
+
     async def run(self) -> None:
         """Run background work while the server is up. There is none here; a server with frontend processes overrides this."""
 

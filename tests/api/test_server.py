@@ -78,6 +78,28 @@ async def test_stopping_does_not_wait_for_idle_connections(node: Node) -> None:
     writer.close()
 
 
+async def test_only_connections_with_a_new_request_count_as_active(node: Node) -> None:
+    server = served(node, "127.0.0.1")
+    await server.start()
+    loop = asyncio.get_running_loop()
+    opened_s = loop.time()
+    clients = [await asyncio.open_connection("127.0.0.1", server.port) for _ in range(3)]
+
+    async def send(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(request("GET", "/health"))
+        assert (await read_response(reader)).status == 200
+
+    for client in clients:
+        await send(*client)
+    since_s = loop.time()
+    await send(*clients[0])
+
+    assert (server.count_active_connections(opened_s), server.count_active_connections(since_s)) == (3, 1)
+    await server.stop()
+    for _, writer in clients:
+        writer.close()
+
+
 async def test_a_draining_server_responds_once_more_with_connection_close(node: Node) -> None:
     server = served(node, "127.0.0.1")
     await server.start()

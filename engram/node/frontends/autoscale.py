@@ -22,7 +22,7 @@ MEMORY_LIMIT_FILE: Final = Path("/sys/fs/cgroup/memory.max")
 
 SAMPLE_INTERVAL_S: Final = 0.5
 BUSY_CPU_SHARE: Final = 0.7
-"""Share of a CPU core that the event loop uses when clients wait for one another; a single client that never pauses causes less."""
+"""Share of a CPU core that the event loop uses when clients wait for one another."""
 
 BUSY_SAMPLES_MIN: Final = 3
 """Busy measurements in a row before frontends are started, so that a short burst does not start them: they are never stopped again."""
@@ -61,12 +61,17 @@ def available_memory_bytes() -> int:
         return physical_bytes
 
 
-async def wait_until_busy(connections: Callable[[], int]) -> None:
-    """Return once several clients have kept the event loop busy for a while."""
+async def wait_until_busy(count_active: Callable[[float], int]) -> None:
+    """Return once several clients have kept the event loop busy for a while.
+
+    `count_active` returns how many connections were used since a time of the event loop. Open ones would not do: a single client can
+    keep the loop busy, and gains nothing from frontends because an event stream or an idle connection is open beside it.
+    """
     busy_samples, cpu_s, sampled_at_s = 0, time.thread_time(), time.perf_counter()
     while busy_samples < BUSY_SAMPLES_MIN:
+        since_s = asyncio.get_running_loop().time()
         await asyncio.sleep(SAMPLE_INTERVAL_S)
         previous_cpu_s, previous_at_s = cpu_s, sampled_at_s
         cpu_s, sampled_at_s = time.thread_time(), time.perf_counter()
-        is_busy = connections() > 1 and cpu_s - previous_cpu_s >= BUSY_CPU_SHARE * (sampled_at_s - previous_at_s)
-        busy_samples = busy_samples + 1 if is_busy else 0
+        is_busy = cpu_s - previous_cpu_s >= BUSY_CPU_SHARE * (sampled_at_s - previous_at_s)
+        busy_samples = busy_samples + 1 if is_busy and count_active(since_s) > 1 else 0

@@ -106,7 +106,7 @@ class DispatchingServer(HttpServer):
                 for listener in site.listeners
             ]
             tasks.create_task(self._hand_over_direct_connections())
-            await self._frontends.run(self, lambda: self._direct.connection_count)
+            await self._frontends.run(self, self._direct.count_active_connections)
         raise AssertionError("it was cancelled")
 
     async def drain(self, seconds: float) -> None:

@@ -1,5 +1,6 @@
 """When a node that may have frontends starts them."""
 
+import asyncio
 import itertools
 from collections.abc import Iterable
 from types import SimpleNamespace
@@ -23,9 +24,9 @@ async def samples_until_start(monkeypatch: pytest.MonkeyPatch, shares: Iterable[
         if count > 100:
             raise TimeoutError
 
-    monkeypatch.setattr(autoscale, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(autoscale, "asyncio", SimpleNamespace(sleep=sleep, get_running_loop=asyncio.get_running_loop))
     try:
-        await autoscale.wait_until_busy(lambda: connections)
+        await autoscale.wait_until_busy(lambda _: connections)
     except TimeoutError:
         return 0
     return count
