@@ -177,14 +177,20 @@ class HttpConnectionRunner:
         self._runner: web.ServerRunner | None = None
 
     @property
+    def _server(self) -> ConnectionServer | None:
+        """None before `open` and after `stop`."""
+        server = None if self._runner is None else self._runner.server
+        return server if isinstance(server, ConnectionServer) else None
+
+    @property
     def connection_count(self) -> int:
         """The number of open connections."""
-        server = None if self._runner is None else self._runner.server
+        server = self._server
         return 0 if server is None else len(server.connections)
 
     def count_active_connections(self, since_s: float) -> int:
         """Return how many open connections have begun, or have begun a request, since that time of the event loop."""
-        server = None if self._runner is None else self._runner.server
+        server = self._server
         connections = () if server is None else server.connections
         return sum(isinstance(each, ClientConnection) and each.active_at_s >= since_s for each in connections)
 
@@ -202,8 +208,8 @@ class HttpConnectionRunner:
         self, client_socket: socket.socket, tls: ssl.SSLContext | None = None, *, is_secure: bool = False
     ) -> None:
         """Serve a connection, over TLS if `tls` is given. `is_secure`: another process terminates TLS for it."""
-        server = None if self._runner is None else self._runner.server
-        if not isinstance(server, ConnectionServer):  # it has stopped
+        server = self._server
+        if server is None:  # it has stopped
             client_socket.close()
             return
         loop, deadline_s = asyncio.get_running_loop(), None if tls is None else HANDSHAKE_S
@@ -216,8 +222,7 @@ class HttpConnectionRunner:
 
     def hand_over_idle_connections(self, hand_over: Callable[[socket.socket], bool], *, close_tls: bool) -> None:
         """Hand over the connections that are between two requests to `hand_over`, as `ConnectionServer.hand_over_idle_connections` does."""
-        server = None if self._runner is None else self._runner.server
-        if isinstance(server, ConnectionServer):
+        if (server := self._server) is not None:
             server.hand_over_idle_connections(hand_over, close_tls=close_tls)
 
     async def drain(self, seconds: float) -> None:
