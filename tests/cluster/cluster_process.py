@@ -281,7 +281,9 @@ class Cluster:
 
     async def wipe(self, node_id: int) -> None:
         """Delete the data folder of a stopped node."""
-        await asyncio.to_thread(shutil.rmtree, self.nodes[node_id].data)
+        node = self.nodes[node_id]
+        await asyncio.to_thread(node.end)  # the child processes of a killed node may still be writing
+        await asyncio.to_thread(shutil.rmtree, node.data)
 
     async def undo_faults(self) -> None:
         """Heal partitions, resume paused members and restart killed ones."""
