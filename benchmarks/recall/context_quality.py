@@ -50,10 +50,10 @@ from engram.projections.primary.rows import (
     VectorRow,
 )
 from engram.projections.primary.store import PrimaryStore
+from engram.recall.context.layout.render import indent_continuation_lines
+from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
-from engram.recall.context.render import indent_continuation_lines
 from engram.recall.context.request import ContextRequest
-from engram.recall.context.response import Context
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD

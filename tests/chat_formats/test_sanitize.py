@@ -12,9 +12,9 @@ from engram.chat_formats.parse import parse_message
 from engram.chat_formats.sanitize import sanitize_message
 from engram.errors import InvalidError
 from engram.projections.primary.speaker_role import speaker_role
-from engram.recall.context.candidates import ContextCandidates
-from engram.recall.context.chat_messages import build_anthropic_messages, build_openai_messages
-from engram.recall.context.tool_calls import prepare_for_chat_api, render_calls_as_text
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
+from engram.recall.context.packing.tool_calls import prepare_for_chat_api, render_calls_as_text
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 

@@ -134,7 +134,7 @@ MUTANTS = (
     Mutant(
         "learning-trusts-failed-model",
         "a weak model's notes are in every context",
-        "engram/recall/context/profile.py",
+        "engram/recall/context/kinds/profile.py",
         ".filter(lambda stored: stored.note.trusted)",
         "",
         (_WORKER,),
@@ -142,7 +142,7 @@ MUTANTS = (
     Mutant(
         "learning-profile-of-hidden-sessions",
         "a key for one agent gets the notes of all",
-        "engram/recall/context/profile.py",
+        "engram/recall/context/kinds/profile.py",
         "return profile.restrict(reach) if reach.is_limited else profile",
         "return profile",
         (_ROUTES,),

@@ -10,10 +10,7 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.candidates import ContextCandidates, split_into_exchanges
-from engram.recall.context.packing import PackedContext, pack_context
-from engram.recall.context.recent_messages import find_last_user_messages
-from engram.recall.context.render import (
+from engram.recall.context.layout.render import (
     build_conversation_section,
     build_memories_section,
     format_memory_prefix,
@@ -21,6 +18,9 @@ from engram.recall.context.render import (
     indent_continuation_lines,
     is_continuation,
 )
+from engram.recall.context.packing.candidates import ContextCandidates, split_into_exchanges
+from engram.recall.context.packing.packing import PackedContext, pack_context
+from engram.recall.context.recent_messages import find_last_user_messages
 from engram.recall.search_types import SearchHit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, list_sections, message, section_pieces, session, summary
 

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from engram.events import TENANT_DEFAULT, Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
-from engram.recall.context.candidates import ContextCandidates
-from engram.recall.context.facts import build_facts_section
-from engram.recall.context.packing import PackedContext
-from engram.recall.context.response_items import ContextPiece
-from engram.recall.context.sections import ListSection, SectionName
-from engram.recall.context.summaries import build_summaries_section
+from engram.recall.context.kinds.facts import build_facts_section
+from engram.recall.context.kinds.summaries import build_summaries_section
+from engram.recall.context.layout.response_items import ContextPiece
+from engram.recall.context.layout.sections import ListSection, SectionName
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.packing import PackedContext
 from engram.recall.search_types import SearchHit
 
 TOKENS = TokenCounter()

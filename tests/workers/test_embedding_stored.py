@@ -12,9 +12,9 @@ from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
+from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.context.response import Context
 from engram.recall.search import Searcher
 from engram.workers.embedding.reembedding import ReembedResult, reembed
 from engram.workers.embedding.worker import EmbeddingWorker

@@ -18,10 +18,10 @@ from engram.inference.chat import TokenUsage
 from engram.learning import answers
 from engram.learning.answers import CitedAnswer, MemoryLine
 from engram.limits import check_text
-from engram.recall.context.render import format_date, format_weekday_and_date
+from engram.recall.context.layout.render import format_date, format_weekday_and_date
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import SectionName
 
 _SOURCES: Final = {
     "core": "pinned fact",

@@ -20,9 +20,9 @@ from engram.api.schemas.resources import Counts, FactView, LogIndex, VisibilityN
 from engram.api.schemas.views import view_fact, view_message, view_session
 from engram.errors import InvalidError, NotFoundError
 from engram.recall.as_of import AsOfServices
+from engram.recall.context.layout.sections import SectionName
+from engram.recall.context.packing.response import Context
 from engram.recall.context.request import ContextRequest
-from engram.recall.context.response import Context
-from engram.recall.context.sections import SectionName
 from engram.recall.diff import SessionDiff
 
 _DEFAULT_CONTEXT_QUERY = SessionContextQuery()

@@ -29,7 +29,7 @@ from engram.api.schemas.resources import (
 from engram.errors import InvalidError
 from engram.limits import ResponseSizeLimiter, check_text
 from engram.projections.primary.rows import SessionRow
-from engram.recall.context.passage_extraction import PassageFinder
+from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.request import ContextOwner, Scope
 from engram.recall.files.selection import FileScope
 from engram.recall.ranking.filters import Condition, needs_labels

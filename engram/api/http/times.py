@@ -4,7 +4,7 @@ import re
 from datetime import UTC, datetime, timedelta
 
 from engram.errors import InvalidError
-from engram.recall.context.render import format_timestamp
+from engram.recall.context.layout.render import format_timestamp
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)

@@ -10,7 +10,7 @@ from engram.api.schemas.resources import Count, LogIndex
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind
 from engram.learning.state import INSTRUCTIONS_CHARACTERS_MAX, SkipReason
 from engram.learning.validation import DropReason
-from engram.recall.context.sections import SectionName
+from engram.recall.context.layout.sections import SectionName
 
 QUESTION_CHARACTERS_MAX = 4000
 

@@ -9,7 +9,7 @@ from engram.api.http.common_schemas import Id, NextCursor
 from engram.api.schemas.resources import Count, LogIndex
 from engram.events import MetadataValue, Role
 from engram.projections.primary.rows import EmbeddingStatus
-from engram.recall.context.chat_messages import CONTENT_DESCRIPTION
+from engram.recall.context.packing.chat_messages import CONTENT_DESCRIPTION
 
 
 class ChatMessage(Struct, kw_only=True):

@@ -12,4 +12,6 @@
 6. `budget_fill` allocates the budget (`allocation`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
    the text (`render`), and starts over if it is too long.
 7. `response` adds the source of each piece (`response_items`) and, on request, the messages for a model's API (`chat_messages`).
+
+The modules of steps 2 and 5 are in `kinds/`, those of 3 and 4 in `selection/`, and those of 6 and 7 in `packing/`. All use `layout/`.
 """

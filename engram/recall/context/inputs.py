@@ -14,9 +14,9 @@ from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.wide_scope import WideScope
-from engram.recall.context.query import ContextQuery
 from engram.recall.context.recent_messages import find_current_task, select_recent_messages
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
+from engram.recall.context.selection.query import ContextQuery
 from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.candidates import find_exchange_end
+from engram.recall.context.packing.candidates import find_exchange_end
 from engram.recall.index.session import EPISODE_GAP_MS
 
 TASK_MESSAGES_MAX = 4

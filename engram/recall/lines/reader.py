@@ -11,7 +11,7 @@ from engram.learning.notes import NO_NOTES, NoteSet, StoredNote, parse_note_rows
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.inputs import ContextReads
-from engram.recall.context.knowledge import NO_STATEMENTS, StatementSet, format_statement, read_statements
+from engram.recall.context.kinds.knowledge import NO_STATEMENTS, StatementSet, format_statement, read_statements
 from engram.recall.search_types import Line, LineKind, MemoryKind, SessionLines
 from engram.session_ids import is_client_session, is_home_session
 

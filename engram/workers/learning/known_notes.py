@@ -12,8 +12,8 @@ from numpy.typing import NDArray
 from engram.inference.builtin_embedder import get_builtin_embedder
 from engram.learning.notes import NoteSet, StoredNote
 from engram.learning.prompt import KNOWN_NOTES_MAX, Turn, count_tokens
-from engram.recall.context.budget_fill import PROFILE_TOKENS_MAX
-from engram.recall.context.profile import PREFIX_TOKENS
+from engram.recall.context.kinds.profile import PREFIX_TOKENS
+from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.text.languages import detect_language
 from engram.recall.text.terms import hash_terms, split_words
 

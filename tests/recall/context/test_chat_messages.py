@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.recall.context.chat_messages import (
+from engram.recall.context.packing.chat_messages import (
     PLACEHOLDER_FIRST_TURN,
     Turn,
     build_anthropic_messages,

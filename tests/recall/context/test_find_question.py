@@ -2,8 +2,8 @@
 
 import pytest
 
-from engram.recall.context.find_question import find_question_span
-from engram.recall.context.truncation import shorten_text
+from engram.recall.context.layout.find_question import find_question_span
+from engram.recall.context.layout.truncation import shorten_text
 from tests.recall.rows import TOKENS
 
 LOGS = {

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.recall.context.passage_extraction import PassageFinder
-from engram.recall.context.truncation import SHORT_OMISSION_MARK
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 
 FILLER = "Nothing of note happens here. " * 40
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.recall.context.query import EARLY_MESSAGES, ContextQuery, build_context_query
+from engram.recall.context.selection.query import EARLY_MESSAGES, ContextQuery, build_context_query
 from tests.recall.rows import NOON_MS, message
 
 GREETING = ("Hi!", "Hello! How can I help you today?")

@@ -1,6 +1,6 @@
 """Forms of a context."""
 
-from engram.recall.context.render import (
+from engram.recall.context.layout.render import (
     format_memory_prefix,
     format_summary_prefix,
     format_timestamp,

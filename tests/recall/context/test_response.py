@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
-from engram.recall.context.candidates import ContextCandidates
-from engram.recall.context.packing import pack_context
-from engram.recall.context.response import Context, ContextFormat, build_context_response
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.packing import pack_context
+from engram.recall.context.packing.response import Context, ContextFormat, build_context_response
 from tests.recall.rows import TOKENS, fact, hit, list_sections, message, summary
 
 

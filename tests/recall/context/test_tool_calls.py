@@ -12,11 +12,10 @@ from hypothesis import strategies as st
 from engram.chat_formats.parse import parse_message
 from engram.chat_formats.render import Dialect
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.candidates import ContextCandidates
-from engram.recall.context.chat_messages import build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing import PackedContext, pack_context
-from engram.recall.context.recent_messages import find_last_user_messages
-from engram.recall.context.tool_calls import (
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
+from engram.recall.context.packing.packing import PackedContext, pack_context
+from engram.recall.context.packing.tool_calls import (
     ARGUMENTS_LEFT_OUT,
     PARTS_LEFT_OUT,
     PICTURE_TOKENS,
@@ -24,6 +23,7 @@ from engram.recall.context.tool_calls import (
     prepare_for_chat_api,
     render_calls_as_text,
 )
+from engram.recall.context.recent_messages import find_last_user_messages
 from tests.chat_apis.rules import check_anthropic, check_openai
 from tests.recall.rows import TOKENS, message
 

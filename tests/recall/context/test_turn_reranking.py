@@ -5,9 +5,9 @@ from collections.abc import Sequence
 import pytest
 
 from engram.inference.tokens import load_encoding
-from engram.recall.context.exclusions import NO_EXCLUSIONS, Exclusions
-from engram.recall.context.turn_reranking import RERANKED_TURNS, TurnReranking
-from engram.recall.context.turns import TurnOptions, TurnSelector
+from engram.recall.context.selection.exclusions import NO_EXCLUSIONS, Exclusions
+from engram.recall.context.selection.turn_reranking import RERANKED_TURNS, TurnReranking
+from engram.recall.context.selection.turns import TurnOptions, TurnSelector
 from engram.recall.ranking import rerank
 from engram.recall.search_types import SearchHit, SearchRequest
 from tests.recall.conversation import MemoryReads

@@ -22,10 +22,10 @@ from engram.knowledge.statements import (
 )
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.context.inputs import ContextInputs, ContextReads
-from engram.recall.context.line_ranking import LineRanker
-from engram.recall.context.render import KNOWLEDGE_HEADING, format_date, format_timestamp
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import ListSection
+from engram.recall.context.kinds.line_ranking import LineRanker
+from engram.recall.context.layout.render import KNOWLEDGE_HEADING, format_date, format_timestamp
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import ListSection
 from engram.util.clock import DAY_MS
 
 KNOWLEDGE_SHARE: Final = 1 / 10

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from engram.projections.primary.rows import MessageKey, message_key
-from engram.recall.context.passage_extraction import PassageFinder
+from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.search_types import SearchHit
 from engram.recall.text.corrections import is_separate_statement
 from engram.recall.text.query_cues import is_question

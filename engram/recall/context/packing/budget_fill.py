@@ -8,11 +8,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
-from engram.recall.context.allocation import BudgetAllocation, TokenAllowance
-from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.render import GAP_MARKER
-from engram.recall.context.sections import SectionName
-from engram.recall.context.token_costs import TokenCosts
+from engram.recall.context.layout.render import GAP_MARKER
+from engram.recall.context.layout.sections import SectionName
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
+from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
 MEMORIES_SHARE: Final = 1 / 3

@@ -4,10 +4,10 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.recall.context.inputs import ContextInputs
+from engram.recall.context.layout.render import FILES_HEADING, format_timestamp
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher
-from engram.recall.context.render import FILES_HEADING, format_timestamp
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import ListSection
 from engram.recall.files.selection import ChosenPassage, PassageQuery
 
 FILES_TOKENS_MAX: Final = 2_000

@@ -7,9 +7,9 @@ from typing import Final
 
 from engram.projections.primary.rows import SummaryRow
 from engram.recall.context.inputs import ContextInputs, ContextReads
-from engram.recall.context.render import SUMMARY_HEADING, format_summary_prefix, format_timestamp
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import ListSection
+from engram.recall.context.layout.render import SUMMARY_HEADING, format_summary_prefix, format_timestamp
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import ListSection
 
 SUMMARIES_MAX: Final = 32
 """Newest summaries that a context may use: they cover thousands of messages, more than fit into most budgets."""

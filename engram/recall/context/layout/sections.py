@@ -9,13 +9,13 @@ from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
 
-from engram.recall.context.render import (
+from engram.recall.context.layout.render import (
     TODAY_HEADING,
     TextSection,
     format_timestamp,
     format_weekday_and_date,
 )
-from engram.recall.context.response_items import ContextPiece, Item
+from engram.recall.context.layout.response_items import ContextPiece, Item
 
 SectionName = Literal[
     "today", "core", "knowledge", "profile", "wishes", "summaries", "files", "memories", "conversation"

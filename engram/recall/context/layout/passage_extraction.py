@@ -7,7 +7,7 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Final
 
-from engram.recall.context.truncation import SHORT_OMISSION_MARK
+from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.text.identifiers import extract_query_identifiers
 from engram.recall.text.terms import extract_query_terms
 from engram.recall.text.word_rarity import informativeness

@@ -6,7 +6,7 @@ Pasted text has its question before or after it, and the output of a tool has it
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from engram.recall.context.find_question import TextSpan
+from engram.recall.context.layout.find_question import TextSpan
 
 OMISSION_MARK: Final = "[… {tokens} tokens left out …]"
 SHORT_OMISSION_MARK: Final = "[…]"

@@ -6,11 +6,11 @@ from operator import attrgetter
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.exclusions import Exclusions
-from engram.recall.context.profile import Profile
-from engram.recall.context.render import INSTRUCTIONS_HEADING, format_memory_prefix
-from engram.recall.context.response_items import build_message_item
-from engram.recall.context.sections import ListSection
+from engram.recall.context.kinds.profile import Profile
+from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
+from engram.recall.context.layout.response_items import build_message_item
+from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.selection.exclusions import Exclusions
 from engram.recall.search_types import InstructionHit, SearchHit, SearchResult
 from engram.recall.text.instructions import NumberedMessage, is_request, resolve_standing_instructions
 from engram.recall.text.small_talk import is_comment_on_previous_turn

@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from engram.recall.context.query import ContextQuery
-from engram.recall.context.relevance import (
+from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.selection.relevance import (
     PERSONAL_DISCOUNT,
     SUBJECT_FIT,
     RelevantMatch,

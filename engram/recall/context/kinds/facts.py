@@ -5,12 +5,12 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import FactRow, SessionRow
-from engram.recall.context.budget_fill import FACTS_SHARE
 from engram.recall.context.inputs import ContextInputs, ContextReads
-from engram.recall.context.line_ranking import LineRanker
-from engram.recall.context.render import CORE_HEADING, format_timestamp
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import ListSection
+from engram.recall.context.kinds.line_ranking import LineRanker
+from engram.recall.context.layout.render import CORE_HEADING, format_timestamp
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.packing.budget_fill import FACTS_SHARE
 from engram.session_ids import is_client_session
 
 FACTS_MAX: Final = 1_000

@@ -16,8 +16,8 @@ from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text, repla
 from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.candidates import ContextCandidates
-from engram.recall.context.truncation import SHORT_OMISSION_MARK
+from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
+from engram.recall.context.packing.candidates import ContextCandidates
 
 PICTURE_TOKENS: Final = 1_000
 """Estimated tokens of an image, a file or encrypted reasoning, about as APIs count them; the Base64 is not counted as text."""

@@ -6,7 +6,7 @@ import msgspec
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.sections import ListSection
+from engram.recall.context.layout.sections import ListSection
 from engram.recall.search_types import SearchHit
 
 

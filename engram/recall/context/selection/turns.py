@@ -13,8 +13,8 @@ import numpy as np
 from engram.inference import builtin_embedder
 from engram.inference.tokens import load_encoding
 from engram.projections.primary.rows import message_key
-from engram.recall.context.memories import cut_to_passage
-from engram.recall.context.passage_extraction import PassageFinder
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.index.embedding_spaces import normalize_across_models
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.ranking.bm25 import idf

@@ -13,12 +13,12 @@ from engram.inference.tokens import load_encoding
 from engram.learning.notes import CRITICAL_KINDS, NO_NOTES, NoteSet, StoredNote, parse_note_rows
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import MessageKey, MessageRow, NoteRow, message_key
-from engram.recall.context.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.context.inputs import ContextReads
-from engram.recall.context.noted_messages import NotedMessages
-from engram.recall.context.render import PROFILE_HEADING, format_date, format_timestamp
-from engram.recall.context.response_items import Item
-from engram.recall.context.sections import ListSection
+from engram.recall.context.kinds.noted_messages import NotedMessages
+from engram.recall.context.layout.render import PROFILE_HEADING, format_date, format_timestamp
+from engram.recall.context.layout.response_items import Item
+from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.search_types import SearchHit
 
 PROFILE_SHARE: Final = 0.15

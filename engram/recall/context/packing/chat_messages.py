@@ -10,14 +10,14 @@ import msgspec
 from msgspec import Meta
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.render import (
+from engram.recall.context.layout.render import (
     GAP_MARKER,
     HEADINGS,
     SECTION_JOINER,
     format_turn_prefix,
     indent_continuation_lines,
 )
-from engram.recall.context.tool_calls import REASONING_BLOCK_TYPES, to_api_messages
+from engram.recall.context.packing.tool_calls import REASONING_BLOCK_TYPES, to_api_messages
 
 PLACEHOLDER_FIRST_TURN = "(earlier messages are not shown)"
 """First turn for Anthropic's API if the conversation shown starts with the assistant: the API wants a user turn first."""

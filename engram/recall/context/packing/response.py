@@ -10,13 +10,13 @@ from msgspec import Meta, Struct
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, message_key
-from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.chat_messages import Turn, build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing import OmissionReason, PackedContext
-from engram.recall.context.render import build_memories_section, format_memory_prefix, format_timestamp
-from engram.recall.context.response_items import ContextPiece, Item, build_message_item
-from engram.recall.context.sections import SectionName
-from engram.recall.context.token_costs import TokenCosts
+from engram.recall.context.layout.render import build_memories_section, format_memory_prefix, format_timestamp
+from engram.recall.context.layout.response_items import ContextPiece, Item, build_message_item
+from engram.recall.context.layout.sections import SectionName
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
+from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
+from engram.recall.context.packing.packing import OmissionReason, PackedContext
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.search_types import SearchHit

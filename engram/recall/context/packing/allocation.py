@@ -5,8 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
-from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.render import (
+from engram.recall.context.layout.render import (
     CONVERSATION_HEADING,
     MEMORIES_HEADING,
     format_continuation_prefix,
@@ -14,8 +13,9 @@ from engram.recall.context.render import (
     format_turn_prefix,
     is_continuation,
 )
-from engram.recall.context.sections import SectionName
-from engram.recall.context.token_costs import TokenCosts
+from engram.recall.context.layout.sections import SectionName
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 from engram.recall.text.small_talk import is_bare_yes_or_no
 

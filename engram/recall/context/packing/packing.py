@@ -25,11 +25,8 @@ from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
-from engram.recall.context.allocation import BudgetAllocation
-from engram.recall.context.budget_fill import allocate_budget
-from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.find_question import find_question_span
-from engram.recall.context.render import (
+from engram.recall.context.layout.find_question import find_question_span
+from engram.recall.context.layout.render import (
     GAP_MARKER,
     NO_DATE_LABELS,
     build_conversation_section,
@@ -40,10 +37,13 @@ from engram.recall.context.render import (
     join_sections,
     label_day_changes,
 )
-from engram.recall.context.response_items import ContextPiece
-from engram.recall.context.sections import ListSection, SectionName
-from engram.recall.context.token_costs import TokenCosts
-from engram.recall.context.truncation import shorten_text
+from engram.recall.context.layout.response_items import ContextPiece
+from engram.recall.context.layout.sections import ListSection, SectionName
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.layout.truncation import shorten_text
+from engram.recall.context.packing.allocation import BudgetAllocation
+from engram.recall.context.packing.budget_fill import allocate_budget
+from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
 OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired"]

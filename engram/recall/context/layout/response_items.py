@@ -7,7 +7,7 @@ from msgspec import Meta
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.render import format_timestamp
+from engram.recall.context.layout.render import format_timestamp
 
 
 class ContextPiece(Protocol):

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.find_question import find_question_span
+from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import TimeSpan
 from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author, remove_whole_person

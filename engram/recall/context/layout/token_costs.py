@@ -8,7 +8,7 @@ to that of the whole text. Token counts stored with messages are not used: they 
 from collections.abc import Sequence
 
 from engram.inference.tokens import LINE_CHARACTERS_MAX, TokenCounter
-from engram.recall.context.render import LINE_JOINER, SECTION_JOINER, TextSection, indent_continuation_lines
+from engram.recall.context.layout.render import LINE_JOINER, SECTION_JOINER, TextSection, indent_continuation_lines
 
 
 class TokenCosts:
