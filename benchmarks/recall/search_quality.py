@@ -29,12 +29,13 @@ from rich.table import Table
 from benchmarks.recall import embedders
 from benchmarks.recall.datasets import FILES, Conversation, DatasetMessage, Question, load_conversations, to_message_row
 from benchmarks.recall.embedders import AnyEmbedder
+from benchmarks.recall.ranking import rank_indexes
 from engram.errors import ConfigError
 from engram.inference.embedder import EmbedderError
 from engram.projections.primary.rows import EmbeddingSpace, RecallDelta
 from engram.recall.index.embedding_spaces import UNNAMED_MODEL
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking.rank import EmbedFunction, parse_query, rank_messages
+from engram.recall.ranking.rank import EmbedFunction, parse_query
 from engram.recall.text.terms import hash_terms, split_words
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
@@ -101,7 +102,7 @@ class EngramSearch:
 
     def find(self, question: Question) -> Sequence[int]:
         query = parse_query(question.text, question.now_ms)
-        return [row.ordinal for row in rank_messages([self.index], query, self.pool(question.text), HITS)]
+        return [row.ordinal for row in rank_indexes([self.index], query, self.pool(question.text), HITS)]
 
     def pool(self, query: str) -> EmbedFunction:
         """Return what makes the vector of `query` from its words' weights."""

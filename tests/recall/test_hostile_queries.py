@@ -7,11 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.projections.primary.rows import RecallDelta, VectorRow
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.explanation import explain_hits
-from engram.recall.ranking.rank import QUERY_WORDS_MAX, parse_query, rank_messages, score_scope
+from engram.recall.ranking.rank import QUERY_WORDS_MAX, parse_query, score_scope
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import SPANS_MAX
 from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, make_message
@@ -90,7 +91,7 @@ INDEX = build_talk_index()
 def search_and_check(query: str, top_k: int = ORDINALS_MAX, indexes: Sequence[SessionIndex] = (INDEX,)) -> list[int]:
     """Return the ordinals that are found, after a look at their scores and their explanations."""
     parsed = parse_query(query, START_MS + DAY_MS)
-    hits = rank_messages(indexes, parsed, EMBEDDER.embed_query, top_k)
+    hits = rank_indexes(indexes, parsed, EMBEDDER.embed_query, top_k)
     explained = explain_hits(hits, score_scope(indexes, parsed, EMBEDDER.embed_query))
 
     scores = [row.score for row in hits]

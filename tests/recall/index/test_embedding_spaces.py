@@ -7,13 +7,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.primary.rows import EmbeddingSpace, RecallDelta
 from engram.recall.index.as_of_index import view_index_as_of
 from engram.recall.index.embedding_spaces import DEVIATIONS_MAX, MultiModelVectors, normalize_across_models
 from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import Similarities
-from engram.recall.ranking.rank import parse_query, rank_messages
+from engram.recall.ranking.rank import parse_query
 from tests.recall.conversation import START_MS, build_index, compute_similarities, make_message, make_vector
 
 OLD, NEW, WIDE = EmbeddingSpace("old", 2), EmbeddingSpace("new", 2), EmbeddingSpace("wide", 3)
@@ -175,7 +176,7 @@ def test_rows_of_both_models_are_found_by_meaning() -> None:
     vectors = [make_vector(ordinal, [1, 0] if ordinal == 3 else [0, 1], "old") for ordinal in range(10)]
     vectors += [make_vector(ordinal, [0, 0, 1] if ordinal == 15 else [0, 1, 0], "wide") for ordinal in range(10, 20)]
 
-    hits = rank_messages(
+    hits = rank_indexes(
         [build_index(messages, vectors)], parse_query("elsewhere", START_MS), lambda _: {OLD: EAST, WIDE: UP}, 2
     )
 

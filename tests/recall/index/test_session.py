@@ -8,12 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow, RecallDelta, VectorRow
 from engram.recall.index.postings import COMPARISONS_MAX, TAIL_MIN, Postings, empty_postings
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import EPISODE_GAP_MS, EPISODE_ROWS_MAX, FIRST_PERSON, SPEAKERS_MAX, SessionIndex
-from engram.recall.ranking.rank import RankedRow, parse_query, rank_messages
+from engram.recall.ranking.rank import RankedRow, parse_query
 from engram.recall.text.term_weights import FULL_WEIGHT
 from engram.recall.text.terms import extract_query_terms
 from tests.recall.conversation import MINUTE_MS, START_MS, build_index, make_message, make_vector
@@ -41,7 +42,7 @@ def conversations(draw: st.DrawFn) -> tuple[list[MessageRow], list[VectorRow]]:
 
 def search(*indexes: SessionIndex, query: str = QUERY) -> list[RankedRow]:
     direction = np.array([0.5, 0.5, 0.5, 0.5], np.float32)
-    return rank_messages(indexes, parse_query(query, START_MS), lambda _: direction, 50)
+    return rank_indexes(indexes, parse_query(query, START_MS), lambda _: direction, 50)
 
 
 def find_word_counts(index: SessionIndex, word: str) -> list[tuple[int, float]]:

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.projections.primary.rows import RecallDelta
 from engram.recall.index.embedding_spaces import to_vectors_by_space
 from engram.recall.index.session import SessionIndex
@@ -21,7 +22,7 @@ from engram.recall.index.vectors import (
     empty_vectors,
 )
 from engram.recall.ranking.bm25 import CELLS_MAX
-from engram.recall.ranking.rank import parse_query, rank_messages
+from engram.recall.ranking.rank import parse_query
 from engram.util.allocator import MMAP_BYTES_MIN
 from tests.recall.conversation import build_index, compute_similarities, make_message, make_vector
 
@@ -118,7 +119,7 @@ def test_similarity_is_clamped_to_1_despite_quantization() -> None:
     direction = np.array([2.0, 1.0], np.float32) / np.sqrt(np.float32(5))
     index = build_index([make_message(0, "x")], [make_vector(0, direction.tolist())])
 
-    [hit] = rank_messages([index], parse_query("x", 0), lambda _: direction, 1)
+    [hit] = rank_indexes([index], parse_query("x", 0), lambda _: direction, 1)
 
     assert compute_similarities(index, to_vectors_by_space(direction)).cosines[0] > 1
     assert hit.similarity == 1

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from engram.recall.ranking.rank import RankedRow, parse_query, rank_messages
+from benchmarks.recall.ranking import rank_indexes
+from engram.recall.ranking.rank import RankedRow, parse_query
 from tests.recall.conversation import DAY_MS, START_MS, build_index, make_message
 
 
@@ -11,7 +12,7 @@ def search(texts: Sequence[str], query: str, *, repeats: bool = False, top_k: in
         make_message(position, text, "user", when_ms=START_MS + position * DAY_MS)
         for position, text in enumerate(texts)
     ]
-    return rank_messages([build_index(messages)], parse_query(query, START_MS), lambda _: None, top_k, repeats=repeats)
+    return rank_indexes([build_index(messages)], parse_query(query, START_MS), lambda _: None, top_k, repeats=repeats)
 
 
 REMINDERS = [

@@ -6,9 +6,10 @@ from itertools import permutations
 import numpy as np
 import pytest
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.exact_match import QUESTION_WORDS_MAX, RARE_ROWS_MAX
-from engram.recall.ranking.rank import RankedRow, ScoredScope, parse_query, rank_messages, score_scope
+from engram.recall.ranking.rank import RankedRow, ScoredScope, parse_query, score_scope
 from tests.recall.conversation import DAY_MS, START_MS, build_index, make_message
 
 
@@ -17,7 +18,7 @@ def index_texts(texts: Sequence[str], gap_ms: int = DAY_MS) -> SessionIndex:
 
 
 def search(indexes: Sequence[SessionIndex], query: str, top_k: int = 10) -> list[RankedRow]:
-    return rank_messages(indexes, parse_query(query, START_MS), lambda _: None, top_k, repeats=False)
+    return rank_indexes(indexes, parse_query(query, START_MS), lambda _: None, top_k, repeats=False)
 
 
 def ranked_ordinals(texts: Sequence[str], query: str) -> list[int]:

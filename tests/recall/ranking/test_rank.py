@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.events import Role
 from engram.inference import builtin_embedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME
@@ -26,7 +27,6 @@ from engram.recall.ranking.rank import (
     RankedRow,
     choose_fusion_weights,
     parse_query,
-    rank_messages,
 )
 from engram.recall.text.date_parsing import TimeSpan
 from engram.recall.text.query_cues import identify_speaker
@@ -41,7 +41,7 @@ NAMES = ["melanie", "caroline"]
 def search(
     indexes: Sequence[SessionIndex], query: str, *, direction: np.ndarray | None = None, top_k: int = 50
 ) -> list[RankedRow]:
-    return rank_messages(indexes, parse_query(query, START_MS), lambda _: direction, top_k)
+    return rank_indexes(indexes, parse_query(query, START_MS), lambda _: direction, top_k)
 
 
 def ranked_ordinals(messages: Sequence[MessageRow], query: str) -> list[int]:
@@ -370,7 +370,7 @@ def test_the_query_gets_the_idf_of_its_words() -> None:
     seen: dict[str, float] = {}
     index = build_index([make_message(0, "tea lake", when_ms=0), make_message(1, "tea", when_ms=DAY_MS)])
 
-    rank_messages([index], parse_query("Tea, the lake's unheard tea", START_MS), seen.update, 5)
+    rank_indexes([index], parse_query("Tea, the lake's unheard tea", START_MS), seen.update, 5)
 
     assert list(seen) == ["tea", "lake", "unheard"]
     assert seen["tea"] < seen["lake"] < seen["unheard"]

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.recall.ranking.rank import parse_query, rank_messages
+from benchmarks.recall.ranking import rank_indexes
+from engram.recall.ranking.rank import parse_query
 from engram.recall.text.languages import ENGLISH, FUNCTION_WORDS_BY_LANGUAGE, detect_language
 from engram.recall.text.terms import count_terms, extract_query_terms, hash_terms, split_words
 from tests.recall.conversation import DAY_MS, START_MS, build_index, make_message
@@ -69,7 +70,7 @@ def test_a_message_is_found_by_other_forms_of_its_words(language: str) -> None:
     message, others, question = TALKS[language]
     index = build_index([make_message(n, text, when_ms=n * DAY_MS) for n, text in enumerate([*others, message])])
 
-    first, second = rank_messages([index], parse_query(question, START_MS), lambda _: None, 2)
+    first, second = rank_indexes([index], parse_query(question, START_MS), lambda _: None, 2)
 
     assert first.ordinal == len(others)
     assert first.score > second.score

@@ -6,9 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking import bm25
-from engram.recall.ranking.rank import parse_query, rank_messages
+from engram.recall.ranking.rank import parse_query
 from engram.recall.text.neighbour_turns import (
     TURNS_REACH,
     TalkTurns,
@@ -157,11 +158,11 @@ def test_many_terms_are_summed_in_blocks(monkeypatch: pytest.MonkeyPatch) -> Non
         [make_message(n, text, name=name) for n, (text, name) in enumerate(zip(texts, "ABAB", strict=True))]
     )
     query = parse_query("lake tea garden sunset seven", 0)
-    at_once = rank_messages([index], query, lambda _: None, 9)
+    at_once = rank_indexes([index], query, lambda _: None, 9)
 
     monkeypatch.setattr(bm25, "CELLS_MAX", 1)
 
-    in_blocks = rank_messages([index], query, lambda _: None, 9)
+    in_blocks = rank_indexes([index], query, lambda _: None, 9)
     assert [row.ordinal for row in in_blocks] == [row.ordinal for row in at_once]
     assert [row.score for row in in_blocks] == pytest.approx([row.score for row in at_once], abs=1e-6)
     assert find_neighbouring_turns(np.array([0]), index.turns).tolist() == [0, 1, 2]

@@ -2,9 +2,10 @@
 
 import pytest
 
+from benchmarks.recall.ranking import rank_indexes
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.code_fences import strip_fenced_code
-from engram.recall.ranking.rank import parse_query, rank_messages
+from engram.recall.ranking.rank import parse_query
 from engram.recall.text.term_weights import OPENING_CHARS, split_camel_case_names, split_words_by_weight
 from tests.recall.conversation import build_index, make_message
 
@@ -14,7 +15,7 @@ CODE = "See:\n```python\nlake = 1\nlake = 2\n```\nIt rows."
 def rank_texts(texts: list[str], query: str) -> list[int]:
     """Return the places of the texts by rank, without vectors."""
     index = build_index([make_message(position, text) for position, text in enumerate(texts)])
-    return [row.ordinal for row in rank_messages([index], parse_query(query, 0), lambda _: None, len(texts))]
+    return [row.ordinal for row in rank_indexes([index], parse_query(query, 0), lambda _: None, len(texts))]
 
 
 def test_code_is_apart_from_prose_and_repeats_nothing() -> None:
