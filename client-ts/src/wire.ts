@@ -645,6 +645,8 @@ export interface Item {
   user_id?: string | null;
   /** For a passage: the agent that has the file. */
   agent_id?: string | null;
+  /** True: a memory or passage that may be unrelated, and is shown because the budget had room. */
+  guess?: boolean;
 }
 
 /** A piece that is not shown. */
@@ -728,9 +730,10 @@ export interface CandidateExplained {
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
    * user said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
-   * `previous_conversation`: it is the end of the user's previous one.
+   * `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget
+   * had room.
    */
-  reason?: "answer" | "ending" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "request" | "time";
   /** The message that brings it along. */
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
@@ -840,6 +843,10 @@ export interface SessionContextBody {
   profile?: boolean | null;
   /** When to show passages of files; default `relevant`. */
   files?: "always" | "off" | "relevant" | null;
+  /** How much of the unused budget goes to guesses; default: the node's, usually `broad`. */
+  recall?: "broad" | "full" | "strict" | null;
+  /** Like `long_term_top_k`, but guesses are still added. */
+  max_matches?: number | null;
   /** Whose sessions memories come from; default `session`. */
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the summaries of the session. */
@@ -873,6 +880,10 @@ export interface ContextBody {
   profile?: boolean | null;
   /** When to show passages of files; default `relevant`. */
   files?: "always" | "off" | "relevant" | null;
+  /** How much of the unused budget goes to guesses; default: the node's, usually `broad`. */
+  recall?: "broad" | "full" | "strict" | null;
+  /** Like `long_term_top_k`, but guesses are still added. */
+  max_matches?: number | null;
   /** Only sessions of this user. */
   user_id?: string | null;
   /** Only sessions of this agent. */
@@ -2097,8 +2108,8 @@ export interface RecallList {
 }
 
 /**
- * A context or a search that this node served. Repeated with `as_of` and `now`, it gives the same result, less
- * what was forgotten.
+ * A context or a search that this node served. Repeated with its parameters, `as_of` and `now`, it gives the same
+ * result, less what was forgotten.
  */
 export interface RecallView {
   /** `X-Request-ID` of the response. */

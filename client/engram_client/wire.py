@@ -720,6 +720,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """For a passage: the user who has the file."""
     agent_id: str | None = None
     """For a passage: the agent that has the file."""
+    guess: bool = False
+    """True: a memory or passage that may be unrelated, and is shown because the budget had room."""
 
 
 class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -776,7 +778,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user
     said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
-    `previous_conversation`: it is the end of the user's previous one."""
+    `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget had
+    room."""
     anchor: "MessageReference | None" = None
     """The message that brings it along."""
     tokens: int
@@ -881,6 +884,10 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """False: omits a model's notes about the user."""
     files: str | None = None
     """When to show passages of files; default `relevant`."""
+    recall: str | None = None
+    """How much of the unused budget goes to guesses; default: the node's, usually `broad`."""
+    max_matches: int | None = None
+    """Like `long_term_top_k`, but guesses are still added."""
     scope: Scope | None = None
     """Whose sessions memories come from; default `session`."""
     summaries: bool | None = None
@@ -913,6 +920,10 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """False: omits a model's notes about the user."""
     files: str | None = None
     """When to show passages of files; default `relevant`."""
+    recall: str | None = None
+    """How much of the unused budget goes to guesses; default: the node's, usually `broad`."""
+    max_matches: int | None = None
+    """Like `long_term_top_k`, but guesses are still added."""
     user_id: str | None = None
     """Only sessions of this user."""
     agent_id: str | None = None
@@ -2251,7 +2262,7 @@ class RecallList(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """A context or a search that this node served. Repeated with `as_of` and `now`, it gives the same result, less what was forgotten."""
+    """A context or a search that this node served. Repeated with its parameters, `as_of` and `now`, it gives the same result, less what was forgotten."""
 
     request_id: str
     """`X-Request-ID` of the response."""

@@ -16,6 +16,7 @@ from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
 from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.maintenance.runner import MaintenanceRunner
+from engram.recall.context.request import RecallMode
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
@@ -91,6 +92,8 @@ class HandlerServices:
     fair_queue: FairQueue = field(default_factory=FairQueue)
     text_extractor: TextExtractor = field(default_factory=TextExtractor)
     streams: OpenStreams = field(default_factory=OpenStreams)
+    recall_mode: RecallMode = "broad"
+    """Of a context whose request names none."""
     floor_index: int = 0
     """The commit index when the node started. Until it is applied, reads would lack acknowledged writes."""
     wait_s: float = REQUEST_WAIT_S

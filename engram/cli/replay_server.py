@@ -149,6 +149,7 @@ def _build_services(
             store, log, searcher, tokens, model=embedder.model, short_term_count=count, clock=clock
         ),
         context_reader=ContextReader(store, searcher, tokens, short_term_count=count),
+        recall_mode=config.recall_mode,
         ingest=TextPreparer(embedder=None, tokens=tokens, clock=clock, metrics=metrics),
         clock=clock,
         metrics=metrics,

@@ -17,6 +17,7 @@ from engram.util.addresses import Address
 T = TypeVar("T")
 
 EmbedderChoice = Literal["auto", "builtin", "minilm", "multilingual", "openai"]
+RecallModeChoice = Literal["strict", "broad", "full"]
 SummarizerChoice = Literal["extractive", "mock", "openai", "off"]
 RaftTls = Literal["off", "both", "required"]
 LogFormat = Literal["pretty", "json"]
@@ -85,6 +86,7 @@ EMBEDDERS: Mapping[str, EmbedderChoice] = {
     "multilingual": "multilingual",
     "openai": "openai",
 }
+RECALL_MODES: Final[Mapping[str, RecallModeChoice]] = {"strict": "strict", "broad": "broad", "full": "full"}
 SUMMARIZERS: Mapping[str, SummarizerChoice] = {
     "extractive": "extractive",
     "mock": "mock",
@@ -336,6 +338,16 @@ SHORT_TERM_COUNT = Setting(
     parsers.integer_parser(1, 100_000),
     group=Group.MEMORY,
     description="How many of the latest messages form the conversation section of a context.",
+)
+RECALL_MODE = Setting[RecallModeChoice](
+    "ENGRAM_RECALL_MODE",
+    "broad",
+    parsers.choice_parser(RECALL_MODES),
+    group=Group.MEMORY,
+    description="How much of a context's unused budget goes to [guesses](recall.md#guesses), unless the request has `recall`.\n\n"
+    "* `strict`: none. Use it where tokens cost more than a missing memory.\n"
+    "* `broad`: until the memories have 2 000 tokens.\n"
+    "* `full`: all of it. Use it for long histories.",
 )
 SESSION_DAYS = Setting(
     "ENGRAM_SESSION_DAYS",

@@ -50,6 +50,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "embedding_max_concurrency": settings.EMBEDDING_MAX_CONCURRENCY,
     "embedding_claim_max": settings.MPSC_CHANNEL_SIZE,
     "fronts": settings.FRONTENDS,
+    "recall_mode": settings.RECALL_MODE,
     "recalls_max": settings.RECALLS,
     "short_term_count": settings.SHORT_TERM_COUNT,
     "snapshot_log_threshold": settings.SNAPSHOT_LOG_THRESHOLD,
@@ -176,6 +177,7 @@ class Config:
     fronts: int | None
     """Number of frontend processes, which serve HTTP beside the main process. None: chosen for the machine."""
     recall_cache_bytes_max: int
+    recall_mode: settings.RecallModeChoice
     recalls_max: int
     finds_knowledge: bool
     """Whether statements are extracted from messages by rules."""

@@ -61,7 +61,7 @@ async def _answer(context: RequestContext, question: Question, target: str | Con
     memory = await context.memory.context(
         ContextRequest(
             target, question.max_tokens, query=question.question, now_ms=now_ms, utc_offset_min=utc_offset_min, scope=scope,
-            with_texts=True,
+            with_texts=True, recall="full",
         )
     )  # fmt: skip
     context.release_slots()

@@ -22,7 +22,7 @@ from engram.errors import InvalidError, NotFoundError
 from engram.recall.as_of import AsOfServices
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.packing.response import Context
-from engram.recall.context.request import ContextRequest
+from engram.recall.context.request import ContextRequest, RecallMode
 from engram.recall.diff import SessionDiff
 
 _DEFAULT_CONTEXT_QUERY = SessionContextQuery()
@@ -127,11 +127,8 @@ async def get_difference(context: QueryContext[DifferenceQuery]) -> Reply:
     to_index = context.applied_index if last is None else await resolve_moment(context, "to", last)
     check_moment_order(("from", from_index), ("to", to_index))
     context.read_index = to_index
-    return json_reply(
-        await compare_session(
-            await context.memory.compare_moments(session_id, from_index, to_index), session_id, context.query.query
-        )
-    )
+    moments = await context.memory.compare_moments(session_id, from_index, to_index)
+    return json_reply(await compare_session(moments, session_id, context.query.query, context.node.recall_mode))
 
 
 def check_moment_order(first: tuple[str, int], last: tuple[str, int]) -> None:
@@ -144,7 +141,9 @@ def check_moment_order(first: tuple[str, int], last: tuple[str, int]) -> None:
         raise InvalidError(f"{first[0]} is log entry {first[1]}, which is after {last[0]}, log entry {last[1]}")
 
 
-async def compare_session(memory: MemoryComparison, session_id: str, query: str | None) -> DifferenceView:
+async def compare_session(
+    memory: MemoryComparison, session_id: str, query: str | None, recall: RecallMode
+) -> DifferenceView:
     """Return what changed in a session between the two moments.
 
     Raises:
@@ -155,7 +154,7 @@ async def compare_session(memory: MemoryComparison, session_id: str, query: str 
     times_ms = await memory.before.at_ms(), await memory.after.at_ms()
     view = view_difference(diff, memory.before, memory.after, *times_ms)
     if query is not None:
-        view.context = await _compare_contexts(memory, session_id, query)
+        view.context = await _compare_contexts(memory, session_id, query, recall)
     return view
 
 
@@ -198,8 +197,8 @@ def _view_deletions(deletion_indexes: Mapping[str, int]) -> list[Gone]:
     ]
 
 
-async def _compare_contexts(memory: MemoryComparison, session_id: str, query: str) -> ContextChange:
-    request = ContextRequest(session_id, max_tokens=_DEFAULT_CONTEXT_QUERY.max_tokens, query=query)
+async def _compare_contexts(memory: MemoryComparison, session_id: str, query: str, recall: RecallMode) -> ContextChange:
+    request = ContextRequest(session_id, max_tokens=_DEFAULT_CONTEXT_QUERY.max_tokens, query=query, recall=recall)
     try:
         context_before = await memory.build_context(memory.before, request)
     except NotFoundError:

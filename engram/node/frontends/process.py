@@ -176,6 +176,7 @@ class _Frontend:
             erased=main_only,
             searcher=self._searcher,
             context_reader=ContextReader(reads, self._searcher, tokens, short_term_count=config.short_term_count),
+            recall_mode=config.recall_mode,
             ingest=self._ingest,
             clock=clock,
             metrics=self.metrics,

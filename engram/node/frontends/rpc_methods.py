@@ -16,6 +16,7 @@ from engram.api.recall_history import RecallRecord
 from engram.observability.tracing import CollectorConfig
 from engram.processes.rpc_method import RpcMethod
 from engram.projections.primary.rows import EmbeddingSpace, RecallBlob
+from engram.recall.context.request import RecallMode
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recorder import Receipt
 
@@ -43,6 +44,7 @@ class FrontendConfig(msgspec.Struct, frozen=True):
     """Path of the file with the read models."""
     recall_cache_bytes_max: int
     short_term_count: int
+    recall_mode: RecallMode
     floor_index: int
     hosts: Sequence[str]
     """Host names that requests may use; the main process decides on requests with another one."""

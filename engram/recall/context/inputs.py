@@ -107,6 +107,8 @@ class ContextInputs(NamedTuple):
     question: ContextQuery | None
     now_ms: int
     count_tokens: Callable[[str], int]
+    guess_tokens: int = 0
+    """As in the request; 0 also if the question is one that gets no guesses."""
 
     @property
     def question_text(self) -> str:

@@ -35,12 +35,6 @@ class Baseline(NamedTuple):
     typicality: Floats
     """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
 
-    def lookup_typicality(self, rows: Numbers) -> Floats:
-        """Return the typicality of rows; 0 for those without a vector here."""
-        positions = np.minimum(self.rows.searchsorted(rows), len(self.rows) - 1)
-        typicality: Floats = self.typicality[positions] * (self.rows[positions] == rows)
-        return typicality
-
     def find_most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
         """Return the marked rows that resemble `row` most, each with its cosine, measured from the mean."""
         position = int(self.rows.searchsorted(row))

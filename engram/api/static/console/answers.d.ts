@@ -14,7 +14,7 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
-  reason?: "answer" | "ending" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;
@@ -135,6 +135,8 @@ export interface ContextBody {
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
+  recall?: "broad" | "full" | "strict" | null;
+  max_matches?: number | null;
   user_id?: string | null;
   agent_id?: string | null;
   other_agent_ids?: string[] | null;
@@ -626,6 +628,7 @@ export interface Item {
   text?: string | null;
   user_id?: string | null;
   agent_id?: string | null;
+  guess?: boolean;
 }
 
 export interface JobView {
@@ -1143,6 +1146,8 @@ export interface SessionContextBody {
   rerank?: boolean | null;
   profile?: boolean | null;
   files?: "always" | "off" | "relevant" | null;
+  recall?: "broad" | "full" | "strict" | null;
+  max_matches?: number | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
 }

@@ -37,6 +37,9 @@ HEADINGS: Final = (
     CONVERSATION_HEADING,
 )
 
+GUESSES_NOTICE = "(Some may be unrelated to the request. Use only those that matter.)"
+"""Below the heading of a section that has guesses."""
+
 GAP_MARKER = "[… messages left out …]"
 """Marks messages left out between two messages of the conversation."""
 

@@ -52,6 +52,10 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     text: Annotated[str, Meta(description="for a passage: its text")] | None = None
     user_id: Annotated[str, Meta(description="for a passage: the user who has the file")] | None = None
     agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
+    guess: Annotated[
+        bool,
+        Meta(description="true: a memory or passage that may be unrelated, and is shown because the budget had room"),
+    ] = False
 
 
 def build_message_item(
@@ -60,6 +64,8 @@ def build_message_item(
     left_out_tokens: int | None = None,
     score: float | None = None,
     similarity: float | None = None,
+    *,
+    is_guess: bool = False,
 ) -> Item:
     """Return the item of a message of a session, in the conversation or as a memory."""
     return Item(
@@ -73,4 +79,5 @@ def build_message_item(
         left_out_tokens=left_out_tokens,
         score=score,
         similarity=similarity,
+        guess=is_guess,
     )

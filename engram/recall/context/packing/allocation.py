@@ -43,6 +43,9 @@ class BudgetAllocation:
     shortened_neighbours: dict[MessageKey, TokenAllowance] = field(default_factory=dict)
     """The same for messages that are included next to a hit in the conversation."""
     memories: dict[MessageKey, MessageRow] = field(default_factory=dict)
+    memory_tokens: int = 0
+    guesses: dict[MessageKey, SearchHit] = field(default_factory=dict)
+    """Those of `memories` that are guesses."""
     included_texts: set[str] = field(default_factory=set)
     """Texts of the messages already included, and of the question."""
 
@@ -103,6 +106,7 @@ class BudgetAllocation:
 
     def add_memory(self, message: MessageRow, cost: int) -> None:
         self.spent += cost
+        self.memory_tokens += cost
         self.memories[message_key(message)] = message
         self.included_texts.add(message.text.strip())
 

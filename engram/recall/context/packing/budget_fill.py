@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
-from engram.recall.context.layout.render import GAP_MARKER
+from engram.recall.context.layout.render import GAP_MARKER, GUESSES_NOTICE
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
@@ -116,6 +116,27 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
             _fill_section(allocation, section.name, section.tokens_max - spent)
     _drop_incomplete_tool_groups(allocation)
     return allocation
+
+
+def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
+    """Add guesses to a finished allocation, until it costs `spent_max` at most. They come last, so they displace nothing."""
+    candidates = allocation.candidates
+    if not candidates.guesses:
+        return
+    notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
+    remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - allocation.memory_tokens)
+    remaining_tokens -= notice_cost
+    for hit in candidates.guesses:
+        message = hit.message
+        if message.tokens >= remaining_tokens or allocation.includes(message):
+            continue
+        cost = allocation.memory_cost(message)
+        if cost <= remaining_tokens and not allocation.lacks_question(message):
+            remaining_tokens -= cost
+            allocation.add_memory(message, cost)
+            allocation.guesses[message_key(message)] = hit
+    if allocation.guesses:
+        allocation.spent += notice_cost
 
 
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:

@@ -27,6 +27,10 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """The list sections (date, facts, knowledge, profile, instructions, summaries), in display order."""
     reserve: Sequence[SearchHit] = ()
     """Hits after all of `hits`, best first: included where those do not fit. The response does not list them as left out."""
+    guesses: Sequence[SearchHit] = ()
+    """Messages that may be unrelated, best first. They get only what all else leaves, ..."""
+    guess_tokens: int = 0
+    """... and only until all memories together have so many tokens."""
     unrelated: Sequence[SearchHit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
     task: Sequence[MessageRow] = ()

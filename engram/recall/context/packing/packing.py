@@ -8,7 +8,8 @@ of how much is missing. Pieces are added in order of value:
 2. that message, and the last exchange of the conversation;
 3. memories, in a share of what is left, so that a long conversation cannot push them all out;
 4. the rest of the conversation, from the newest back;
-5. further memories in what is left, including hits in the conversation that did not fit there.
+5. further memories in what is left, including hits in the conversation that did not fit there;
+6. guesses.
 
 If the client gives a query, memories come before the last exchange, in a larger share. Memories are taken by value and cost, so that one
 long answer of an assistant does not keep out five short messages that say more. Hits in the conversation are shown there.
@@ -28,6 +29,8 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.context.layout.render import (
     GAP_MARKER,
+    GUESSES_NOTICE,
+    LINE_JOINER,
     NO_DATE_LABELS,
     build_conversation_section,
     build_memories_section,
@@ -42,7 +45,7 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.allocation import BudgetAllocation
-from engram.recall.context.packing.budget_fill import allocate_budget
+from engram.recall.context.packing.budget_fill import add_guesses, allocate_budget
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
@@ -83,7 +86,7 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     section_tokens: Sequence[int]
     """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
     omitted: list[OmittedPiece]
-    """Every candidate that is not included, once; except for hits of the reserve."""
+    """Every candidate that is not included, once; except for hits of the reserve, and guesses."""
 
     @property
     def notes(self) -> Mapping[int, str]:
@@ -96,13 +99,19 @@ def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCo
     """Return the context of at most `max_tokens` tokens as `tokens` counts them."""
     costs = TokenCosts(tokens)
     budget = max_tokens + ESTIMATE_ERROR_TOKENS if max_tokens > 0 else 0
+    budget_with_guesses = max_tokens - ESTIMATE_ERROR_TOKENS
     while True:
         allocation = allocate_budget(candidates, max_tokens, budget, costs)
+        add_guesses(allocation, budget_with_guesses)
         packed = _render_allocation(candidates, allocation, costs)
         if packed.tokens <= max_tokens:
             return packed
         assert allocation.spent > 0, "no choice, no text"
-        budget = min(budget, allocation.spent) - (packed.tokens - max_tokens)
+        excess = packed.tokens - max_tokens
+        if allocation.guesses:  # they give way first
+            budget_with_guesses = allocation.spent - excess
+        else:
+            budget = min(budget, allocation.spent) - excess
 
 
 class _IncludedConversation(NamedTuple):
@@ -124,9 +133,14 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     included_ordinals = {message.ordinal for message in included.messages}
     memories, omitted_hits = _partition_hits(candidates, allocation)
     days = _choose_date_labels([*instructions, *(hit.message for hit in memories)], included.messages, candidates)
+    recalled = build_memories_section(
+        [hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts
+    )
+    if allocation.guesses:
+        recalled = recalled._replace(heading=recalled.heading + LINE_JOINER + GUESSES_NOTICE)
     sections = (
         *(each.text_section for each in list_sections),
-        build_memories_section([hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts),
+        recalled,
         build_conversation_section(included.messages, included.gaps, days),
     )
     section_tokens = costs.count_sections(sections)
@@ -167,7 +181,11 @@ def _list_omitted_pieces(
             if id(row) not in row_costs
         ),
         *hits,
-        *(OmittedPiece("memories", hit.message, "threshold") for hit in candidates.unrelated),
+        *(
+            OmittedPiece("memories", hit.message, "threshold")
+            for hit in candidates.unrelated
+            if message_key(hit.message) not in allocation.guesses
+        ),
         *(OmittedPiece("conversation", message, "budget") for message in messages),
         *(OmittedPiece("conversation", message, "unpaired") for message in candidates.unpaired),
     ]
@@ -232,10 +250,12 @@ def _partition_hits(
     candidates: ContextCandidates, allocation: BudgetAllocation
 ) -> tuple[list[SearchHit], list[OmittedPiece]]:
     """Return the hits that are shown, in the order of the context, and the others with the reason, best first."""
-    included: dict[MessageKey, SearchHit] = {}
+    included = dict(allocation.guesses)
     omitted: list[OmittedPiece] = []
     for hit in candidates.hits:
         key = message_key(hit.message)
+        if key in allocation.guesses:
+            continue
         if key in allocation.memories and key not in included:
             included[key] = hit
         elif allocation.includes(hit.message):

@@ -59,7 +59,8 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         Meta(
             description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
             "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
-            "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one"
+            "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one; "
+            "`guess`: it may be unrelated, but the budget had room"
         ),
     ] = "match"
     anchor: Annotated[MessageReference | None, Meta(description="the message that brings it along")] = None
@@ -140,14 +141,15 @@ def _build_anchor_reference(candidates: ContextCandidates, key: MessageKey | Non
 def _classify_hit_outcomes(
     candidates: ContextCandidates, packed: PackedContext
 ) -> Iterator[tuple[SearchHit, CandidateOutcome]]:
-    memories = {message_key(hit.message) for hit in packed.memories}
+    guessed = {message_key(hit.message) for hit in packed.memories if hit.reason == "guess"}
+    memories = {message_key(hit.message) for hit in packed.memories} - guessed
     conversation_keys = {message_key(message) for message in packed.conversation}
     included_texts = {hit.message.text.strip() for hit in packed.memories}
     included_texts.update(message.text.strip() for message in packed.conversation)
     question_text = None if candidates.question_message is None else candidates.question_message.text.strip()
     in_reserve = [hit for hit in candidates.reserve if message_key(hit.message) in memories]
     # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
-    is_full = len(packed.memories) >= candidates.memories_max and not in_reserve
+    is_full = len(memories) >= candidates.memories_max and not in_reserve
     for hit in (*candidates.hits, *in_reserve):
         key, text = message_key(hit.message), hit.message.text.strip()
         reasons: tuple[tuple[bool, CandidateOutcome], ...] = (
@@ -158,9 +160,10 @@ def _classify_hit_outcomes(
             (not passes_similarity_threshold(hit, candidates.similarity_threshold), "threshold"),
             (is_full, "top_k"),
         )
-        yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
-    for hit in candidates.unrelated:
-        yield hit, "unrelated"
+        if key not in guessed:
+            yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
+    yield from ((hit, "memory") for hit in candidates.guesses if message_key(hit.message) in guessed)
+    yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in guessed)
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True):
@@ -323,7 +326,14 @@ def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -
 
 
 def _build_memory_item(hit: SearchHit) -> Item:
-    return build_message_item(hit.message, hit.session.session_id, hit.left_out_tokens, hit.score, hit.similarity)
+    return build_message_item(
+        hit.message,
+        hit.session.session_id,
+        hit.left_out_tokens,
+        hit.score,
+        hit.similarity,
+        is_guess=hit.reason == "guess",
+    )
 
 
 def _list_left_out(packed: PackedContext) -> list[LeftOut]:

@@ -4,6 +4,7 @@
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
+5. The `guesses` follow. They are chosen independently, so that they change nothing about the others.
 """
 
 import math
@@ -16,6 +17,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from engram.recall.context.selection.guesses import select_guesses
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
     PERSONAL_DISCOUNT,
@@ -110,9 +112,11 @@ class MemorySelector(NamedTuple):
     matches_max: int
     unrelated_max: int
     """Candidates that are reported as unrelated."""
+    guess_tokens: int = 0
+    """Guesses are selected for so many tokens."""
 
     def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
-        """Return the rows to read, each once, the most important first."""
+        """Return the rows to read, the most important first: each once, and perhaps once more as a guess."""
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
@@ -143,9 +147,11 @@ class MemorySelector(NamedTuple):
             if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
         others = (SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected)
+        guesses = select_guesses(candidates, self.own_sessions, self.guess_tokens)
         return [
             *self._limit_to_read_budget(list(selected.values()), candidates.timeline),
             *islice(others, self.unrelated_max),
+            *guesses,
         ]
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
