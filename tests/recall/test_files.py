@@ -143,3 +143,16 @@ def test_a_named_file_begins_with_what_the_question_asks_for() -> None:
 
     assert select(index, "What does house.md say about cats?")[0][1].startswith("Cats are allowed.")
     assert select(index, "Summarize house.md")[0][1] == "The printer has tray 0."
+
+
+def test_in_a_broad_context_a_chance_word_does_not_outrank_the_meaning() -> None:
+    text = build_sections("The printer has tray {}.", 100) + LEASE + "\n# Ink\nThe cartridge has a little tab."
+    scope = FileScope([(None, block) for block in put(FileIndex(), {"house.md": text}).blocks])
+    query = PassageQuery("May I adopt a little kitten or puppy?", DECEMBER_MS, 2000, is_filtered=False)
+
+    strict, broad = (
+        select_passages(scope, query._replace(is_broad=is_broad), get_builtin_embedder()).passages[0].passage.heading
+        for is_broad in (False, True)
+    )
+
+    assert (strict, broad) == ("Ink", "Pets")

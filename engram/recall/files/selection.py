@@ -2,6 +2,7 @@
 
 Passages are ranked by words and meaning, with the statistics of the files alone. A ranking always has a first place, so a passage must
 also *fit* the question: by its cosine and that of its whole file, and by the share and the rarity of the question's words that it has.
+A strict context has only such passages. A broad one has the best of a ranking that trusts words less, and those that do not fit are guesses.
 """
 
 import re
@@ -30,6 +31,10 @@ from engram.recall.search_types import Passage, SessionLines
 from engram.recall.text.word_rarity import informativeness
 
 CANDIDATES: Final = 40
+
+BROAD_WORDS_WEIGHT: Final = 5.0
+"""Deviations of the cosine that all words of a question are worth. Standardized BM25 puts one chance word above the nearest vector."""
+BROAD_SIZE_WEIGHT: Final = 0.5
 
 COVERAGE_WEIGHT: Final = 0.5
 RARITY_WEIGHT: Final = 0.04
@@ -77,6 +82,8 @@ class PassageQuery(NamedTuple):
     max_tokens: int
     is_filtered: bool = True
     """False: the best passages are chosen even if they do not fit the question."""
+    is_broad: bool = False
+    """Whether guesses are wanted."""
 
 
 class ChosenPassage(NamedTuple):
@@ -85,6 +92,7 @@ class ChosenPassage(NamedTuple):
     position: int
     session: SessionRow
     passage: Passage
+    is_guess: bool
 
 
 class PassageSelection(NamedTuple):
@@ -100,6 +108,7 @@ class _Scores(NamedTuple):
     """Of each passage of a scope."""
 
     ranks: Floats
+    broad_ranks: Floats
     fits: Floats
 
 
@@ -111,16 +120,21 @@ def select_passages(scope: FileScope, query: PassageQuery, embedder: LocalEmbedd
     starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
     named, rest = _find_named_files(blocks, starts, query.text)
     scores = _score_passages(blocks, rest, query.now_ms, embedder)
-    best = top_k_positions(scores.ranks, CANDIDATES)
-    if query.is_filtered:
-        best = best[scores.fits[best] >= FIT_MIN] if scores.fits[best[:LEADING]].max() >= LEADING_FIT_MIN else best[:0]
+    is_about_files = scores.fits[top_k_positions(scores.ranks, LEADING)].max() >= LEADING_FIT_MIN
+    is_match = ((scores.fits >= FIT_MIN) & is_about_files) | (not query.is_filtered)
+    ranks = scores.broad_ranks if query.is_broad else scores.ranks
+    best = top_k_positions(ranks, CANDIDATES)
+    if query.is_broad and is_about_files:  # then shared words are no chance, and the two rankings take turns
+        best = np.column_stack([best, top_k_positions(scores.ranks, CANDIDATES)]).ravel()
+    if named or not query.is_broad:
+        best = best[is_match[best]]
     chosen: dict[int, ChosenPassage] = {}
-    for positions, tokens_max in ((_order_named(named, scores), query.max_tokens), (best, np.inf)):
+    for positions, tokens_max in ((_order_named(named, scores, ranks), query.max_tokens), (best, np.inf)):
         numbers, tokens = np.searchsorted(starts, positions, "right") - 1, 0
         for position, number in zip(positions.tolist(), numbers.tolist(), strict=True):
             session, block = scope.blocks[number]
             passage = block.passages[position - starts[number]]
-            chosen.setdefault(position, ChosenPassage(position, session, passage))
+            chosen.setdefault(position, ChosenPassage(position, session, passage, not (named or is_match[position])))
             if (tokens := tokens + passage.tokens) > tokens_max:
                 break
     return PassageSelection(list(chosen.values()), bool(named), scope.degraded)
@@ -138,16 +152,19 @@ def _score_passages(blocks: Sequence[PassageBlock], question: str, now_ms: int, 
     word_idf = {word: float(term_idf[slots[term]]) for word, term in query.terms.items()}
     cosines = compute_dense_similarities(indexes, embed_query(embedder, question, word_idf), size).cosines
     file_sizes = np.concatenate([block.file_sizes for block in blocks])
-    ranks = standardize_scores(row_bm25(postings, frame, term_idf, 1.0)) + standardize_scores(cosines)
+    bm25, meanings = row_bm25(postings, frame, term_idf, 1.0), standardize_scores(cosines)
     # Before the question, each file is as likely to be needed as any other, whatever its size.
-    ranks -= np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
+    size_penalties = np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
+    ranks = standardize_scores(bm25) + meanings - size_penalties
     ranks += compute_identifier_lift(exact, ranks, question, IDENTIFIER_MARGIN)
+    broad_ranks = meanings + BROAD_WORDS_WEIGHT * bm25 / (term_idf.sum() or 1.0) - BROAD_SIZE_WEIGHT * size_penalties
+    broad_ranks += compute_identifier_lift(exact, broad_ranks, question, IDENTIFIER_MARGIN)
     weights = np.zeros(len(slots))
     for word, term in query.terms.items():
         weights[slots[term]] = 1.0 + informativeness(word)
     shared = np.bincount(postings.rows, weights[postings.slots], minlength=size)
     words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
-    return _Scores(ranks, cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes))
+    return _Scores(ranks, broad_ranks, cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes))
 
 
 def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:
@@ -188,10 +205,11 @@ def _is_plain_word(name: str) -> bool:
     return not any(map(str.isalpha, name)) or (name.isalpha() and not (len(name) > 1 and name.isupper()))
 
 
-def _order_named(named: Sequence[range], scores: _Scores) -> Numbers:
+def _order_named(named: Sequence[range], scores: _Scores, ranks: Floats) -> Numbers:
     """Return the passages of named files: those that fit the rest of the question, then all from their beginnings, in turns."""
     positions = np.fromiter(chain(*named), np.intp)
     numbers = np.fromiter(chain(*(range(len(span)) for span in named)), np.intp)
-    best = positions[top_k_positions(scores.ranks[positions], CANDIDATES)]
-    is_question = len(best) and scores.fits[best[:LEADING]].max() >= FIT_MIN
+    best = positions[top_k_positions(ranks[positions], CANDIDATES)]
+    leading = positions[top_k_positions(scores.ranks[positions], LEADING)]
+    is_question = len(best) and scores.fits[leading].max() >= FIT_MIN
     return np.concatenate([best if is_question else best[:0], positions[numbers.argsort(kind="stable")]])

@@ -16,6 +16,7 @@ from engram.events import FILES_LEVEL
 from engram.files.records import PART_BYTES
 from engram.limits import FILE_BYTES_MAX, FILE_TEXT_BYTES_MAX
 from engram.recall import search
+from engram.recall.context.layout.render import GUESSES_NOTICE
 from tests.api.auth.keyed import KeyedClient
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
@@ -51,7 +52,7 @@ async def get_json(http: ClientSession, url: str | URL, **params: Any) -> dict[s
 
 
 async def read_context(http: ClientSession, query: str, **params: Any) -> dict[str, Any]:
-    return await get_json(http, "/context", **{"user_id": "ann", "query": query, **params})
+    return await get_json(http, "/context", **{"user_id": "ann", "query": query, "recall": "strict", **params})
 
 
 async def find(http: ClientSession, query: str, **body: Any) -> list[dict[str, Any]]:
@@ -413,3 +414,51 @@ async def test_restricted_keys_reach_only_their_files(http: ClientSession) -> No
     assert await try_key(agent_id="landlord") == ["", "", "rw", ""]
     assert await try_key(user_id="ann", agent_id="landlord") == ["", "", "r", ""]
     assert await try_key(session_prefix="ann-") == ["", "", "", ""]
+
+
+async def test_a_broad_context_marks_the_passages_that_do_not_fit(http: ClientSession) -> None:
+    await put(http, "lease.md", LEASE)
+
+    context = await read_context(http, "Can I keep a cat?", recall="broad")
+    small = await read_context(http, "Can I keep a cat?", recall="broad", max_tokens=33)
+
+    assert [(item["heading"], item.get("guess")) for item in file_items(context)] == [
+        ("Rent", True),
+        ("Pets", None),
+        ("Notice", True),
+    ]
+    assert context["context"].startswith(f"Files:\n{GUESSES_NOTICE}\n")
+    assert small["context"] == f"Files:\n{CATS}"
+
+
+@pytest.mark.parametrize(("max_tokens", "files_tokens_max"), [(300, 100), (8000, 500)])
+async def test_guessed_passages_leave_room_for_guessed_messages(
+    http: ClientSession, max_tokens: int, files_tokens_max: int
+) -> None:
+    await put(
+        http,
+        "shelves.md",
+        "".join(
+            f"# Shelf {number}\nIt holds all the nuts, bolts and screws of size {number}.\n" for number in range(99)
+        ),
+    )
+    message = {"role": "user", "content": "I work night shifts as a nurse.", "session": {"user_id": "ann"}}
+    await http.post("/sessions/s1/messages", json=message)
+
+    context = await read_context(http, "Recommend a novel", recall="broad", max_tokens=max_tokens)
+
+    sections = {section["name"]: section for section in context["sections"]}
+    assert files_tokens_max - 30 < sections["files"]["tokens"] <= files_tokens_max
+    assert all(item["guess"] for item in file_items(context))
+    assert "nurse" in context["context"]
+
+
+@pytest.mark.parametrize(
+    "params", [{"files": "off"}, {"recall": "strict"}, {"long_term_top_k": 5}, {"query": "thanks!"}]
+)
+async def test_some_requests_get_no_guessed_passages(http: ClientSession, params: dict[str, Any]) -> None:
+    await put(http, "lease.md", LEASE)
+
+    context = await read_context(http, **{"query": "Recommend a novel", "recall": "broad", **params})
+
+    assert context["context"] == ""

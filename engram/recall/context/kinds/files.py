@@ -1,13 +1,21 @@
 """Passages of files in a context."""
 
+from collections.abc import Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.recall.context.inputs import ContextInputs
-from engram.recall.context.layout.render import FILES_HEADING, format_timestamp
+from engram.recall.context.layout.render import (
+    FILES_HEADING,
+    GUESSES_NOTICE,
+    LINE_JOINER,
+    TextSection,
+    format_timestamp,
+)
 from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher
+from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.files.selection import ChosenPassage, PassageQuery
 
 FILES_TOKENS_MAX: Final = 2_000
@@ -15,6 +23,12 @@ FILES_TOKENS_MAX: Final = 2_000
 
 FILES_SHARE: Final = 1 / 2
 """Their share of the budget before messages get theirs."""
+
+GUESSES_TOKENS_MAX: Final = 500
+"""What files get of the unused budget if no passage fits the question."""
+
+GUESSES_SHARE: Final = 1 / 3
+"""The share for guessed passages of what the conversation and the fitting passages leave. Guessed messages come after them."""
 
 
 class FilesSection(NamedTuple):
@@ -31,12 +45,24 @@ class _PassagePiece(NamedTuple):
     chosen: ChosenPassage
 
 
+class _PassageSection(ListSection, frozen=True, kw_only=True):
+    """Its `heading`, for which tokens are set aside, may have the notice of guesses. That is shown only together with one."""
+
+    rows: Sequence[_PassagePiece]
+
+    @property
+    def text_section(self) -> TextSection:
+        return super().text_section._replace(heading=_choose_heading(self.rows))
+
+
 async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -> FilesSection:
     """Return the passages of the user's and the agent's files that the question needs, in the order of their files."""
     request, sessions = inputs.request, inputs.sources.file_sessions
     if not sessions or inputs.question is None or request.max_tokens <= 0:
         return FilesSection()
-    query = PassageQuery(inputs.question.text, inputs.now_ms, request.max_tokens, request.files == "relevant")
+    query = PassageQuery(
+        inputs.question.text, inputs.now_ms, request.max_tokens, request.files == "relevant", inputs.guess_tokens > 0
+    )
     selection = await searcher.select_passages(sessions, query)
     if not selection.passages:
         return FilesSection(degraded=selection.degraded)
@@ -45,18 +71,40 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         for each in selection.passages
     ]
     tokens_max = request.max_tokens if selection.names_file else FILES_TOKENS_MAX
-    section = ListSection(
+    match_tokens, tokens_max = _limit_guesses(pieces, inputs, tokens_max)
+    if match_tokens < FILES_TOKENS_MAX:  # there is room for all that fit, and no guess may take it
+        pieces.sort(key=attrgetter("chosen.is_guess"))
+    section = _PassageSection(
         name="files",
-        heading=FILES_HEADING,
+        heading=_choose_heading(pieces),
         rows=sorted(pieces, key=attrgetter("chosen.passage.file", "chosen.position")),
         by_priority=pieces,
         format_prefix=_format_prefix,
         get_id=attrgetter("chosen.passage.line_id"),
         build_item=_build_item,
-        token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), tokens_max),
+        token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
     )
     return FilesSection((section,), selection.degraded)
+
+
+def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, tokens_max: int) -> tuple[int, int]:
+    """Return the tokens that the section may take before messages, which guesses do not raise, and those that it may have in all."""
+    matches = [piece for piece in pieces if not piece.chosen.is_guess]
+    if len(matches) == len(pieces):
+        return tokens_max, tokens_max
+    match_tokens = inputs.count_tokens(_choose_heading(pieces)) if matches else 0
+    match_tokens += sum(
+        [piece.tokens + inputs.count_tokens(_format_prefix(piece)) + LINE_OVERHEAD_TOKENS for piece in matches]
+    )
+    unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
+    total_tokens = match_tokens + int(GUESSES_SHARE * max(unused_tokens, 0))
+    return min(match_tokens, tokens_max), min(total_tokens, tokens_max if matches else GUESSES_TOKENS_MAX)
+
+
+def _choose_heading(pieces: Sequence[_PassagePiece]) -> str:
+    has_guesses = any(piece.chosen.is_guess for piece in pieces)
+    return FILES_HEADING + LINE_JOINER + GUESSES_NOTICE if has_guesses else FILES_HEADING
 
 
 def _format_prefix(piece: _PassagePiece) -> str:
@@ -67,7 +115,7 @@ def _format_prefix(piece: _PassagePiece) -> str:
 
 
 def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
-    _, session, passage = piece.chosen
+    _, session, passage, is_guess = piece.chosen
     return Item(
         id=passage.line_id,
         tokens=passage.tokens,
@@ -80,4 +128,5 @@ def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
         text=passage.text,
         user_id=session.user_id,
         agent_id=session.agent_id,
+        guess=is_guess,
     )
