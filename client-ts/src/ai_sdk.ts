@@ -27,7 +27,7 @@ import type * as wire from "./wire.ts";
 const EXTRA_MESSAGES = 50;
 
 export interface MemoryOptions
-  extends Pick<ContextOptions, "max_tokens" | "long_term_top_k" | "similarity_threshold" | "files"> {
+  extends Pick<ContextOptions, "max_tokens" | "recall" | "max_matches" | "long_term_top_k" | "similarity_threshold" | "files"> {
   /** Which sessions memories come from: `user` if left out. */
   scope?: Scope;
   /** Called when memory fails; the model then works without it. If left out, its call fails. */

@@ -34,7 +34,14 @@ export interface ContextOptions extends CallOptions {
   max_tokens?: number;
   /** `openai` and `anthropic` add `messages`, which go into the next request to a model as they are. */
   format?: "text" | "openai" | "anthropic";
-  /** How many memories at most. */
+  /**
+   * `strict`: only what is clearly related. `broad` adds the next best as guesses, until the memories have 2000 tokens, and `full`
+   * until the budget is spent. If left out, the node decides. The items of guesses have `guess`.
+   */
+  recall?: "strict" | "broad" | "full";
+  /** How many memories at most, besides guesses. */
+  max_matches?: number;
+  /** How many memories at most. With this or `similarity_threshold` there are no guesses. */
   long_term_top_k?: number;
   similarity_threshold?: number;
   now?: Time;
@@ -86,6 +93,8 @@ export const CONTEXT_OPTIONS: readonly string[] = [
   ...fieldNames<Omit<ContextOptions, keyof CallOptions>>({
     max_tokens: true,
     format: true,
+    recall: true,
+    max_matches: true,
     long_term_top_k: true,
     similarity_threshold: true,
     now: true,

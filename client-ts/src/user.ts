@@ -115,13 +115,23 @@ export class User {
    * Return the `messages` for a model that answers the message last added with `add`. They have what is recalled from all the user's
    * conversations, and then the latest turns, those of earlier days with their date. Both parts are limited, however long it gets.
    * The `format` is `openai` if left out; with `anthropic`, also pass `system` to the model.
+   * `max_matches` is 20 unless you pass `long_term_top_k`.
    */
   chatContext(options?: ContextOptions & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
   chatContext(options: ContextOptions): Promise<ContextResult>;
   async chatContext(options: ContextOptions = {}): Promise<ContextResult | ModelContext> {
     options = checkOptions("user.chatContext", options, CONTEXT_OPTIONS);
-    const { format = "openai", long_term_top_k = CHAT_MEMORIES_MAX, ...others } = options;
-    return await this.session().context(undefined, { ...others, format, long_term_top_k, scope: "user", summaries: false });
+    const { format = "openai", max_matches, ...others } = options;
+    const fetchContext = (limits: ContextOptions) =>
+      this.session().context(undefined, { ...others, ...limits, format, scope: "user", summaries: false });
+    if (options.long_term_top_k !== undefined) return await fetchContext({ max_matches });
+    const limit = max_matches ?? CHAT_MEMORIES_MAX;
+    try {
+      return await fetchContext({ max_matches: limit });
+    } catch (error) {
+      if (!(error instanceof InvalidError && /max_matches'? is unknown/.test(error.message))) throw error;
+      return await fetchContext({ long_term_top_k: limit }); // an older node, which makes no guesses
+    }
   }
 
   /** Return how much is stored for the user. */

@@ -6,7 +6,7 @@ from html import escape
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
-    from engram_client.wire import DocumentHitView, FileStored, FileView, HitView
+    from engram_client.wire import Context, DocumentHitView, FileStored, FileView, HitView
 
 NO_HITS: Final = "(no hits)"
 
@@ -23,16 +23,16 @@ class Printer(Protocol):
         """Append a text to the output."""
 
 
-def context_as_text(text: str, tokens: int, max_tokens: int) -> str:
+def context_as_text(context: "Context") -> str:
     """Return a context below a line with its size."""
-    return f"{_describe_context(tokens, max_tokens)}\n{text}".rstrip()
+    return f"{_describe_context(context)}\n{context.text}".rstrip()
 
 
-def context_as_html(text: str, tokens: int, max_tokens: int) -> str:
+def context_as_html(context: "Context") -> str:
     """Return a context below a line with its size, escaped."""
     return (
-        f'<div class="{_NO_MATH_CLASSES}"><small>{_describe_context(tokens, max_tokens)}</small>'
-        f'<pre style="{_TEXT_STYLE}">{escape(text)}</pre></div>'
+        f'<div class="{_NO_MATH_CLASSES}"><small>{_describe_context(context)}</small>'
+        f'<pre style="{_TEXT_STYLE}">{escape(context.text)}</pre></div>'
     )
 
 
@@ -104,5 +104,7 @@ def _render_cells(row: Mapping[str, str]) -> str:
     return f'{cells}<td style="{_TEXT_STYLE}">{text}</td>'
 
 
-def _describe_context(tokens: int, max_tokens: int) -> str:
-    return f"Context of {tokens} tokens (budget {max_tokens})"
+def _describe_context(context: "Context") -> str:
+    size = f"Context of {context.tokens} tokens (budget {context.max_tokens})"
+    guesses = sum(item.guess for section in context.sections for item in section.items)
+    return f"{size}, with {guesses} guess{'es' * (guesses != 1)}" if guesses else size

@@ -7,6 +7,7 @@ from typing import Literal
 
 from engram_client import routes
 from engram_client.call import ApiCall, QueryValue, Route, encode_json, format_time, make_json_reader, truncate_query
+from engram_client.errors import InvalidError
 from engram_client.wire import Context, SearchResults
 
 Owner = Mapping[str, str]
@@ -16,6 +17,9 @@ MemoryKind = Literal["messages", "facts", "statements", "notes", "files"]
 
 FilesMode = Literal["relevant", "always", "off"]
 """Which passages of files a context has: those related to the query, the best ones in any case, or none."""
+
+RecallMode = Literal["strict", "broad", "full"]
+"""How much of a context's unused budget goes to guesses: none, until the memories have 2 000 tokens, or all."""
 
 _read_context = make_json_reader(Context)
 _read_search_results = make_json_reader(SearchResults)
@@ -49,6 +53,11 @@ def build_context_params(
         "explain": explain or None,
         "profile": None if profile else False,  # older nodes refuse it
     }
+
+
+def is_max_matches_unknown(error: InvalidError) -> bool:
+    """Return whether an older node refused `max_matches`. It makes no guesses, so `long_term_top_k` means the same there."""
+    return error.detail.startswith(("max_matches is unknown", "query parameter 'max_matches' is unknown"))
 
 
 def build_owner_search_call(owner: Owner, params: Mapping[str, object], as_of: QueryValue) -> ApiCall[SearchResults]:

@@ -662,10 +662,10 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
         return self.context
 
     def _repr_pretty_(self, printer: display.Printer, _cycle: bool) -> None:  # noqa: FBT001 - IPython's signature
-        printer.text(display.context_as_text(self.context, self.tokens, self.max_tokens))
+        printer.text(display.context_as_text(self))
 
     def _repr_html_(self) -> str:
-        return display.context_as_html(self.context, self.tokens, self.max_tokens)
+        return display.context_as_html(self)
 
 
 class Part(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -1,4 +1,4 @@
-"""A proxy that makes a node answer like one from before files."""
+"""A proxy that makes a node answer like one from before files and guesses."""
 
 import json
 import threading
@@ -12,6 +12,11 @@ import httpx2
 def find_refusal(path: str, body: dict[str, object]) -> tuple[int, str, str] | None:
     if path.startswith("/files"):
         return 404, "not_found", "there is nothing at /files"
+    for name in ("recall", "max_matches"):
+        if f"{name}=" in path:
+            return 400, "unknown_parameter", f"query parameter '{name}' is unknown; it takes query, max_tokens"
+        if name in body:
+            return 400, "invalid_value", f"{name} is unknown; it takes query, max_tokens"
     if "files" in body:
         return 400, "invalid_value", "files is unknown; it takes query, max_tokens"
     if "files" in (body.get("kinds") or ()):

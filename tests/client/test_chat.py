@@ -118,7 +118,8 @@ def test_a_chat_recalls_twenty_messages_at_most(engram: Engram, session_id: str)
     user.add("Which of my orchids flowered?")
 
     limited, unlimited = (
-        user.chat_context(**options).text.count("My orchid") for options in ({}, {"long_term_top_k": None})
+        user.chat_context(recall="strict", **options).text.count("My orchid")
+        for options in ({}, {"long_term_top_k": None})
     )
 
     assert limited == 20 < unlimited

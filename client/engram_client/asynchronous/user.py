@@ -2,7 +2,10 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Never
+
+from msgspec import UNSET, UnsetType
 
 from engram_client import routes
 from engram_client.asynchronous.backup_export import stream_download
@@ -20,11 +23,13 @@ from engram_client.message_batches import MessageInput
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
+    RecallMode,
     build_context_params,
     build_owner,
     build_owner_context_call,
     build_owner_search_call,
     build_search_params,
+    is_max_matches_unknown,
 )
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.uploads import FileSource
@@ -164,6 +169,8 @@ class AsyncUser:
         agent_id: str | None = None,
         max_tokens: int = 8000,
         format: Format = "text",  # noqa: A002 - as the API calls it
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
@@ -184,6 +191,7 @@ class AsyncUser:
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
             similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
+            recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
             build_owner(self.user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
@@ -195,7 +203,9 @@ class AsyncUser:
         *,
         format: Format = "openai",  # noqa: A002 - as the API calls it
         max_tokens: int = 8000,
-        long_term_top_k: int | None = CHAT_MEMORIES_MAX,
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
+        long_term_top_k: int | UnsetType | None = UNSET,
         now: datetime | None = None,
         today: bool | None = None,
         profile: bool = True,
@@ -207,17 +217,26 @@ class AsyncUser:
 
         They have what is recalled from all the user's conversations, and then the latest turns, those of earlier days with their date.
         Both parts are limited, however long it gets. With `format="anthropic"`, also pass `system` to the model. The options are
-        those of a session's `context`.
+        those of a session's `context`, but `max_matches` is 20 unless you pass `long_term_top_k`; None there lifts the limit.
 
             user.add(question)
             messages = user.chat_context().messages
             reply = openai.chat.completions.create(model=MODEL, messages=messages).choices[0].message
             user.add(reply.content, role="assistant")
         """
-        return await self.session().context(
-            scope="user", summaries=False, format=format, max_tokens=max_tokens, long_term_top_k=long_term_top_k,
+        fetch_context = partial(
+            self.session().context, scope="user", summaries=False, format=format, max_tokens=max_tokens, recall=recall,
             now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
+        if long_term_top_k is not UNSET:
+            return await fetch_context(long_term_top_k=long_term_top_k, max_matches=max_matches)
+        limit = CHAT_MEMORIES_MAX if max_matches is None else max_matches
+        try:
+            return await fetch_context(max_matches=limit)
+        except InvalidError as error:
+            if not is_max_matches_unknown(error):
+                raise
+        return await fetch_context(long_term_top_k=limit)
 
     async def view(self) -> UserView:
         """Return the counts of what is stored for the user.

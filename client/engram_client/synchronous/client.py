@@ -27,6 +27,7 @@ from engram_client.node_pool import strip_credentials
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
+    RecallMode,
     build_context_params,
     build_owner,
     build_owner_context_call,
@@ -276,6 +277,8 @@ class Engram:
         agent_id: str | None = None,
         max_tokens: int = 8000,
         format: Format = "text",  # noqa: A002 - as the API calls it
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
@@ -290,6 +293,9 @@ class Engram:
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
+        `recall` is "strict" for only what is clearly related. "broad" adds the next best as guesses, until the memories have 2 000
+        tokens, and "full" until the budget is spent. By default the node decides. The items of guesses have `guess`.
+        `max_matches` limits the memories besides the guesses. With `long_term_top_k`, `similarity_threshold` or `turns` there are no guesses.
         `today` says whether it begins with the weekday and date; by default it does if `now` is given; with `as_of`, unless
         `now` is in UTC.
         `profile=False` leaves out what a model has noted about the user.
@@ -303,6 +309,7 @@ class Engram:
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
             similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
+            recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
             build_owner(user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids

@@ -32,6 +32,7 @@ from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
     Owner,
+    RecallMode,
     build_context_params,
     build_owner_context_call,
     build_owner_search_call,
@@ -328,6 +329,8 @@ class Session:
         max_tokens: int = 8000,
         format: Format = "text",  # noqa: A002 - as the API calls it
         scope: Scope = "session",
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
@@ -343,11 +346,12 @@ class Session:
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
         by default it does if `now` is given; with `as_of`, unless `now` is in UTC. `profile=False` leaves out what a model has
-        noted about the user, and `summaries=False` the summaries of a long session. `files` is that of `engram.context`.
+        noted about the user, and `summaries=False` the summaries of a long session. The others are those of `engram.context`.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
             similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
+            recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = self._build_call(
             routes.GET_CONTEXT,

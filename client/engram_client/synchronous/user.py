@@ -3,7 +3,10 @@
 
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Never
+
+from msgspec import UNSET, UnsetType
 
 from engram_client import routes
 from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, refuse_bytes
@@ -14,11 +17,13 @@ from engram_client.message_batches import MessageInput
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
+    RecallMode,
     build_context_params,
     build_owner,
     build_owner_context_call,
     build_owner_search_call,
     build_search_params,
+    is_max_matches_unknown,
 )
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.backup_export import stream_download
@@ -165,6 +170,8 @@ class User:
         agent_id: str | None = None,
         max_tokens: int = 8000,
         format: Format = "text",  # noqa: A002 - as the API calls it
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
@@ -185,6 +192,7 @@ class User:
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
             similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
+            recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
             build_owner(self.user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
@@ -196,7 +204,9 @@ class User:
         *,
         format: Format = "openai",  # noqa: A002 - as the API calls it
         max_tokens: int = 8000,
-        long_term_top_k: int | None = CHAT_MEMORIES_MAX,
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
+        long_term_top_k: int | UnsetType | None = UNSET,
         now: datetime | None = None,
         today: bool | None = None,
         profile: bool = True,
@@ -208,17 +218,26 @@ class User:
 
         They have what is recalled from all the user's conversations, and then the latest turns, those of earlier days with their date.
         Both parts are limited, however long it gets. With `format="anthropic"`, also pass `system` to the model. The options are
-        those of a session's `context`.
+        those of a session's `context`, but `max_matches` is 20 unless you pass `long_term_top_k`; None there lifts the limit.
 
             user.add(question)
             messages = user.chat_context().messages
             reply = openai.chat.completions.create(model=MODEL, messages=messages).choices[0].message
             user.add(reply.content, role="assistant")
         """
-        return self.session().context(
-            scope="user", summaries=False, format=format, max_tokens=max_tokens, long_term_top_k=long_term_top_k,
+        fetch_context = partial(
+            self.session().context, scope="user", summaries=False, format=format, max_tokens=max_tokens, recall=recall,
             now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
+        if long_term_top_k is not UNSET:
+            return fetch_context(long_term_top_k=long_term_top_k, max_matches=max_matches)
+        limit = CHAT_MEMORIES_MAX if max_matches is None else max_matches
+        try:
+            return fetch_context(max_matches=limit)
+        except InvalidError as error:
+            if not is_max_matches_unknown(error):
+                raise
+        return fetch_context(long_term_top_k=limit)
 
     def view(self) -> UserView:
         """Return the counts of what is stored for the user.

@@ -1,0 +1,70 @@
+// `recall` and `max_matches` in contexts, the chat loop and the middleware. ENGRAM_URL is a node.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
+const { engramMemory } = await import(`${process.env.ENGRAM_JS}/src/ai_sdk.js`);
+const engram = new Engram();
+const JOB = "I work night shifts as a nurse";
+const QUESTION = "Which of my orchids flowered?";
+const memories = ({ sections }) => sections.find(({ name }) => name === "memories")?.items ?? [];
+const countMatches = (context) => memories(context).filter((item) => !item.guess).length;
+
+/** Return a user whose last message matches 25 others. */
+async function createGardener() {
+  const user = engram.user(`ann ${Math.random()}`);
+  const names = [..."bdfkm"].flatMap((first) => [..."bdfkm"].map((second) => `${first}x${second}z`));
+  await user.session(`${user.id} job`).add(JOB);
+  await user.session(user.id).addAll(names.map((name) => ["user", `My orchid ${name} flowered ${name}ly.`]));
+  await user.add(QUESTION);
+  return user;
+}
+
+test("every context has guesses unless it is strict, also with a limit on its matches", async () => {
+  const user = await createGardener();
+  const methods = [
+    (options) => engram.context(QUESTION, { user_id: user.id, ...options }),
+    (options) => user.context(QUESTION, options),
+    (options) => user.session().context(undefined, { scope: "user", ...options }),
+    (options) => user.chatContext(options),
+  ];
+  for (const context of methods) {
+    assert.ok((await context()).text.includes(JOB));
+    assert.ok(!(await context({ recall: "strict" })).text.includes(JOB));
+    const limited = await context({ max_matches: 3 });
+    assert.deepEqual([countMatches(limited), limited.text.includes(JOB)], [3, true]);
+  }
+});
+
+test("a chat has twenty matches, unless the caller sets or lifts the limit", async () => {
+  const user = await createGardener();
+
+  assert.equal(countMatches(await user.chatContext()), 20);
+  assert.equal(memories(await user.chatContext({ long_term_top_k: 5 })).length, 5);
+  assert.ok(countMatches(await user.chatContext({ long_term_top_k: null })) > 20);
+  await assert.rejects(user.chatContext({ max_matches: 0 }), /max_matches/);
+  await assert.rejects(user.chatContext({ max_matches: 3, long_term_top_k: 3 }), /max_matches/);
+});
+
+test("a chat keeps its limit on an older node", async () => {
+  const { id } = await createGardener();
+  const older = new Engram({
+    fetch(url, init) {
+      const [name] = String(url).match(/max_matches|recall/) ?? [];
+      const problem = { status: 400, code: "unknown_parameter", detail: `query parameter '${name}' is unknown` };
+      return name ? Promise.resolve(Response.json(problem, { status: 400 })) : fetch(url, init);
+    },
+  });
+
+  assert.equal(memories(await older.user(id).chatContext()).length, 20);
+});
+
+test("the middleware gives the model guesses unless it is strict", async () => {
+  const user = await createGardener();
+  const params = { prompt: [{ role: "user", content: [{ type: "text", text: QUESTION }] }] };
+  for (const recall of [undefined, "strict"]) {
+    const { prompt } = await engramMemory(user.session(), { recall }).transformParams({ params });
+
+    assert.equal(prompt[0].content.includes(JOB), !recall);
+  }
+});
