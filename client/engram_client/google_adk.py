@@ -6,6 +6,7 @@ The tools `load_memory` and `preload_memory` search all sessions between the use
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from hashlib import sha256
 from typing import Any, Final
 from urllib.parse import quote, unquote
@@ -19,14 +20,19 @@ from google.genai.types import Content, Part
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.client_types import check_client_type
+from engram_client.context_items import list_items, rank_memories
 from engram_client.display import describe_passage
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
-from engram_client.wire import Item, MessageView, Role
+from engram_client.owner_queries import RecallMode, is_max_matches_unknown
+from engram_client.wire import Context, Item, MessageView, Role
 
 SEARCH_TOP_K: Final = 10
 CONTEXT_TOKENS: Final = 1_000_000
+GUESSES_MAX: Final = 200
+"""With `recall="full"`, guesses would otherwise fill all of `CONTEXT_TOKENS`."""
+
 EXCERPT_CHARACTERS: Final = 300
 """Longest excerpt of a message in the sections of a context that was requested with `explain`."""
 
@@ -41,11 +47,12 @@ IGNORED_CONFLICTS: Final = frozenset({"message_conflict", "message_deleted"})
 
 
 class EngramMemoryService(BaseMemoryService):
-    """Stores the app's name as `agent_id`, and its user as `user_id`. `custom_metadata` is not kept."""
+    """Stores the app's name as `agent_id`, and its user as `user_id`. `custom_metadata` is not kept. `recall` is that of a context."""
 
-    def __init__(self, client: AsyncEngram) -> None:
+    def __init__(self, client: AsyncEngram, *, recall: RecallMode | None = None) -> None:
         check_client_type(AsyncEngram, client)
         self._client = client
+        self._recall = recall
 
     async def add_session_to_memory(self, session: Session) -> None:
         """Add the messages of a session, and erase those that a rewind undid; other stored messages are not changed."""
@@ -87,26 +94,21 @@ class EngramMemoryService(BaseMemoryService):
     async def search_memory(self, *, app_name: str, user_id: str, query: str) -> SearchMemoryResponse:
         """Return what the node's model has noted from the messages between the user and this app, then the best matches among them.
 
+        Guesses follow, with `guess` in `custom_metadata`. They have no id, so a program that deletes what it finds spares them.
         Related passages of the user's and the app's files come last. They have no id, because they cannot be deleted alone.
         """
         if not query.strip():
             return SearchMemoryResponse()
-        context = await self._client.context(
-            query,
-            user_id=user_id,
-            agent_id=app_name,
-            max_tokens=CONTEXT_TOKENS,
-            long_term_top_k=SEARCH_TOP_K,
-            explain=True,
-        )
-        items = [item for section in context.sections if section.name == "memories" for item in section.items]
-        items.sort(key=lambda item: item.score or 0, reverse=True)
-        notes = [item for section in context.sections if section.name == "profile" for item in section.items]
+        context = await self._fetch_context(app_name, user_id, query)
+        matches = [item for item in list_items(context, "memories") if not item.guess]
+        matches.sort(key=lambda item: item.score or 0, reverse=True)
+        guesses = [item for item in rank_memories(context) if item.guess][:GUESSES_MAX]
+        notes = list_items(context, "profile")
         if notes:  # a profile is of all the user's apps, which ADK keeps apart
             session_ids = {each.session_id async for each in self._client.sessions(user_id=user_id, agent_id=app_name)}
             notes = [item for item in notes if item.session_id in session_ids]
-        memories = [await self._to_memory_entry(item) for item in (*notes, *items)]
-        passages = [item for section in context.sections if section.name == "files" for item in section.items]
+        memories = [await self._to_memory_entry(item) for item in (*notes, *matches, *guesses)]
+        passages = list_items(context, "files")
         return SearchMemoryResponse(memories=[*memories, *map(_passage_to_memory_entry, passages)])
 
     async def delete_memory(self, *, app_name: str, user_id: str, memory_id: str | None = None) -> None:
@@ -118,6 +120,23 @@ class EngramMemoryService(BaseMemoryService):
         if await _is_owned_by(session, app_name, user_id) and not await session.forget(message_id):
             with suppress(NotFoundError):  # older nodes have no notes
                 await session.notes.forget(message_id)
+
+    async def _fetch_context(self, app_name: str, user_id: str, query: str) -> Context:
+        fetch_context = partial(
+            self._client.context,
+            query,
+            user_id=user_id,
+            agent_id=app_name,
+            max_tokens=CONTEXT_TOKENS,
+            recall=self._recall,
+            explain=True,
+        )
+        try:
+            return await fetch_context(max_matches=SEARCH_TOP_K)
+        except InvalidError as error:
+            if not is_max_matches_unknown(error):
+                raise
+        return await fetch_context(long_term_top_k=SEARCH_TOP_K)
 
     async def _resolve_session(self, app_name: str, user_id: str, session_id: str | None) -> AsyncSession:
         """Return the engram session for an ADK session, whose id is unique only within one user and app.
@@ -135,19 +154,27 @@ class EngramMemoryService(BaseMemoryService):
     async def _to_memory_entry(self, item: Item) -> MemoryEntry:
         text = item.excerpt or ""
         is_message = item.role is not None
-        if is_message and (item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS):
+        if item.guess and item.left_out_tokens:  # the whole message may have a megabyte
+            text += " […]"
+        elif is_message and (item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS):
             text = (await self._client.session(item.session_id).message(item.id)).content
         return MemoryEntry(
-            id=f"{quote(item.session_id, safe='')}/{item.id}",
+            id=None if item.guess else f"{quote(item.session_id, safe='')}/{item.id}",
             content=Content(role="user" if item.role == "user" else "model", parts=[Part(text=text)]),
             author=item.name or item.role,
             timestamp=item.timestamp,
+            custom_metadata={"guess": True} if item.guess else {},
         )
 
 
 def _passage_to_memory_entry(item: Item) -> MemoryEntry:
     text = f"[{describe_passage(item.file or '', item.page, item.heading)}] {item.text}"
-    return MemoryEntry(content=Content(role="user", parts=[Part(text=text)]), author="file", timestamp=item.timestamp)
+    return MemoryEntry(
+        content=Content(role="user", parts=[Part(text=text)]),
+        author="file",
+        timestamp=item.timestamp,
+        custom_metadata={"guess": True} if item.guess else {},
+    )
 
 
 async def _is_owned_by(session: AsyncSession, app_name: str, user_id: str) -> bool:

@@ -12,6 +12,7 @@ from engram_client.asynchronous.session import AsyncSession
 from engram_client.call import encode_json
 from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
 from engram_client.framework_messages import unwrap_framework_message
+from engram_client.owner_queries import RecallMode
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role
 
@@ -126,11 +127,12 @@ class EngramMemoryBlock(BaseMemoryBlock[str]):
     session: AsyncSession = Field(exclude=True)
     name: str = "engram"
     max_tokens: int = 2000
+    recall: RecallMode | None = None
 
     async def _aget(self, messages: list[ChatMessage] | None = None, **_: Any) -> str:
         user_texts = [message.content for message in messages or () if message.role == "user" and message.content]
         context = await self.session.context(
-            user_texts[-1] if user_texts else None, max_tokens=self.max_tokens, scope="user"
+            user_texts[-1] if user_texts else None, max_tokens=self.max_tokens, scope="user", recall=self.recall
         )
         return context.context
 

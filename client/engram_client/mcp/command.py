@@ -7,12 +7,13 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, get_args
 
 from engram_client.errors import EngramError, InvalidError, UnavailableError
 from engram_client.local import LocalNode
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import MemoryTools
+from engram_client.owner_queries import RecallMode
 from engram_client.version import __version__
 from engram_hooks.files import HookError
 from engram_hooks.ids import build_tools_session_id
@@ -99,6 +100,7 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="NAME",
         help="with --http: a host name to accept in addition to the loopback names; may be repeated",
     )
+    parser.add_argument("--recall", choices=get_args(RecallMode), help="strict adds no guesses; default: the node's")
     parser.add_argument("--prefix", default="", help="prefix for the tool names, such as memory_")
     return parser
 
@@ -156,7 +158,8 @@ def _open_storage(options: argparse.Namespace) -> MemoryStorage:
 
 async def _serve(options: argparse.Namespace) -> None:
     async with _open_storage(options) as storage:
-        server = build_server(MemoryTools(storage), prefix=options.prefix, files_folder=options.files)
+        tools = MemoryTools(storage, recall=options.recall)
+        server = build_server(tools, prefix=options.prefix, files_folder=options.files)
         if options.http is None:
             await server.run_stdio_async()
             return

@@ -147,6 +147,8 @@ def insert_memory_ids(context: str, prefixes: Mapping[str, Sequence[str]]) -> st
             for index, text in enumerate(lines)
             if index and text not in {"", GAP_LINE} and not text.startswith(INDENT)
         ]
+        if name == "memories" and starts and not lines[starts[0]].startswith("- "):
+            del starts[0]  # the notice about guesses
         if len(starts) != len(prefixes.get(name, ())):
             continue  # no id is better than that of another memory
         for index, prefix in zip(starts, prefixes.get(name, ()), strict=True):

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple, get_args
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
+from engram_client.context_items import has_guesses, list_items, rank_memories
 from engram_client.display import describe_passage
 from engram_client.errors import ConflictError, InvalidError, NotFoundError, TooLargeError
 from engram_client.long_texts import fit_query
@@ -20,6 +21,7 @@ from engram_client.mcp.arguments import ALL_TIME, TimeRange, clean_optional, loc
 from engram_client.mcp.files import FileReference, FileTools
 from engram_client.mcp.formatting import (
     SECTIONS,
+    TRUNCATION_MARK,
     MemoryLocation,
     format_local_date,
     format_memory_id,
@@ -45,8 +47,8 @@ from engram_client.mcp.knowledge import (
     rename_fields_in_error,
 )
 from engram_client.mcp.storage import MemoryStorage
-from engram_client.owner_queries import MemoryKind
-from engram_client.wire import Context, EdgeView, HitView, MessageView, NoteView
+from engram_client.owner_queries import MemoryKind, RecallMode
+from engram_client.wire import Context, EdgeView, HitView, Item, MessageView, NoteView
 
 EMPTY_MEMORY_TEXT: Final = "Nothing is remembered yet."
 
@@ -100,8 +102,9 @@ class MemoryRecord(NamedTuple):
 class MemoryTools:
     """The memory of one user: written to one session, read from all of them."""
 
-    def __init__(self, storage: MemoryStorage) -> None:
+    def __init__(self, storage: MemoryStorage, *, recall: RecallMode | None = None) -> None:
         self._storage = storage
+        self._recall_mode = recall
         self.files = FileTools(storage)
         self._remember_lock = asyncio.Lock()
         """Models call tools in parallel, also twice with the same text."""
@@ -110,7 +113,8 @@ class MemoryTools:
         """Return the facts, the summary and the memories for a subject that fit into a token budget, and ids of others."""
         stated = await self._describe_own_statements(about, max_tokens // 4)
         stated_tokens = int(len(stated.encode()) / PREFIX_BYTES_PER_TOKEN)
-        context = await self._fetch_context(about, max_tokens - max_tokens // 20 - NOTE_TOKENS - stated_tokens)
+        budget = max_tokens - max_tokens // 20 - NOTE_TOKENS - stated_tokens
+        context = await self._fetch_context(about, budget, self._recall_mode)
         omitted_count = sum(each.reason == "budget" for each in context.omitted)
         omitted = [*await self._fetch_omitted_facts(context), *_truncated_or_omitted_memories(context)]
         note = format_omitted_note(
@@ -129,7 +133,7 @@ class MemoryTools:
         return f"{text}\n{note}" if note else text
 
     async def recall(self, query: str | None, time_range: TimeRange, limit: int, before: str | None) -> str:
-        """Return up to `limit` memories and facts that match a query, best first; without one, all facts and the newest memories."""
+        """Return up to `limit` memories and facts that match a query, best first, then guesses; without one, all facts and the newest memories."""
         if query is None:
             return await self._list_newest(time_range, limit, before)
         if before is not None:
@@ -141,6 +145,8 @@ class MemoryTools:
         ):  # "what happened?" matches nothing, and asks for all of that time
             nearest = await self._search(query, limit, time_range, KINDS_WITHOUT_FILES)
             others = [each for each in nearest if each not in matches][: limit - len(matches)]
+        elif len(matches) < limit and self._recall_mode != "strict":
+            others = await self._fetch_guesses(query, matches, limit - len(matches))
         included = [*matches, *others]
         if not included:
             return await self._explain_empty_result("fits", hint=LIST_HINT)
@@ -150,7 +156,7 @@ class MemoryTools:
             *await self._fetch_statements(time_range),
         ]
         note = _format_recall_note(
-            len(others), len({each.location for each in facts} - {each.location for each in included})
+            time_range, len(others), len({each.location for each in facts} - {each.location for each in included})
         )
         return join_within_limit([*map(self._format_line, included)], note)
 
@@ -285,23 +291,63 @@ class MemoryTools:
             return await self._get_session(), {"scope": "user"}
         return await self._storage.get_client(), {"user_id": self._storage.user_id, "agent_id": self._storage.agent_id}
 
-    async def _fetch_context(self, about: str | None, max_tokens: int) -> Context:
+    async def _fetch_context(self, about: str | None, max_tokens: int, mode: RecallMode | None) -> Context:
         """Return a context that fits into a budget together with the ids and dates of its memories, which the node does not count."""
+        context = await self._request_context(about, max_tokens - max_tokens // 10, mode)
+        for _ in range(LOAD_ATTEMPTS - 1):
+            tokens = self._estimate_tokens(context)
+            if tokens <= max_tokens:
+                break
+            if has_guesses(context):
+                return await self._reduce_guesses(context, about, max_tokens)
+            budget = max(int(0.95 * context.tokens * max_tokens / tokens), max_tokens // 5)
+            context = await self._request_context(about, budget, mode)
+        return context
+
+    async def _reduce_guesses(self, context: Context, about: str | None, max_tokens: int) -> Context:
+        """Return a context that fits, in place of one that does not. Only the guesses' part shrinks, so their ids displace no match."""
+        strict = await self._fetch_context(about, max_tokens, "strict")
+        strict_tokens = self._estimate_tokens(strict)
+        for _ in range(LOAD_ATTEMPTS - 1 if strict_tokens < max_tokens else 0):
+            share = 0.9 * (max_tokens - strict_tokens) / (self._estimate_tokens(context) - strict_tokens)
+            budget = strict.tokens + int(share * (context.tokens - strict.tokens))
+            context = await self._request_context(about, budget, self._recall_mode)
+            if self._estimate_tokens(context) <= max_tokens:
+                return context if _count_without_guesses(context) >= _count_without_guesses(strict) else strict
+        return strict
+
+    async def _request_context(self, about: str | None, budget: int, mode: RecallMode | None) -> Context:
         reader, scope = await self._get_reader()
         if self._storage.other_agents:
             scope["other_agent_ids"] = list(self._storage.other_agents)
-        budget = max_tokens - max_tokens // 10
-        context = await reader.context(about, max_tokens=budget, now=local_now(), explain=True, **scope)
-        for _ in range(LOAD_ATTEMPTS - 1):
-            prefix_bytes = sum(
-                len(prefix) for prefixes in self._build_id_prefixes(context).values() for prefix in prefixes
-            )
-            tokens = context.tokens + prefix_bytes / PREFIX_BYTES_PER_TOKEN
-            if tokens <= max_tokens:
-                break
-            budget = max(int(0.95 * context.tokens * max_tokens / tokens), max_tokens // 5)
-            context = await reader.context(about, max_tokens=budget, now=local_now(), explain=True, **scope)
-        return context
+        return await reader.context(about, max_tokens=budget, recall=mode, now=local_now(), explain=True, **scope)
+
+    def _estimate_tokens(self, context: Context) -> float:
+        """Return the size of a context with the ids and dates of its memories."""
+        prefix_bytes = sum(len(prefix) for prefixes in self._build_id_prefixes(context).values() for prefix in prefixes)
+        return context.tokens + prefix_bytes / PREFIX_BYTES_PER_TOKEN
+
+    async def _fetch_guesses(self, query: str, matches: Sequence[MemoryRecord], count: int) -> list[MemoryRecord]:
+        """Return up to `count` memories and passages besides `matches`. They are from a context, so the node decides what is guessed."""
+        client = await self._storage.get_client()
+        context = await client.context(
+            query,
+            user_id=self._storage.user_id,
+            agent_id=self._storage.agent_id,
+            other_agent_ids=list(self._storage.other_agents),
+            recall=self._recall_mode,
+            now=local_now(),
+            explain=True,
+        )
+        # A strict node leaves messages out instead of guessing them. Where all of them match, there was nothing to guess.
+        if not has_guesses(context) and (context.omitted or not list_items(context, "memories")):
+            return []
+        shown = {each.location for each in matches}
+        memories, passages = (
+            [record for record in map(_record_from_item, items) if record.location not in shown]
+            for items in (rank_memories(context), list_items(context, "files"))
+        )
+        return [*memories[: count - min(len(passages), count // 3)], *passages][:count]
 
     def _build_id_prefixes(self, context: Context) -> Mapping[str, Sequence[str]]:
         """Return the id and the date of each fact and message that has a line in a context, by section."""
@@ -372,7 +418,7 @@ class MemoryTools:
             long_term_top_k=0,
             explain=True,
         )
-        items = [item for section in context.sections if section.name == "core" for item in section.items]
+        items = list_items(context, "core")
         full_texts: dict[tuple[str, str], str] = {}
         for holder_id in {
             item.session_id or USER_SCOPE for item in items if len(item.excerpt or "") == EXCERPT_CHARACTERS
@@ -611,6 +657,16 @@ def _record_from_hit(hit: HitView) -> MemoryRecord:
     return MemoryRecord(location, hit.timestamp, speaker, hit.text)
 
 
+def _record_from_item(item: Item) -> MemoryRecord:
+    location = MemoryLocation(item.session_id or USER_SCOPE, item.id)
+    if item.file is not None:
+        label = describe_passage(item.file, item.page, item.heading)
+        return MemoryRecord(location, item.timestamp, "", item.text or "", passage_label=label)
+    text = item.excerpt or ""
+    is_cut = item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS
+    return MemoryRecord(location, item.timestamp, item.role or "", text + TRUNCATION_MARK if is_cut else text)
+
+
 def _record_from_note(note: NoteView) -> MemoryRecord:
     source = MemoryLocation(note.session_id, note.message_id)
     return MemoryRecord(MemoryLocation(note.session_id, note.id), note.timestamp, NOTED, note.text, source)
@@ -622,21 +678,26 @@ def _record_from_edge(edge: EdgeView, session_id: str = USER_SCOPE) -> MemoryRec
     return MemoryRecord(location, edge.valid_from, validity, format_edge(edge), is_statement=True)
 
 
-def _format_recall_note(by_time_count: int, omitted_facts_count: int) -> str:
+def _format_recall_note(time_range: TimeRange, unmatched_count: int, omitted_facts_count: int) -> str:
     """Return the last line of `recall`. A fact can matter without matching the query, so the model must learn that there are others."""
     notes: list[str] = []
-    if by_time_count:
-        notes.append(f"Of that time, but no match for the query: the last {by_time_count}.")
+    if unmatched_count:
+        kind = "Possibly unrelated to" if time_range == ALL_TIME else "Of that time, but no match for"
+        notes.append(f"{kind} the query: the last {unmatched_count}.")
     if omitted_facts_count:
         notes.append(f"Pinned or known facts not shown: {omitted_facts_count}. {LIST_HINT}")
     return f"({' '.join(notes)})" if notes else ""
+
+
+def _count_without_guesses(context: Context) -> int:
+    return sum(not item.guess for section in context.sections for item in section.items)
 
 
 def _truncated_or_omitted_memories(context: Context) -> Iterator[tuple[MemoryLocation, str]]:
     """Yield the location and excerpt of each memory that a context truncated, or omitted because of its token budget."""
     for section in context.sections:
         for item in section.items:
-            if item.left_out_tokens and item.file is None:
+            if item.left_out_tokens and item.file is None and not item.guess:
                 yield MemoryLocation(item.session_id, item.id), item.excerpt or ""
     for each in context.explain.candidates if context.explain else ():
         if each.outcome == "budget":

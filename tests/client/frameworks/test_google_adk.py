@@ -22,6 +22,8 @@ from google.genai.types import Content, Part
 from engram_client import AsyncEngram, Engram
 from engram_client.google_adk import EngramMemoryService
 from tests.client.frameworks.conversation import FACT, FOREIGN, LONG_TEXT, REPLY, TURNS
+from tests.client.older_node import serve_as_older_node
+from tests.client.six_facts import JOB, MESSAGES, QUESTION
 from tests.server_process import ServerProcess
 
 APP = "boats"
@@ -208,3 +210,26 @@ async def test_passages_of_files_are_among_the_memories(
     texts = await search_texts(service, session_id, "Until when is the boat insured?")
 
     assert texts == {"[policy.txt] The boat is insured until May."}
+
+
+async def test_guesses_are_marked_and_survive_deleting_all_that_was_found(
+    service: EngramMemoryService, client: AsyncEngram, session_id: str
+) -> None:
+    await client.session(session_id, user_id=session_id, agent_id=APP).add_all(MESSAGES)
+    owner = {"app_name": APP, "user_id": session_id}
+
+    memories = (await service.search_memory(**owner, query=QUESTION)).memories
+    assert JOB not in await search_texts(EngramMemoryService(client, recall="strict"), session_id, QUESTION)
+    for memory in memories:
+        await service.delete_memory(**owner, memory_id=memory.id)
+
+    assert [each.custom_metadata for each in memories if each.content.parts[0].text == JOB] == [{"guess": True}]
+    assert JOB in await search_texts(service, session_id, QUESTION)
+
+
+async def test_an_older_node_is_searched(node: ServerProcess, engram: Engram, session_id: str) -> None:
+    engram.session(session_id, user_id=session_id, agent_id=APP).add(JOB)
+
+    with serve_as_older_node(node.url) as url:
+        async with AsyncEngram(url) as client:
+            assert await search_texts(EngramMemoryService(client), session_id, "night shifts") == {JOB}

@@ -18,6 +18,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 from engram_client import AsyncEngram, Engram, Session
 from engram_client.llama_index import EngramMemory, EngramMemoryBlock
 from tests.client.frameworks.conversation import FACT, FOREIGN, LAST_PROMPT, LONG_TEXT, REPLY, TURNS
+from tests.client.six_facts import JOB, MESSAGES, QUESTION
 from tests.server_process import ServerProcess
 
 WORDS = " ".join(f"word{number}" for number in range(2_000))
@@ -112,6 +113,19 @@ async def test_a_memory_is_given_what_fits(node: ServerProcess, session_id: str)
         await engine.dispose()
 
     assert "Otter" in str(messages)
+
+
+@pytest.mark.parametrize("recall", [None, "strict"])
+async def test_a_block_has_guesses_unless_it_is_strict(
+    node: ServerProcess, session_id: str, recall: str | None
+) -> None:
+    async with AsyncEngram(node.url) as client:
+        await client.user(session_id).add_all(MESSAGES)
+        block = EngramMemoryBlock(session=client.session(session_id, user_id=session_id), recall=recall)
+
+        text = await block.aget([ChatMessage(QUESTION, role="user")])
+
+    assert (JOB in text) == (recall is None)
 
 
 class RecordingLlm(MockLLM):

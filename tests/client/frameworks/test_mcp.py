@@ -31,6 +31,7 @@ from engram_client.mcp.server import build_server
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import EMPTY_MEMORY_TEXT, LIST_HINT, MemoryTools
 from tests.client.frameworks.conversation import FACT, FOREIGN, TURNS
+from tests.client.six_facts import FACTS, JOB, MESSAGES, QUESTION
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 
 ERAS = ["auto", "legacy"]
@@ -49,7 +50,13 @@ def user() -> str:
 
 
 @pytest.fixture
-async def host(node: ServerProcess, user: str) -> AsyncIterator[Client]:
+def recall() -> str | None:
+    """Return the mode of `host`; a test overrides it with a parameter."""
+    return None
+
+
+@pytest.fixture
+async def host(node: ServerProcess, user: str, recall: str | None) -> AsyncIterator[Client]:
     """Return a host's connection to a server in this process. One task opens and closes it, as anyio wants."""
     loop = asyncio.get_running_loop()
     opened: asyncio.Future[Client] = loop.create_future()
@@ -58,7 +65,7 @@ async def host(node: ServerProcess, user: str) -> AsyncIterator[Client]:
     async def connect() -> None:
         async with (
             MemoryStorage(f"of {user}", user, url=node.url) as home,
-            Client(build_server(MemoryTools(home))) as client,
+            Client(build_server(MemoryTools(home, recall=recall))) as client,
         ):
             opened.set_result(client)
             await done.wait()
@@ -203,6 +210,7 @@ async def test_empty_memory_is_reported_differently_from_no_match(host: Client) 
     assert await call(host, "recall", query="boats", until="2001-01-01") == f"Nothing fits, of 1 memories. {LIST_HINT}"
 
 
+@pytest.mark.parametrize("recall", ["strict"])
 async def test_a_context_with_only_the_date_says_that_nothing_fits(host: Client, engram: Engram, user: str) -> None:
     engram.session(f"other of {user}", user_id=user).add("The boat is called Otter.")
 
@@ -211,6 +219,7 @@ async def test_a_context_with_only_the_date_says_that_nothing_fits(host: Client,
     assert re.fullmatch(TODAY + "Nothing fits, of 1 memories.", reply)
 
 
+@pytest.mark.parametrize("recall", ["strict"])
 async def test_recall_returns_only_what_matches(host: Client) -> None:
     for text in NOTES:
         await call(host, "remember", text=text)
@@ -786,3 +795,71 @@ async def test_a_node_that_does_not_start_says_why(tmp_path: Path) -> None:
 
     async with Client(child("http://unused", "me", "--local", str(tmp_path / "memory"))) as host:
         assert "is a file, where a folder is needed" in await call_expecting_error(host, "recall")
+
+
+async def test_a_context_with_guesses_has_the_id_of_each_memory(host: Client, engram: Engram, user: str) -> None:
+    engram.user(user).add_all(MESSAGES)
+
+    reply = await call(host, "load_context", about=QUESTION)
+
+    assert sorted(extract_texts(reply)) == sorted(FACTS)
+    for line in reply.splitlines()[-len(FACTS) :]:
+        assert await call(host, "recall", id=extract_id(line)) == line
+
+
+@pytest.mark.parametrize("max_tokens", [1000, 2000])
+async def test_guesses_fit_with_their_ids_and_displace_nothing(
+    host: Client, node: ServerProcess, engram: Engram, user: str, max_tokens: int
+) -> None:
+    names = map("".join, itertools.permutations("bdfkm"))
+    engram.user(user).add_all([*MESSAGES, *(("user", f"Parcel {name} went to {name}ton.") for name in names)])
+    for text in NOTES:
+        await call(host, "remember", text=text)
+    async with MemoryStorage(f"of {user}", user, url=node.url) as storage:
+        strict = await MemoryTools(storage, recall="strict").load_context("my dog", max_tokens)
+
+    reply = await call(host, "load_context", about="my dog", max_tokens=max_tokens)
+
+    assert set(extract_texts(strict)) < set(extract_texts(reply))
+    counter = engram.session(f"count {user}")
+    assert counter.message(counter.add(reply).id).tokens <= max_tokens
+
+
+async def test_recall_adds_guesses_after_its_matches_up_to_its_limit(host: Client) -> None:
+    for text in FACTS:
+        await call(host, "remember", text=text)
+
+    reply = await call(host, "recall", query="What is my dog called?", limit=3)
+
+    assert extract_texts(reply)[0] == "My dog is called Biscuit"
+    assert len(set(extract_texts(reply))) == 3
+    assert reply.endswith("(Possibly unrelated to the query: the last 2.)")
+    assert JOB in await call(host, "recall", query=QUESTION)
+
+
+async def test_recall_finds_the_only_memory_by_other_words(host: Client) -> None:
+    await call(host, "remember", text=JOB)
+
+    assert JOB in await call(host, "recall", query="What do I do for a living?")
+
+
+async def test_no_tool_erases_a_guess(host: Client) -> None:
+    await call(host, "remember", text=JOB)
+
+    await call_expecting_error(host, "forget", id=QUESTION)
+    await call_expecting_error(host, "remember", text="I teach.", replaces=QUESTION)
+
+    assert JOB in await call(host, "recall", query=QUESTION)
+
+
+@pytest.mark.parametrize("arguments", [(), ("--recall", "broad")])
+async def test_a_strict_node_guesses_only_if_the_command_asks(tmp_path: Path, arguments: tuple[str, ...]) -> None:
+    with (
+        ServerProcess(tmp_path, find_free_port(), {"ENGRAM_RECALL_MODE": "strict"}) as node,
+        Engram(node.url) as engram,
+    ):
+        engram.user("ann").add_all(MESSAGES)
+        async with Client(child(node.url, "ann", *arguments)) as host:
+            replies = [await call(host, "recall", query=QUESTION), await call(host, "load_context", about=QUESTION)]
+
+    assert [JOB in reply for reply in replies] == [bool(arguments)] * 2

@@ -33,10 +33,12 @@ def user(engram: Engram, session_id: str) -> User:
 
 
 @asynccontextmanager
-async def connect(url: str, user_id: str, folder: Path | None = None) -> AsyncIterator[Client]:
+async def connect(
+    url: str, user_id: str, folder: Path | None = None, recall: str | None = None
+) -> AsyncIterator[Client]:
     async with (
         MemoryStorage(user_id, user_id, url=url) as storage,
-        Client(build_server(MemoryTools(storage), files_folder=folder)) as host,
+        Client(build_server(MemoryTools(storage, recall=recall), files_folder=folder)) as host,
     ):
         yield host
 
@@ -52,6 +54,9 @@ async def test_passages_come_with_file_and_page_and_their_label_reads_the_page(n
         assert re.fullmatch(
             r"\[file:flat/lease, signed.pdf\] \S+ file: pdf, 3 pages, 1 without text", await call(host, "recall")
         )
+        assert (await call(host, "recall", query=QUESTION)).count(CATS) == 1
+        assert line in await call(host, "recall", query="Who won the cup final?")
+    async with connect(node.url, user.user_id, recall="strict") as host:
         assert "0 memories and 1 files" in await call(host, "recall", query="Who won the cup final?")
     async with connect(node.url, f"not {user.user_id}") as other:
         assert await call(other, "recall", query=QUESTION) == EMPTY_MEMORY_TEXT
