@@ -92,7 +92,9 @@ def test_the_rendered_items_match_the_apis_context_text(page: Page, node: Server
     text = call_api(node, "GET", f"/{owner_path}/context?scope=user")["context"]
     open_screen(page, f"#/{owner_path}/context")
 
-    pieces = page.locator(".sheet h3, .sheet summary .text").evaluate_all("all => all.map((each) => each.textContent)")
+    pieces = page.locator(".sheet h3, .guess-notice, .sheet summary .text").evaluate_all(
+        "all => all.map((each) => each.textContent)"
+    )
 
     assert "\n".join(pieces).split() == text.split()
 

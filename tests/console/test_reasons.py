@@ -10,6 +10,8 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Locator, Page, expect
 
+from engram_client import Engram
+from tests.client.six_facts import FACTS, JOB, QUESTION
 from tests.console.looking import call_api, open_screen, wait_until_idle
 from tests.console.stories import import_stories
 from tests.server_process import ServerProcess, find_free_port
@@ -112,3 +114,71 @@ def test_words_of_earlier_turns_are_not_called_words_of_the_question(page: Page,
     expect(memory(page, "Ingrid").locator(".note")).to_contain_text("“manager”, “work” with earlier turns")
     expect(memory(page, "Ingrid")).not_to_contain_text("with the question")
     expect(page.get_by_label("When kim says")).to_have_attribute("placeholder", "Yes, please.")
+
+
+def add_facts(node: ServerProcess, user_id: str) -> None:
+    for number, text in enumerate(FACTS):
+        add(node, f"{user_id}-{number}", user_id, text)
+
+
+def test_each_guess_is_marked_and_strict_recall_has_none(page: Page, node: ServerProcess) -> None:
+    add_facts(node, "nurse")
+    open_screen(page, f"#/users/nurse/context?q={quote('What is my dog called?')}")
+    expect(page.locator(".piece.guess .note")).to_have_text(["a guess"] * 5)
+    expect(memory(page, JOB).locator(".reason")).to_contain_text("the budget had room")
+    expect(page.locator(".part.memories h3")).to_have_text("Memories:")
+    expect(page.locator(".guess-notice")).to_be_visible()
+
+    page.locator("summary", has_text="Settings").click()
+    page.get_by_role("combobox", name="Recall").select_option("strict")
+    page.get_by_role("button", name="Show", exact=True).click()
+
+    expect(page.locator(".piece summary .text")).to_have_text([re.compile("Biscuit")])
+
+
+def test_a_guessed_passage_is_marked(page: Page, node: ServerProcess) -> None:
+    with Engram(node.url) as engram:
+        engram.user("tenant").add_file(b"Cats are allowed.", name="lease.txt")
+
+    open_screen(page, f"#/users/tenant/context?q={quote(QUESTION)}")
+
+    expect(page.locator(".part.files .piece.guess .note")).to_have_text("a guess")
+
+
+def test_a_comparison_shows_what_guesses_add(page: Page, node: ServerProcess) -> None:
+    add_facts(node, "compared")
+    open_screen(page, f"#/users/compared/context?q={quote(QUESTION)}")
+
+    page.get_by_role("link", name="there were no guesses").click()
+
+    expect(page.locator(".diff .minus", has_text=JOB)).to_contain_text("a guess")
+
+
+@pytest.mark.parametrize("mode", ["strict", "broad", "full"])
+def test_a_trace_and_an_answer_repeat_the_mode_and_the_limit(page: Page, node: ServerProcess, mode: str) -> None:
+    add_facts(node, mode)
+    add(node, f"{mode}-walk", mode, "My dog hates the rain")
+    add(node, mode, mode, "Tell me about my dog.")
+    call_api(node, "GET", f"/sessions/{mode}/context?scope=user&recall={mode}&max_matches=1", request_id=mode)
+    call_api(node, "POST", f"/sessions/{mode}/messages", {"id": "answer", "role": "assistant", "content": "Gladly."})
+    trace = open_screen(page, f"#/recalls?request={mode}").locator("main a.recall").get_attribute("href")
+
+    for link in (trace, f"#/sessions/{mode}/context?for=answer"):
+        page.goto("about:blank")
+        open_screen(page, link)
+
+        expect(page.locator(".question summary")).to_contain_text(f"recall: {mode}, 1 matches at most")
+        expect(page.locator(".part.memories .piece:not(.guess)")).to_have_count(1)
+        expect(memory(page, JOB)).to_have_count(int(mode != "strict"))
+
+
+def test_a_trace_with_turns_is_repeated_without_guesses(page: Page, node: ServerProcess) -> None:
+    add_facts(node, "coder")
+    call_api(
+        node, "POST", "/context", {"user_id": "coder", "query": "my dog", "turns": {"count": 2}}, request_id="turns"
+    )
+
+    open_screen(page, "#/recalls?request=turns").locator("main a.recall").click()
+
+    expect(memory(page, "Biscuit")).to_be_visible()
+    expect(page.locator(".piece.guess")).to_have_count(0)

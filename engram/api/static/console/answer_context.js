@@ -26,6 +26,9 @@ export function recallToQuery({ query, index, now, parameters, session_id: sessi
     files: options.files,
     budget: options.max_tokens,
     format: options.format,
+    summaries: options.summaries,
+    recall: options.turns ? "strict" : options.recall, // this screen cannot ask for turns, which have no guesses
+    max_matches: options.max_matches,
     top: options.long_term_top_k,
     threshold: options.similarity_threshold,
     scope: session ? options.scope ?? "session" : null,

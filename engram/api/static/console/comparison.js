@@ -89,6 +89,7 @@ function describeSetting(name, value) {
       "with all of this user",
     "other-at": "at another moment",
     "other-q": `for “${value}”`,
+    "other-recall": `with ${value} recall`,
     "other-top": `with ${value} memories at most`,
   });
   return descriptions[name] ?? `with ${name.replace(/^other-/, "")} ${value}`;
@@ -128,7 +129,7 @@ function renderDiff(items, getSide, description) {
         item.role ? `${item.role}: ` : item.file && [renderPlace(item), ": "],
         userText(item.excerpt, "text"),
       ),
-      h("small", { title: formatDateTime(item.timestamp) }, formatDate(item.timestamp)),
+      h("small", { title: formatDateTime(item.timestamp) }, item.guess ? "a guess, " : "", formatDate(item.timestamp)),
     );
   };
   const same = items.filter((item) => getSide(item) === "both");

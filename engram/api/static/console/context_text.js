@@ -128,14 +128,16 @@ function formatModelInput({ system, messages }) {
  * @param {View} view
  */
 function renderSection(context, { name, heading, pieces }, view) {
+  const [title, notice] = heading.split("\n");
   let previousReason = "";
   return h(
     "section",
     { class: `part ${name}` },
-    h("h3", {}, heading),
+    h("h3", {}, title),
+    notice ? h("p", { class: "guess-notice" }, notice) : "",
     ...pieces.map((piece, position) => {
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
-      const isSame = short === previousReason; // a repeated reason is shown once
+      const isSame = short === previousReason && !piece.item.guess; // other repeated reasons are shown once
       previousReason = short;
       return renderPiece(context, piece, isSame ? "" : short, full, view);
     }),
@@ -160,7 +162,7 @@ function renderPiece(context, { section, item, text }, short, full, { user, at }
   );
   return h(
     "details",
-    { class: "piece", name: "piece" },
+    { class: item.guess ? "piece guess" : "piece", name: "piece" },
     h("summary", {}, userText(text, "text"), h("span", { class: "note" }, short)),
     h(
       "div",

@@ -55,6 +55,11 @@ const LIFT_LABELS = {
 
 const LIFT_MIN = .15;
 
+const GUESS_REASON = {
+  short: "a guess",
+  full: "It may be unrelated to the question. It is among the next best, and the budget had room for it.",
+};
+
 /**
  * Explain why an item is in the context, as a short label and as a sentence.
  *
@@ -107,6 +112,7 @@ export function explainItem(context, section, item, position, count) {
         }.`,
       };
     case "files": {
+      if (item.guess) return GUESS_REASON;
       const words = quoteWords(
         findSharedWords(getQuestion(context), `${item.file} ${item.heading ?? ""} ${item.text}`),
       );
@@ -134,7 +140,9 @@ export function explainItem(context, section, item, position, count) {
  */
 function explainMemory(context, item) {
   const candidate = findCandidate(context, item);
-  const reason = (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
+  const reason = item.guess
+    ? GUESS_REASON
+    : (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
   if (!item.left_out_tokens) return reason;
   return {
     short: `${reason.short}; cut to a passage`,
