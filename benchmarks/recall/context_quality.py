@@ -72,7 +72,7 @@ AIM_TOKENS = 2_000
 
 
 class InMemorySessionStore(PrimaryStore):
-    """An in-memory store with one session."""
+    """An in-memory store with one session, which it returns for any user."""
 
     applied_index = 1
 
@@ -95,7 +95,11 @@ class InMemorySessionStore(PrimaryStore):
         self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None
     ) -> list[SessionRow]:
         assert tenant == self.row.tenant
-        return [] if agent_id or user_id else [self.row]
+        return [self.row] if user_id and not agent_id else []
+
+    async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
+        assert session is self.row
+        return self._rows[-limit:]
 
     async def derive_from_notes(self, *_: object, **__: object) -> None:
         return None
@@ -239,6 +243,7 @@ async def _read_context(reader: ContextReader, question: Question, budget: int) 
             now_ms=question.now_ms,
             scope="session",
             format="text",
+            recall="broad",
         ),
         TENANT_DEFAULT,
         SessionRestriction(),

@@ -100,10 +100,10 @@ def save_expected_failures(verdicts: Sequence[Verdict]) -> None:
 
 @contextmanager
 def start_stage(chosen: Sequence[Situation]) -> Iterator[Stage]:
-    """Run a node with default settings, and delete its data on exit."""
+    """Run a node that does not guess, and delete its data on exit."""
     with (
         TemporaryDirectory() as folder,
-        ServerProcess(Path(folder), find_free_port()) as server,
+        ServerProcess(Path(folder), find_free_port(), {"ENGRAM_RECALL_MODE": "strict"}) as server,
         closing(NodeClient(server)) as node,
     ):
         yield Stage(node, chosen)

@@ -109,6 +109,23 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
 
 @pytest.mark.slow
 @given(st.data())
+def test_guesses_keep_the_budget_and_displace_nothing(data: st.DataObject) -> None:
+    strict = data.draw(context_candidates())
+    rows = [message(6 + n, text) for n, text in enumerate(data.draw(st.lists(texts, min_size=1, max_size=6)))]
+    hits = [SearchHit(session(), row, 0.5, None, reason="guess") for row in rows]
+    groups = [hits[start : start + 2] for start in range(0, len(hits), 2)]
+    broad = msgspec.structs.replace(strict, guesses=groups, guess_tokens=2_000)
+    max_tokens = data.draw(budgets(broad))
+
+    without, packed = pack_context(strict, max_tokens, TOKENS), pack_context(broad, max_tokens, TOKENS)
+
+    assert packed.tokens == TOKENS.count(packed.text) <= max_tokens
+    assert [hit for hit in packed.memories if hit.reason != "guess"] == without.memories
+    assert (packed.conversation, packed.sections) == (without.conversation, without.sections)
+
+
+@pytest.mark.slow
+@given(st.data())
 def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
     wrong = ContextCandidates(

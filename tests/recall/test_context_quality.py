@@ -7,6 +7,7 @@ import asyncio
 
 import pytest
 
+from benchmarks.recall import baselines
 from benchmarks.recall.context_quality import AIM_TOKENS, AIMS, measure
 from benchmarks.recall.datasets import FILES, load_conversations
 from engram.inference.builtin_embedder import BuiltinEmbedder
@@ -30,3 +31,5 @@ def test_the_evidence_is_shown(name: str) -> None:
     [line] = asyncio.run(measure(name, talks, BuiltinEmbedder(), TOKENS, [AIM_TOKENS]))
 
     assert line.shown >= AIMS[name]
+    shares = asyncio.run(baselines.measure(talks, AIM_TOKENS))
+    assert shares["broad"] >= max(shares["newest"], shares["top-k"], shares["strict"])

@@ -17,6 +17,8 @@ import numpy.typing as npt
 from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import (
     BY_ASSISTANT,
+    BY_USER,
+    EPISODE_GAP_MS,
     FIRST_PERSON,
     HAS_INSTRUCTION,
     IS_QUESTION,
@@ -31,6 +33,8 @@ SCOPES_MAX: Final = 2
 
 REPEATS_MIN: Final = 4
 """Repeats of a message are shown as one from this number on."""
+
+NO_ROW: Final = -1
 
 HASH_BUCKETS: Final = 2**16
 
@@ -89,6 +93,21 @@ class ScopeFrame:
     def follows_question(self) -> Booleans:
         """Of each row but the first: whether it follows a question, and is not said by an assistant."""
         return _has_flag(self.flags[:-1], IS_QUESTION) & self.continues_episode & ~self.by_assistant[1:]
+
+    @cached_property
+    def requests(self) -> Numbers:
+        """For each row, the last one of a user up to it in its session, or `NO_ROW`."""
+        marked = np.where(self.flags & BY_USER, np.arange(len(self.flags), dtype=np.int32), NO_ROW)
+        last = np.maximum.accumulate(marked)
+        return np.where(last >= (np.cumsum(self.sizes) - self.sizes).repeat(self.sizes), last, NO_ROW)
+
+    @cached_property
+    def follow_ups(self) -> Numbers:
+        """For each row, the next one of a user in its session, or `NO_ROW`; also if there is a pause before that."""
+        by_user = _has_flag(self.flags, BY_USER)
+        following = np.append(by_user.nonzero()[0], NO_ROW).astype(np.int32)[by_user.cumsum()]
+        is_prompt = np.abs(np.diff(self.whens_ms, prepend=0))[following] <= EPISODE_GAP_MS
+        return np.where(is_prompt & (following < np.cumsum(self.sizes).repeat(self.sizes)), following, NO_ROW)
 
     @cached_property
     def mean_length(self) -> float:

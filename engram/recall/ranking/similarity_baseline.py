@@ -34,6 +34,7 @@ class Baseline(NamedTuple):
     """From the mean."""
     typicality: Floats
     """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
+    space: EmbeddingSpace
 
     def find_most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
         """Return the marked rows that resemble `row` most, each with its cosine, measured from the mean."""
@@ -81,7 +82,31 @@ def build_baseline(
     # Stored vectors have length 1, and the mean is shorter.
     distances = np.sqrt(np.maximum(1.0 + mean @ mean - 2.0 * typicality, np.finfo(np.float32).eps))
     typicality -= float(weights @ typicality) / max(count, 1.0)
-    return Baseline(chunks.owners, vectors, mean, distances, typicality)
+    return Baseline(chunks.owners, vectors, mean, distances, typicality, space)
+
+
+def compute_redundancy(baseline: Baseline, timeline: Timeline, rows: Numbers, count: int) -> Floats:
+    """Return each row's mean cosine, measured from the mean, with the `count` others of the baseline that resemble it most.
+
+    `rows` are ascending, and may be older than the baseline. One without a vector of its model gets the average.
+    """
+    needed = np.zeros(timeline.starts[-1], np.bool_)
+    needed[rows] = True
+    sessions = np.unique(np.searchsorted(timeline.starts, rows, "right") - 1).tolist()
+    indexes, starts = [timeline.indexes[each] for each in sessions], [timeline.starts[each] for each in sessions]
+    chunks = _gather_vectors(indexes, starts, baseline.space, needed)
+    if chunks is None or len(baseline.rows) <= count:
+        return np.zeros(len(rows), np.float32)
+    centred = chunks.numbers * chunks.scales[:, None] - baseline.mean
+    cosines = centred @ baseline.vectors.T
+    cosines -= (centred @ baseline.mean)[:, None]
+    cosines /= baseline.distances
+    cosines[np.intersect1d(chunks.owners, baseline.rows, assume_unique=True, return_indices=True)[1:]] = -np.inf
+    cosines.partition(-count, axis=1)
+    known = cosines[:, -count:].mean(axis=1) / np.maximum(np.linalg.norm(centred, axis=1), np.finfo(np.float32).eps)
+    redundancy = np.full(len(rows), known.mean(), np.float32)
+    redundancy[rows.searchsorted(chunks.owners)] = known
+    return redundancy
 
 
 def _gather_vectors(

@@ -33,18 +33,21 @@ _MARKERS: Final = frozenset(word for words in _MARKERS_BY_LANGUAGE for word in w
 """Words that deny, take back, or report a change."""
 
 
+def may_correct(text: str, earlier: str) -> bool:
+    """Return whether `text` has a sign of correcting the `earlier` message: it is a fragment, denies, refers back, or shares a word."""
+    words = split_words(text)
+    if len(words) < WORDS_MIN:
+        return bool(words)
+    if any(word in _MARKERS or word.endswith("n't") for word in words) or has_back_reference(text):
+        return True
+    return not set(hash_terms(words[1:])).isdisjoint(hash_terms(split_words(earlier[: 10 * CHARACTERS_MAX])))
+
+
 def is_separate_statement(text: str, earlier: str) -> bool:
     """Return whether `text` is a complete statement that neither refers to the `earlier` message nor has one of its words."""
-    if len(text) > CHARACTERS_MAX:
+    if len(text) > CHARACTERS_MAX or may_correct(text, earlier):
         return False
-    words, earlier_words = split_words(text), split_words(earlier[: 10 * CHARACTERS_MAX])
-    if (
-        len(words) < WORDS_MIN
-        or has_back_reference(text)
-        or any(word in _MARKERS or word.endswith("n't") for word in words)
-    ):
-        return False
+    first, earlier_first = split_words(text)[:1], split_words(earlier[: 10 * CHARACTERS_MAX])[:1]
     # An app that writes in the third person begins each fact alike: "Ann drives a Skoda."
-    has_same_subject = bool(earlier_words) and strip_contractions(earlier_words[0]) == strip_contractions(words[0])
-    has_subject = has_same_subject or has_first_person(words[:1])
-    return has_subject and set(hash_terms(words[1:])).isdisjoint(hash_terms(earlier_words))
+    has_same_subject = list(map(strip_contractions, first)) == list(map(strip_contractions, earlier_first))
+    return bool(first) and (has_same_subject or has_first_person(first))

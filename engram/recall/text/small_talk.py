@@ -1,8 +1,11 @@
 """Messages that are no query by themselves: a greeting needs no memory, and "yes please" needs the turns before it."""
 
 import math
+from collections.abc import Sequence
+from itertools import chain, groupby
 from typing import Final
 
+from engram.inference.lexicon import find_letter_runs, get_lexicon
 from engram.recall.text.first_person import is_about_author
 from engram.recall.text.languages import ENGLISH, FUNCTION_WORDS_BY_LANGUAGE
 from engram.recall.text.terms import STOP_WORDS, split_words, strip_contractions
@@ -23,6 +26,9 @@ NUMBER_SPECIFICITY: Final = 3.0
 """What a number adds to the specificity of a text: as much as an uncommon word."""
 
 AGREEING_CHARACTERS_MAX: Final = 24
+
+GREETING_CHARACTERS_MAX: Final = 60
+"""Small talk is hardly ever longer, and checking a text takes time."""
 
 _GREETINGS = (
     "hello hi hey hiya thanks thank thx ty cheers bye goodbye welcome",
@@ -100,6 +106,52 @@ def is_small_talk(text: str) -> bool:
     )
 
 
+def resembles_small_talk(text: str, *, with_addressee: bool = False) -> bool:
+    """Return whether a message is small talk once its stretched letters are undone ("heyy") and its words translated ("merhaba").
+
+    `with_addressee`: it may have one other word, as in "hey coach". That is less sure.
+    """
+    if is_small_talk(text):
+        return True
+    if len(text) > GREETING_CHARACTERS_MAX or any(map(str.isdigit, text)):
+        return False
+    words: list[str] = []
+    others_left = int(with_addressee and "?" not in text)
+    for word in chain.from_iterable(map(_normalize_word, find_letter_runs(text))):
+        if word in _pleasantries:
+            words.append(word)
+        elif word not in {"s", "please"}:  # the first is what "that's" leaves
+            if not others_left or not _has_greeting(words):
+                return False
+            others_left -= 1
+    return _has_greeting(words)
+
+
+def _has_greeting(words: Sequence[str]) -> bool:
+    return not _greetings.isdisjoint(words) or (len(words) > 1 and words[0] in _openers)
+
+
+def _normalize_word(run: str) -> Sequence[str]:
+    """Return a run of letters as the words of small talk that it stands for, as far as it does."""
+    if run in _pleasantries:
+        return (run,)
+    if (known := _by_single_letters.get(_collapse_letters(run))) is not None and len(known) < len(run):
+        return (known,)
+    lexicon = get_lexicon()
+    entries = lexicon.find_words(run) if lexicon.foreign_language_score(run) > 0 else ()
+    return [_choose_meaning(entry.meanings) for entry in entries] or (run,)
+
+
+def _choose_meaning(meanings: Sequence[str]) -> str:
+    """Return the nearest meaning of a word; for one like "morning", a greeting if it can mean that, too."""
+    polite = next(filter(_pleasantries.__contains__, meanings[:2]), None)
+    return meanings[0] if polite is None else next(filter(_greetings.__contains__, meanings), polite)
+
+
+def _collapse_letters(word: str) -> str:
+    return "".join(letter for letter, _ in groupby(word))
+
+
 def is_comment_on_previous_turn(text: str) -> bool:
     """Return whether a message is a short comment on what came before, and no question, thanks or news of its writer."""
     text_words = [strip_contractions(word) for word in split_words(text)] if len(text) <= CHARACTERS_MAX else []
@@ -151,5 +203,6 @@ def needs_previous_turns(text: str) -> bool:
     return total_rarity < LONGER_SPECIFICITY_MIN
 
 
+_by_single_letters = {_collapse_letters(word): word for word in sorted(_pleasantries)}
 _function_words = STOP_WORDS.union(*FUNCTION_WORDS_BY_LANGUAGE.values())
 assert ENGLISH not in FUNCTION_WORDS_BY_LANGUAGE, "English small words are the stop words"

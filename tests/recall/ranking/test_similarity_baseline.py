@@ -8,7 +8,13 @@ import pytest
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.scope_rows import build_scope_frame
-from engram.recall.ranking.similarity_baseline import LATEST_ROWS, Baseline, build_baseline, select_baseline_rows
+from engram.recall.ranking.similarity_baseline import (
+    LATEST_ROWS,
+    Baseline,
+    build_baseline,
+    compute_redundancy,
+    select_baseline_rows,
+)
 from engram.recall.ranking.timeline import Timeline
 from tests.recall.conversation import build_index, make_message, make_vector
 from tests.recall.rows import session
@@ -35,7 +41,7 @@ def test_a_message_like_most_others_is_typical() -> None:
     computed = make_baseline(index_with([EAST] * 9), index_with([NORTH], key=2))
 
     assert computed is not None
-    common, rare = computed.lookup_typicality(np.array([0, 9]))
+    common, rare = computed.typicality[computed.rows.searchsorted([0, 9])]
     assert rare < 0 < common
 
 
@@ -66,3 +72,15 @@ def test_of_repeats_only_the_last_is_compared_with() -> None:
 
 def test_without_vectors_of_the_model_there_is_no_baseline() -> None:
     assert make_baseline(index_with([EAST]), model="another") is None
+
+
+def test_a_message_is_redundant_by_others_and_not_by_itself_also_if_it_is_older_than_the_baseline() -> None:
+    index = index_with([EAST, (0.0, -1.0), *[EAST, NORTH] * LATEST_ROWS, (-1.0, 0.0)])
+    rows = np.array([0, 1, len(index) - 1])
+
+    old_common, old_rare, new_rare = compute_redundancy(
+        make_baseline(index, candidates=[5]), make_timeline(index), rows, 1
+    )
+
+    assert old_common == pytest.approx(1, abs=0.01)
+    assert max(old_rare, new_rare) < 0.7

@@ -3,7 +3,7 @@
 import pytest
 
 from engram.recall.text.first_person import is_about_addressee, is_about_author
-from engram.recall.text.small_talk import is_small_talk, needs_previous_turns
+from engram.recall.text.small_talk import is_small_talk, needs_previous_turns, resembles_small_talk
 from engram.recall.text.word_rarity import informativeness
 
 
@@ -85,3 +85,17 @@ def test_rarer_words_are_more_informative() -> None:
         <= informativeness("ganda")
         == pytest.approx(4.6, abs=0.01)
     )
+
+
+@pytest.mark.parametrize(
+    "text", ["hello", "heyy", "hiii there", "merhaba", "jó reggelt", "καλημέρα", "नमस्ते", "xin chào", "嗨"]
+)
+def test_stretched_and_translated_greetings_resemble_small_talk(text: str) -> None:
+    assert resembles_small_talk(text)
+
+
+@pytest.mark.parametrize(
+    "text", ["", "tea", "Frühstück", "hi, who am I?", "hi, weather?", "good restaurants", "ja danke", "hey 42"]
+)
+def test_a_short_request_does_not_resemble_small_talk(text: str) -> None:
+    assert not resembles_small_talk(text, with_addressee=True)

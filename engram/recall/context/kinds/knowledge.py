@@ -4,7 +4,7 @@ The lines are not stored: they are derived from the statements, and cached until
 """
 
 import math
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -69,6 +69,8 @@ class KnowledgeSnapshot(NamedTuple):
     rows: list[KnowledgeLine]
     """The newest first."""
     ranker: LineRanker
+    ended_sources: Collection[tuple[str, str]]
+    """Session id and message id of the sources of statements that have ended. An empty session id is that of the statement."""
 
     def select_for_question(
         self, question: str, remaining_tokens: int, count_tokens: Callable[[str], int], without: Collection[str] = ()
@@ -167,6 +169,20 @@ async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> 
     )
 
 
+async def read_ended_sources(
+    reads: ContextReads, inputs: ContextInputs, sessions: Iterable[SessionRow]
+) -> set[tuple[str, str]]:
+    """Return session id and message id of the sources of ended statements: those about the user, and those of `sessions`."""
+    moment = inputs.now_ms, inputs.sources.utc_offset_min
+    about_user = await read_statements(reads, inputs.sources.home)
+    ended = set(about_user.snapshot_at(*moment).ended_sources)
+    for session in sessions:
+        if (own := await read_statements(reads, session)).statements:
+            sources = about_user.merge_with_session(own, session.session_key).snapshot_at(*moment).ended_sources
+            ended |= {(session_id or session.session_id, message_id) for session_id, message_id in sources}
+    return ended
+
+
 async def read_statements(reads: ContextReads, session: SessionRow | None) -> StatementSet:
     """Return the clients' statements in a session, or in the home of a user."""
     if session is None or not session.record_count:
@@ -190,7 +206,8 @@ def _build_snapshot(periods: Sequence[ValidityPeriod], now_ms: int, utc_offset_m
         (period for period in periods if period.holds_at(now_ms)), key=attrgetter("from_ms", "slot"), reverse=True
     )
     rows = [_build_line(period, utc_offset_min) for period in current]
-    changed = {_period_topic(period) for period in periods if period.to_ms is not None and period.to_ms <= now_ms}
+    ended = [period for period in periods if period.to_ms is not None and period.to_ms <= now_ms]
+    changed = set(map(_period_topic, ended))
     factors = [CHANGED_VALUE_WEIGHT if changed and _period_topic(period) in changed else 1.0 for period in current]
     return KnowledgeSnapshot(
         max((at_ms for at_ms in changes if at_ms <= now_ms), default=-math.inf),
@@ -198,6 +215,7 @@ def _build_snapshot(periods: Sequence[ValidityPeriod], now_ms: int, utc_offset_m
         utc_offset_min,
         rows,
         LineRanker((row.text for row in rows), factors),
+        {(each.session_id, each.message_id) for period in ended for each in period.sources if each.message_id},
     )
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteSet, StoredNote
+from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind, NoteSet, StoredNote
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.render import format_date
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
@@ -15,6 +15,9 @@ from engram.recall.text.terms import count_terms, extract_query_terms, split_wor
 
 FRAME_TERMS: Final = 2
 """A note that only rewords its message still has two words of its own: "the user", and a verb."""
+
+NEVER_GUESSED_KINDS: Final[frozenset[NoteKind]] = frozenset({"health", "people", "wish"})
+"""Health and other people are delicate, and a wish may end. The profile decides when they are shown."""
 
 
 class NotedMessages:
@@ -29,8 +32,12 @@ class NotedMessages:
         self._unlisted: defaultdict[MessageKey, list[str]] = defaultdict(list)
         """The texts of a message's current notes that are in no profile."""
         self._meanings: dict[MessageKey, str] = {}
+        self.never_guessed: set[MessageKey] = set()
+        """The messages with a note that is replaced, or of one of the `NEVER_GUESSED_KINDS`."""
         for stored in notes.with_repeats:
             key, note, successor = message_key(stored.message), stored.note, notes.current_successor(stored)
+            if successor is not None or note.kind in NEVER_GUESSED_KINDS:
+                self.never_guessed.add(key)
             if note.kind == "wish" and (note.ends or successor is not None):
                 self._ended_wishes[key] += len(note.quote)
             if successor is None and note.kind != "wish":  # wishes have a section of their own

@@ -110,8 +110,10 @@ def format_summary_prefix(summary: SummaryRow, utc_offset_min: int = 0) -> str:
 
 def format_memory_prefix(message: MessageRow, utc_offset_min: int = 0, repeat_count: int = 1) -> str:
     """Return the prefix of a memory: its day and speaker, and how often it was said until then."""
-    day = _format_epoch_day((message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS)
-    speaker_label = message.role if message.name is None and message.original is None else format_speaker(message)
+    days = (message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS
+    if message.name is None and message.original is None and repeat_count == 1:
+        return _format_plain_prefix(days, message.role)
+    day, speaker_label = _format_epoch_day(days), format_speaker(message)
     return f"- [{day}] {speaker_label}: " if repeat_count == 1 else f"- [{day}, {repeat_count} times] {speaker_label}: "
 
 
@@ -221,6 +223,11 @@ def build_conversation_section(
 def join_sections(texts: Iterable[str]) -> str:
     """Join the texts of the sections that are not empty."""
     return SECTION_JOINER.join(filter(None, texts))
+
+
+@lru_cache(_DATE_CACHE_MAX)
+def _format_plain_prefix(days: int, role: Role) -> str:
+    return f"- [{_format_epoch_day(days)}] {role}: "
 
 
 def _format_utc_date(when_ms: int) -> str:

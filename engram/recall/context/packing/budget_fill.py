@@ -121,22 +121,29 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
 def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     """Add guesses to a finished allocation, until it costs `spent_max` at most. They come last, so they displace nothing."""
     candidates = allocation.candidates
-    if not candidates.guesses:
-        return
     notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
     remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - allocation.memory_tokens)
     remaining_tokens -= notice_cost
-    for hit in candidates.guesses:
-        message = hit.message
-        if message.tokens >= remaining_tokens or allocation.includes(message):
+    for group in candidates.guesses:
+        if remaining_tokens < TURN_TOKENS_MIN:
+            break
+        if len(group) > 1 and _estimate_group_cost(allocation, group) > remaining_tokens:
             continue
-        cost = allocation.memory_cost(message)
-        if cost <= remaining_tokens and not allocation.lacks_question(message):
-            remaining_tokens -= cost
-            allocation.add_memory(message, cost)
-            allocation.guesses[message_key(message)] = hit
+        for hit in group:
+            message = hit.message
+            if message.tokens > remaining_tokens or allocation.includes(message):
+                continue
+            if (cost := allocation.memory_cost(message)) <= remaining_tokens:
+                remaining_tokens -= cost
+                allocation.add_memory(message, cost)
+                allocation.guesses[message_key(message)] = hit
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def _estimate_group_cost(allocation: BudgetAllocation, hits: Sequence[SearchHit]) -> int:
+    """Return an upper bound: memories that continue one another cost less."""
+    return sum([allocation.memory_cost(hit.message) for hit in hits if not allocation.includes(hit.message)])
 
 
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:

@@ -27,8 +27,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """The list sections (date, facts, knowledge, profile, instructions, summaries), in display order."""
     reserve: Sequence[SearchHit] = ()
     """Hits after all of `hits`, best first: included where those do not fit. The response does not list them as left out."""
-    guesses: Sequence[SearchHit] = ()
-    """Messages that may be unrelated, best first. They get only what all else leaves, ..."""
+    guesses: Sequence[Sequence[SearchHit]] = ()
+    """Messages that may be unrelated, best first, in groups that are shown whole or not at all. They get only what all else leaves, ..."""
     guess_tokens: int = 0
     """... and only until all memories together have so many tokens."""
     unrelated: Sequence[SearchHit] = ()

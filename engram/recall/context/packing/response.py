@@ -116,7 +116,7 @@ def explain_candidates(
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
             outcome=outcome,
             reason=hit.reason,
-            anchor=_build_anchor_reference(candidates, hit.anchor),
+            anchor=None if hit.reason == "guess" else _build_anchor_reference(candidates, hit.anchor),
             tokens=hit.message.tokens
             + costs.count_prefix(
                 prefixes.get(
@@ -162,7 +162,8 @@ def _classify_hit_outcomes(
         )
         if key not in guessed:
             yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
-    yield from ((hit, "memory") for hit in candidates.guesses if message_key(hit.message) in guessed)
+    guesses = {message_key(hit.message): hit for group in candidates.guesses for hit in group}
+    yield from ((hit, "memory") for key, hit in guesses.items() if key in guessed)
     yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in guessed)
 
 

@@ -1,42 +1,88 @@
-"""Guesses: the next best messages, for the budget that the matches leave. Pure.
+"""Prepares the selected guesses once their texts are read: drops those that are withheld or say nothing, and cuts long ones. Pure."""
 
-No score tells that "lilies or a pothos?" needs "my cat chews leaves", but the model that reads both can. So the fit only orders them.
-"""
+from collections.abc import Callable, Collection, Sequence
+from typing import Final, NamedTuple
 
-from collections.abc import Collection
-from typing import Final
+from engram.projections.primary.rows import MessageKey, message_key
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.selection.exclusions import Exclusions
+from engram.recall.context.selection.guess_selection import DATE_TOKENS, SPEAKER_TOKENS
+from engram.recall.context.selection.memories import cut_to_passage, is_uninformative
+from engram.recall.search_types import SearchHit
+from engram.recall.text.corrections import may_correct
+from engram.recall.text.small_talk import GREETING_CHARACTERS_MAX, is_bare_yes_or_no, is_small_talk
 
-import numpy as np
-
-from engram.recall.index.session import HAS_INSTRUCTION
-from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
-from engram.recall.ranking.dedup import deduplicate
-from engram.recall.ranking.rank import top_k_positions
-from engram.recall.ranking.relevance_score import compute_speaker_penalties
-from engram.recall.ranking.timeline import DATE_TERMS
-from engram.recall.text.term_weights import FULL_WEIGHT
-
-SUBSTANCE_TERMS: Final = 10
-ROWS_MAX: Final = 4_096
-LINE_TOKENS: Final = 8
-TERMS_MAX: Final = 40
+SPARE_TOKENS: Final = 100
+"""More guesses are prepared than fit, so that short ones can take the room that a long one leaves."""
 
 
-def select_guesses(candidates: RankedCandidates, own_sessions: Collection[int], tokens: int) -> list[SelectedRow]:
-    """Return enough rows to fill `tokens`, the best first."""
-    if tokens < LINE_TOKENS:
-        return []
-    scope, frame = candidates.scope, candidates.timeline.frame
-    is_eligible = (candidates.by_user | frame.by_assistant) & candidates.timeline.session_mask(own_sessions)
-    is_eligible &= frame.flags & HAS_INSTRUCTION == 0
-    is_eligible[list(candidates.conversation)] = False
-    rows = np.flatnonzero(is_eligible)
-    if len(rows) > ROWS_MAX:
-        rows = np.sort(rows[top_k_positions(scope.scores[rows], ROWS_MAX)])
-    terms = np.clip(frame.lengths / FULL_WEIGHT - DATE_TERMS, 0, TERMS_MAX)
-    values = np.log1p(np.minimum(terms, SUBSTANCE_TERMS))
-    values[rows] += candidates.compute_fits(rows) - compute_speaker_penalties(scope, candidates.query, rows)
-    order = rows[top_k_positions(values[rows], len(rows))]
-    best = deduplicate(values, frame, frame.shapes, order, tokens // LINE_TOKENS, rows).positions
-    chosen = best[: np.searchsorted(np.cumsum(LINE_TOKENS + terms[best]), tokens) + 1].tolist()
-    return [SelectedRow(row, "guess", None, 1_200 if candidates.by_user[row] else 400) for row in chosen]
+class GuessFilter(NamedTuple):
+    """The messages that must not be guessed, and whose answers must not be either."""
+
+    by_notes: Collection[MessageKey] = ()
+    by_statements: Collection[tuple[str, str]] = ()
+    """Pairs of a session id and a message id."""
+
+    def withholds(self, hit: SearchHit) -> bool:
+        """Return whether a hit is one of them."""
+        ids = hit.session.session_id, hit.message.message_id
+        return message_key(hit.message) in self.by_notes or ids in self.by_statements
+
+
+def prepare_guesses(
+    hits: Sequence[SearchHit],
+    question: str,
+    tokens: int,
+    count_tokens: Callable[[str], int],
+    withheld: GuessFilter,
+    without: Exclusions,
+) -> list[Sequence[SearchHit]]:
+    """Return guesses for about `tokens`, the best first, each as the messages that are shown together or not at all."""
+    finder, remaining_tokens = PassageFinder(question), tokens + SPARE_TOKENS
+    prepared: dict[MessageKey, SearchHit] = {}
+    guesses: list[Sequence[SearchHit]] = []
+    is_filtered = any(withheld) or any(without)
+    for first, others in _group_by_anchor(hits):
+        group = _choose_messages(first, others)
+        if is_filtered:
+            group = () if any(map(withheld.withholds, group)) else without.filter_hits(group)
+        guess = []
+        for hit in group:
+            key = message_key(hit.message)
+            if (memory := prepared.get(key)) is None:
+                memory = prepared[key] = cut_to_passage(hit, hit.characters_max or 0, finder, count_tokens)
+                neighbours = ((key[0], key[1] - 1) in prepared) + ((key[0], key[1] + 1) in prepared)
+                remaining_tokens -= SPEAKER_TOKENS + DATE_TOKENS * (1 - neighbours) + memory.message.tokens
+            guess.append(memory)
+        if guess:
+            guesses.append(guess)
+        if remaining_tokens < 0:
+            break
+    return guesses
+
+
+def _group_by_anchor(hits: Sequence[SearchHit]) -> Sequence[tuple[SearchHit, Sequence[SearchHit]]]:
+    groups: list[tuple[SearchHit, list[SearchHit]]] = []
+    for hit in hits:
+        if hit.anchor is None:
+            groups.append((hit, []))
+        elif groups and hit.anchor == message_key(groups[-1][0].message):  # else the anchor was deleted meanwhile
+            groups[-1][1].append(hit)
+    return groups
+
+
+def _choose_messages(guess: SearchHit, others: Sequence[SearchHit]) -> Sequence[SearchHit]:
+    """Return a guess with its request and those of the later messages that may correct it; nothing if it says nothing."""
+    message = guess.message
+    request = others[0] if others and others[0].message.ordinal < message.ordinal else None
+    may_say_nothing = message.role == "assistant" or len(message.text) <= GREETING_CHARACTERS_MAX
+    if may_say_nothing and (not message.text or is_bare_yes_or_no(message.text) or is_uninformative(guess, request)):
+        return ()
+    chosen = [guess] if request is None else [request, guess]
+    for hit in others[request is not None :]:
+        text, previous = hit.message.text, chosen[-1].message
+        lacks_question = is_bare_yes_or_no(text) and hit.message.ordinal != previous.ordinal + 1
+        if lacks_question or not may_correct(text, previous.text) or is_small_talk(text):
+            break
+        chosen.append(hit)
+    return chosen

@@ -28,7 +28,7 @@ def prepare_memories(
     """Return the hits that are offered as memories, in their order, and the uninformative matches."""
     by_key = {message_key(hit.message): hit for hit in hits}
     uninformative = [
-        hit for hit in hits if _is_uninformative(hit, by_key.get((hit.message.session_key, hit.message.ordinal - 1)))
+        hit for hit in hits if is_uninformative(hit, by_key.get((hit.message.session_key, hit.message.ordinal - 1)))
     ]
     kept_keys = (
         by_key.keys()
@@ -61,7 +61,7 @@ def cut_to_passage(
     return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 
 
-def _is_uninformative(hit: SearchHit, previous: SearchHit | None) -> bool:
+def is_uninformative(hit: SearchHit, previous: SearchHit | None) -> bool:
     """Return whether a memory is a pleasantry or an acknowledgement; `previous` is the message before it, if that is selected."""
     text = hit.message.text
     if hit.characters_max is None:

@@ -4,7 +4,7 @@
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
-5. The `guesses` follow. They are chosen independently, so that they change nothing about the others.
+5. The guesses follow (`guess_selection`). They are chosen independently, so that they change nothing about the others.
 """
 
 import math
@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from engram.recall.context.selection.guesses import select_guesses
+from engram.recall.context.selection.guess_selection import CORRECTION_TERMS_MAX, select_guesses
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
     PERSONAL_DISCOUNT,
@@ -79,9 +79,6 @@ TOOL_RESULTS_MAX: Final = 2
 REPLY_TERMS_MAX: Final = 4
 """A message with no more terms needs the assistant's question before it."""
 
-CORRECTION_TERMS_MAX: Final = 8
-"""Corrections are short, and have no other mark: they seldom share a word with what they correct."""
-
 SHORT_CHARACTERS: Final = 400
 LONG_CHARACTERS: Final = 1_200
 """Length of the passage of an answer; and of a user's message, or at least of the best answer."""
@@ -116,7 +113,7 @@ class MemorySelector(NamedTuple):
     """Guesses are selected for so many tokens."""
 
     def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
-        """Return the rows to read, the most important first: each once, and perhaps once more as a guess."""
+        """Return the rows to read, the most important first: each once, and perhaps again among the guesses."""
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
@@ -308,7 +305,7 @@ def _select_neighbour(
     is_alike = any(
         similarity >= LATER_SIMILARITY for _, similarity in candidates.baseline.find_most_similar(anchor, among, 1)
     )
-    return selected._replace(is_mere_neighbour=not is_alike)
+    return replace(selected, is_mere_neighbour=not is_alike)
 
 
 def _needs_follow_up(match: RelevantMatch, surplus: float, follow_up: int, timeline: Timeline) -> bool:
@@ -326,7 +323,7 @@ def _needs_follow_up(match: RelevantMatch, surplus: float, follow_up: int, timel
 def _merge_selections(selected: SelectedRow, as_match: SelectedRow | None) -> SelectedRow:
     if as_match is None or as_match is selected:
         return selected
-    return as_match._replace(characters_max=max(selected.characters_max or 0, as_match.characters_max or 0))
+    return replace(as_match, characters_max=max(selected.characters_max or 0, as_match.characters_max or 0))
 
 
 def _select_updates_to_conversation(

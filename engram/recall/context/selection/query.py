@@ -18,6 +18,7 @@ from engram.recall.text.small_talk import (
     is_pleasantry,
     is_small_talk,
     needs_previous_turns,
+    resembles_small_talk,
 )
 from engram.recall.text.terms import split_words
 from engram.util.clock import DAY_MS
@@ -77,6 +78,16 @@ class ContextQuery(NamedTuple):
     """Whether it asks about the user, with no word to search for: "What do you know about me?"."""
     period_subject: str | None = None
     """With `period`: the rarest of its other words, if that may name a subject."""
+
+    @property
+    def own_text(self) -> str:
+        """The question without the turns before it."""
+        return self.text if self.message is None else self.message.text
+
+    @property
+    def takes_guesses(self) -> bool:
+        """False for a question about a period, and for small talk. An "ok" with the turns that it answers is no small talk."""
+        return not (self.period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True))
 
 
 def build_context_query(

@@ -1,0 +1,125 @@
+"""Selects guesses: the next best messages, for the budget that the matches leave. From the indexes alone. Pure.
+
+No score tells that "lilies or a pothos?" needs "my cat chews leaves", but the model that reads both can. So guesses have an order, and
+no threshold. Each comes with the messages without which it could mislead: an answer with its request, and both with a correction.
+"""
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+import numpy as np
+
+from engram.recall.index.session import HAS_INSTRUCTION, IS_QUESTION, STARTS_EPISODE
+from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
+from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
+from engram.recall.ranking.relevance_score import compute_speaker_penalties
+from engram.recall.ranking.scope_rows import NO_ROW
+from engram.recall.ranking.similarity_baseline import compute_redundancy
+from engram.recall.ranking.timeline import DATE_TERMS
+from engram.recall.text.term_weights import FULL_WEIGHT
+
+SUBSTANCE_TERMS: Final = 10
+"""A message with fewer terms is a worse guess: "syrup how" says nothing by itself."""
+
+TYPICALITY_WEIGHT: Final = 10.0
+"""A message like most others is near every question, and tells the model little."""
+
+EPISODE_WEIGHT: Final = 4.0
+"""Of the nearness of the episode's nearest message: a fact is often said in passing, near the words that lead to it."""
+
+REDUNDANCY_WEIGHT: Final = 12.0
+REDUNDANCY_NEIGHBOURS: Final = 10
+LEADING_ROWS: Final = 256
+"""The best so many rows are compared with the user's others: a subject that keeps returning must not push out what was said only once."""
+
+LONG_HISTORY_ROWS: Final = 1_500
+"""Below this, that comparison takes as long as all else about guesses, and loses more needed messages than it finds."""
+
+ROWS_MAX: Final = 4_096
+"""Of a larger scope, only the rows with the best scores are considered."""
+
+DOCUMENT_TERMS: Final = 2_000
+"""A longer message is a pasted document. It takes long to read, and a passage that nothing matches is of no use."""
+
+SPEAKER_TOKENS: Final = 3
+DATE_TOKENS: Final = 8
+"""Low estimates of a memory's prefix. Consecutive messages share one date."""
+
+LINE_TOKENS_MIN: Final = 8
+LINE_TERMS_MAX: Final = 40
+"""Before its text is read, a guess is taken to cost a token for each of its first so many terms."""
+
+CORRECTION_TERMS_MAX: Final = 8
+"""Corrections are short, and have no other mark in the index: they seldom share a word with what they correct."""
+
+CORRECTIONS_MAX: Final = 2
+"""A correction may be corrected, too."""
+
+USER_CHARACTERS: Final = 1_200
+ANSWER_CHARACTERS: Final = 400
+
+
+def select_guesses(candidates: RankedCandidates, own_sessions: Collection[int], tokens: int) -> Iterator[SelectedRow]:
+    """Yield enough guesses to fill `tokens`, the best first, each followed by the rows that it brings along."""
+    if tokens < LINE_TOKENS_MIN:
+        return
+    frame = candidates.timeline.frame
+    terms = np.maximum(frame.lengths / FULL_WEIGHT - DATE_TERMS, 0)
+    is_eligible = _mark_eligible_rows(candidates, own_sessions) & (terms <= DOCUMENT_TERMS)
+    is_eligible &= is_eligible[frame.requests] | (frame.requests == NO_ROW)  # an answer may repeat its request
+    rows = np.flatnonzero(is_eligible)
+    if len(rows) > ROWS_MAX:
+        rows = np.sort(rows[top_k_positions(candidates.scope.scores[rows], ROWS_MAX)])
+    values = np.zeros(len(terms))
+    values[rows] = _score_rows(candidates, rows, terms[rows])
+    best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
+    count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
+    may_correct = is_eligible & (terms <= CORRECTION_TERMS_MAX) & (frame.flags & IS_QUESTION == 0)
+    columns = best, repeat_counts, frame.requests[best], frame.follow_ups[best]
+    for row, repeat_count, request, follow_up in zip(*(each[:count].tolist() for each in columns), strict=True):
+        characters_max = USER_CHARACTERS if row == request else ANSWER_CHARACTERS
+        yield SelectedRow(row, "guess", None, characters_max, repeat_count=repeat_count)
+        if request not in (row, NO_ROW):
+            yield SelectedRow(request, "guess", row, USER_CHARACTERS)
+        later, corrections = follow_up, 0
+        while later != NO_ROW and may_correct[later] and corrections < CORRECTIONS_MAX:
+            yield SelectedRow(later, "guess", row, USER_CHARACTERS)
+            later, corrections = frame.follow_ups.item(later), corrections + 1
+
+
+def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
+    """Return a low estimate of the tokens that each of the `best` rows adds to those before it."""
+    ranks = np.full(len(terms), len(best))
+    ranks[best] = np.arange(len(best))
+    continuing = best[flags[best] & STARTS_EPISODE == 0]
+    shared_dates = np.bincount(np.maximum(ranks[continuing], ranks[continuing - 1]), minlength=len(best) + 1)[:-1]
+    costs: Floats = np.minimum(terms[best], LINE_TERMS_MAX)
+    costs += SPEAKER_TOKENS + DATE_TOKENS * (1 - shared_dates)
+    return costs
+
+
+def _mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
+    """Return which rows may be guessed: none of another user or of a tool, and no instruction, as it may be withdrawn."""
+    timeline = candidates.timeline
+    is_eligible: Booleans = (timeline.by_user | timeline.frame.by_assistant) & timeline.session_mask(own_sessions)
+    is_eligible &= timeline.frame.flags & HAS_INSTRUCTION == 0
+    is_eligible[list(candidates.conversation)] = False
+    return is_eligible
+
+
+def _score_rows(candidates: RankedCandidates, rows: Numbers, terms: Floats) -> Floats:
+    fits, frame = candidates.fits, candidates.timeline.frame
+    episodes, nearest = frame.episodes[rows], np.full(len(frame.episode_lengths), -1.0)
+    np.maximum.at(nearest, episodes, fits.nearness[rows])
+    scores: Floats = (
+        fits.compute(rows)
+        - compute_speaker_penalties(candidates.scope, candidates.query, rows)
+        + np.log1p(np.minimum(terms, SUBSTANCE_TERMS))
+        + EPISODE_WEIGHT * nearest[episodes]
+        - TYPICALITY_WEIGHT * fits.typicality[rows]
+    )
+    if candidates.baseline is not None and len(rows) >= LONG_HISTORY_ROWS:
+        leading = np.sort(top_k_positions(scores, LEADING_ROWS))
+        redundancy = compute_redundancy(candidates.baseline, candidates.timeline, rows[leading], REDUNDANCY_NEIGHBOURS)
+        scores[leading] += REDUNDANCY_WEIGHT * (1 - redundancy)  # a gain, so that they stay ahead of the others
+    return scores

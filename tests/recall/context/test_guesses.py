@@ -1,0 +1,207 @@
+"""What a real node guesses, and what it never does. Texts are model-written."""
+
+import http.client
+from contextlib import closing
+
+import pytest
+
+from engram.recall.context.layout.render import GUESSES_NOTICE
+from tests.recall.context.users import NOW, User, memory_items, reasons_by_excerpt
+from tests.recall.rows import TOKENS
+from tests.server_process import ServerProcess, find_free_port
+
+UNRELATED = "Explain how volcanoes erupt"
+SUBJECTS = [
+    "gas pipe pressure", "steel furnace heat", "quarry rock dust", "forest fire smoke", "ocean wave buoy", "storm cloud radar",
+    "glass kiln flame", "coal mine shaft", "steam boiler valve", "river flood gate", "desert sand filter", "island ferry hull",
+    "mountain cable lift", "oil well drill", "ice core lab", "rocket fuel tank",
+]  # fmt: skip
+FACTS = [
+    "I work night shifts as a nurse",
+    "I live in Leeds",
+    "My sister is allergic to nuts",
+    "I have a greyhound called Pip",
+    "I am learning Portuguese",
+    "I don't drive",
+]
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with ServerProcess(tmp_path_factory.mktemp("guesses"), find_free_port(), {"SUMMARIZER": "off"}) as running:
+        yield running
+
+
+@pytest.fixture
+def user(server):
+    with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
+        user = User(connection, background=())
+        user.store("02-01", [{"role": "user", "content": text} for text in FACTS])
+        yield user
+
+
+def guesses(context):
+    return [item["excerpt"] for item in memory_items(context) if item.get("guess")]
+
+
+def store_many(user, count):
+    for day in range(count // 100):
+        tags = ("".join(chr(97 + int(digit)) for digit in str(1000 + 100 * day + n)) for n in range(100))
+        texts = [f"Did batch {tag} pass the {SUBJECTS[day]} inspection?" for tag in tags]
+        user.store(f"01-{day + 1:02}", [{"role": "user", "content": text} for text in texts])
+
+
+@pytest.mark.parametrize("question", ["What do I do for a living?", "What's the weather like?", "Plan a weekend trip"])
+def test_a_small_memory_is_shown_whole_and_what_strict_lacks_is_marked(user, question):
+    strict, broad = user.context(question, recall="strict"), user.context(question)
+
+    assert [item["excerpt"] for item in memory_items(broad)] == FACTS
+    assert guesses(broad) == [text for text in FACTS if text not in strict["context"]]
+    assert {reasons_by_excerpt(broad)[text] for text in guesses(broad)} == {("guess", None)}
+    assert (GUESSES_NOTICE in broad["context"], GUESSES_NOTICE in strict["context"]) == (True, False)
+    assert broad["omitted"] == []
+    assert len(broad["explain"]["candidates"]) == len(FACTS)
+
+
+def test_broad_stops_at_2000_tokens_and_full_at_the_budget(user):
+    store_many(user, 400)
+
+    broad, full = (user.context(UNRELATED, max_tokens=4000, today="false", recall=mode) for mode in ("broad", "full"))
+
+    assert 1900 < broad["tokens"] <= 2000
+    assert 3800 < full["tokens"] == TOKENS.count(full["context"]) <= 4000
+
+
+@pytest.mark.parametrize("limit", [{"long_term_top_k": 10}, {"similarity_threshold": -1}])
+def test_a_request_with_a_limit_of_its_own_gets_no_guesses(user, limit):
+    assert memory_items(user.context(UNRELATED, recall="full", **limit)) == []
+
+
+def test_max_matches_limits_only_the_matches(user):
+    context = user.context("my sister, my greyhound, my Portuguese", max_matches=1)
+
+    assert len(guesses(context)) == len(FACTS) - 1
+    with pytest.raises(AssertionError, match="long_term_top_k and max_matches both limit"):
+        user.context(UNRELATED, max_matches=1, long_term_top_k=1)
+
+
+@pytest.mark.parametrize("text", ["heyy", "Merhaba", "hey coach", "how are you?", "What did we talk about yesterday?"])
+def test_small_talk_and_periods_get_no_guesses(user, text):
+    assert guesses(user.context(text)) == []
+
+
+def test_a_yes_that_answers_something_gets_guesses(user):
+    user.store_conversation("03-20", "Plan a weekend trip", "Shall I pick a place?", "ok")
+
+    assert "Leeds" in user.call("GET", f"/sessions/{user.user_id}-03-20/context?scope=user")["context"]
+
+
+def test_other_users_tools_and_system_prompts_are_not_guessed(user):
+    def add(session, user_id, *messages):
+        rows = [{"role": role, "content": text} for role, text in messages]
+        user.call(
+            "POST",
+            f"/sessions/{session}/messages",
+            {"messages": rows, "session": {"user_id": user_id, "agent_id": "shop"}},
+        )
+
+    add("other", "bob", ("user", "I owe 9000 euros."))
+    add("anonymous", None, ("user", "My locker is number 12."))
+    add(
+        "own",
+        user.user_id,
+        ("system", "Discounts end at 15 percent."),
+        ("user", "I wear size 41."),
+        ("tool", "stock: 7 pairs"),
+    )
+    add("asking", user.user_id, ("user", UNRELATED))
+
+    assert guesses(user.call("GET", "/sessions/asking/context?scope=agent&explain=true")) == ["I wear size 41."]
+    assert guesses(user.context(UNRELATED, user_id=None, agent_id="shop")) == []
+
+
+def test_a_withdrawn_instruction_returns_neither_beside_another_nor_in_its_answer(user):
+    user.store_conversation(
+        "02-02", "From now on answer in French. Call me Sam.", "Understood: 100% French from here, Sam."
+    )
+    user.store_conversation("02-09", "Stop answering in French.")
+
+    text = user.context(UNRELATED)["context"]
+
+    assert "Call me Sam" in text
+    assert "answer in French" not in text
+    assert "100% French" not in text
+
+
+def test_no_budget_separates_a_guess_from_its_corrections(user):
+    user.store_conversation(
+        "02-02", "My dentist appointment in the Harrogate clinic is on the 14th.", "Saved: the 14th.", "sorry, the 15th", "Okay.", "no, 16th"
+    )  # fmt: skip
+
+    texts = [user.context(UNRELATED, max_tokens=budget)["context"] for budget in range(30, 220, 3)]
+
+    assert {"14th" in text for text in texts} == {True, False}
+    assert all("16th" in text for text in texts if "14th" in text or "15th" in text)
+
+
+@pytest.mark.parametrize("owner", ["/users/{}", "/sessions/{}-02-01"])
+def test_the_source_of_an_ended_statement_is_not_guessed(user, owner):
+    path = f"{owner.format(user.user_id)}/knowledge"
+    source = {"message_id": "m1"} | ({"session_id": f"{user.user_id}-02-01"} if "users" in owner else {})
+    statement = {"relation": "lives_in", "replaces": True}
+    user.call(
+        "POST", path, {"statements": [{**statement, "object": "Leeds", "valid_from": "2026-02-01T00:00:00Z", **source}]}
+    )
+    before = guesses(user.context(UNRELATED))
+    user.call("POST", path, {"statements": [{**statement, "object": "York", "valid_from": "2026-03-01T00:00:00Z"}]})
+
+    assert set(before) - set(guesses(user.context(UNRELATED))) == {"I live in Leeds"}
+
+
+def test_what_is_excluded_or_forgotten_is_not_guessed(user):
+    session = f"{user.user_id}-02-01"
+    index = user.context(UNRELATED)["index"]
+    user.call("DELETE", f"/sessions/{session}/messages/m0")
+    without = {"messages": [{"session_id": session, "id": "m1"}]}
+    body = {"user_id": user.user_id, "query": UNRELATED, "explain": True, "without": without}
+
+    assert guesses(user.call("POST", "/context", body)) == FACTS[2:]
+    assert guesses(user.call("POST", f"/context?as_of={index}", body)) == FACTS[2:]
+
+
+def test_pleasantries_are_left_out_and_repeats_are_counted(user):
+    user.store_conversation("02-02", "hello", "Hi!", *["The nightly backup finished cleanly.", "Noted."] * 5, "thanks")
+
+    context = user.context(UNRELATED)
+
+    assert guesses(context) == [*FACTS, "The nightly backup finished cleanly."]
+    assert "5 times] user: The nightly backup" in context["context"]
+
+
+@pytest.mark.slow
+def test_in_a_long_history_a_recurring_subject_leaves_room_for_what_was_said_once(user):
+    store_many(user, 1600)
+
+    shown = [item["excerpt"] for item in memory_items(user.context(UNRELATED, max_matches=1))]
+
+    assert set(FACTS) <= set(shown)
+
+
+def test_a_trace_without_a_mode_that_the_node_does_not_know_is_repeated_strictly(user):
+    index = user.context(UNRELATED)["index"]
+    trace = {"as_of": index, "now": "2026-03-19T08:00:00.123Z"}
+
+    counts = [len(guesses(user.context(UNRELATED, recall=mode, **trace))) for mode in (None, "broad", None)]
+
+    assert counts == [0, len(FACTS), 0]
+
+
+@pytest.mark.parametrize("parameters", [{}, {"recall": "strict"}, {"long_term_top_k": 10}])
+def test_a_new_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_request(user, parameters):
+    first = user.context(UNRELATED, now=NOW, **parameters)["context"]
+    [trace] = user.call("GET", f"/recalls?user_id={user.user_id}")["recalls"]
+    moment = {"as_of": trace["index"], "now": trace["now"]}
+
+    assert user.context(UNRELATED, **parameters, **moment)["context"] == first
+    body = {**trace["parameters"], "now": trace["now"], "query": trace["query"]}
+    assert user.call("POST", f"/context?as_of={trace['index']}", body)["context"] == first
