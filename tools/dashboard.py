@@ -160,8 +160,8 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             ),
             Panel(
                 "Left to move to another model",
-                "What `engram reembed` has still to do. If it stands still above 0, GET /admin/reembed says why.",
-                [("max(engram_reembedding_remaining$nodes)", "messages")],
+                "What `engram reembed` has still to do. If it stands still above 0, GET /admin/reembed or /admin/reembed/records says why.",
+                [("max(engram_reembedding_remaining$nodes)", "messages"), ("max(engram_embedding_pending_records$nodes)", "files and notes")],
             ),
             Panel(
                 "Summaries",

@@ -2061,6 +2061,32 @@ export interface MoveView {
   error: string | null;
 }
 
+/** How far this node has embedded files and notes. */
+export interface RecordEmbeddingStatus {
+  /** The model in use. */
+  model: string;
+  /** Files that lack its vectors. */
+  files: EmbeddingBacklog;
+  /** Notes that lack its vectors. */
+  notes: EmbeddingBacklog;
+  /** Passages and notes that it refused: they are found by their words. */
+  refused: number;
+  /** Why the work is paused; it resumes by itself. */
+  error: string | null;
+}
+
+/** Files or notes without vectors of the embedder in use. The built-in vectors stand in for them. */
+export interface EmbeddingBacklog {
+  /** False: the embedder is a server, and `ENGRAM_EMBEDDER_SENDS` does not name this kind. */
+  allowed: boolean;
+  /** Those that the node is going to embed. */
+  pending: number;
+  /** Those that it may not send: the kind is not allowed, or they are older than the setting. */
+  withheld: number;
+  /** About the size of their text. */
+  withheld_bytes: number;
+}
+
 /** The result of an import. Events are counted, except those of refused lines. */
 export interface Imported {
   /** All lines up to this one were imported or refused. */

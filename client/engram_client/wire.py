@@ -2214,6 +2214,34 @@ class MoveView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Why it is paused; it resumes by itself."""
 
 
+class RecordEmbeddingStatus(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """How far this node has embedded files and notes."""
+
+    model: str
+    """The model in use."""
+    files: "EmbeddingBacklog"
+    """Files that lack its vectors."""
+    notes: "EmbeddingBacklog"
+    """Notes that lack its vectors."""
+    refused: int
+    """Passages and notes that it refused: they are found by their words."""
+    error: str | None = None
+    """Why the work is paused; it resumes by itself."""
+
+
+class EmbeddingBacklog(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """Files or notes without vectors of the embedder in use. The built-in vectors stand in for them."""
+
+    allowed: bool
+    """False: the embedder is a server, and `ENGRAM_EMBEDDER_SENDS` does not name this kind."""
+    pending: int
+    """Those that the node is going to embed."""
+    withheld: int
+    """Those that it may not send: the kind is not allowed, or they are older than the setting."""
+    withheld_bytes: int
+    """About the size of their text."""
+
+
 class Imported(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of an import. Events are counted, except those of refused lines."""
 

@@ -19,6 +19,7 @@ from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.recall.context.request import RecallMode
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
+from engram.workers.embedding.records import RecordEmbeddingWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
 if TYPE_CHECKING:  # a standalone node does not load gRPC
@@ -79,6 +80,8 @@ class HandlerServices:
     """None: nothing is verified or rebuilt here."""
     reembed_requests: ReembedRequestHandler | None = None
     """None: nothing is embedded here."""
+    record_embedding: RecordEmbeddingWorker | None = None
+    """None: no files and notes are embedded here."""
     consolidation_worker: ConsolidationWorker | None = None
     """None: nothing is summarized here."""
     read_only_reason: str | None = None

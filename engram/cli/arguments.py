@@ -557,6 +557,16 @@ def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.Argument
         metavar="URL",
         help="with --model: an embedding server that needs no key; default: the node's server",
     )
+    reembed.add_argument(
+        "--files-and-notes",
+        action="store_true",
+        help="with --url: show how many files and notes that node has yet to embed, and how much it withholds from a server",
+    )
+    reembed.add_argument(
+        "--send",
+        action="store_true",
+        help="with --files-and-notes: also send those that are older than ENGRAM_EMBEDDER_SENDS",
+    )
 
 
 def _build_connection_options() -> argparse.ArgumentParser:

@@ -1,4 +1,7 @@
-"""Cuts the text of a file into passages. None crosses a page or a heading."""
+"""Cuts the text of a file into passages. None crosses a page or a heading.
+
+The read models have vectors by the number of their passage: raise their `schema.VERSION` with any change to the cuts.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -17,6 +20,7 @@ HEADING_CHARACTERS_MAX: Final = 100
 PLAIN_FORMAT: Final = "text"
 """It has no markup: a line of source code that begins with `#` is no heading."""
 
+_NOT_WORD: Final = re.compile(r"[\W_]+")
 _HEADING: Final = re.compile(r"(#{1,6}) +(\S.*)")
 _MARKUP: Final = re.compile(r"(?<=\])\([^()\s]{0,500}\)|</?a\b[^<>]{0,200}>|\\([!-/:-@\[-`{-~])|(`[^`]{1,200}`)")
 """The target of a link, an anchor, an escaped character, and code, which is matched only to be kept as it is."""
@@ -41,6 +45,11 @@ def split_passages(text: str, file_format: str) -> Iterator[TextPassage]:
             for start, end in split_text(body, _choose_passage_bytes(body)):
                 if passage := body[start:end].strip():
                     yield TextPassage(passage, number, headings)
+
+
+def format_searched_text(file_name: str, passage: TextPassage) -> str:
+    """Return what is indexed and embedded of a passage: the words of its file's name, its headings, and its text."""
+    return "\n".join([_NOT_WORD.sub(" ", file_name.rpartition(".")[0] or file_name), *passage.headings, passage.text])
 
 
 def _choose_passage_bytes(body: str) -> int:

@@ -25,6 +25,8 @@ class NodeState(NamedTuple):
     """Sessions that wait for a summary, as far as this node has looked."""
     learning_pending_messages: int = 0
     """New messages that wait for the chat model."""
+    embedding_pending_records: int = 0
+    """Files and notes that wait for the embedder."""
     reembedding_remaining: int = 0
     """Messages with vectors of another model than the one in use."""
     digest_index: int = 0

@@ -70,7 +70,7 @@ class Eraser:
         self.wait_for_other_processes: Callable[[], Awaitable[None]] = _do_nothing
         """Returns when no other process has deleted data in memory, or reads an old state of the projections' file."""
         self.forget_cached_texts: Callable[[Sequence[int]], Awaitable[None]] = lambda _: _do_nothing()
-        """Drops what was deleted from the sessions with these keys from this process's indexes of files."""
+        """Drops what was deleted from the sessions with these keys from this process's indexes of files and notes."""
         self._free_disk_space = free_disk_space or _do_nothing
         self.rewrite_lock = asyncio.Lock()
         """Held while entries of the log are read and rewritten: an erased text must not come back with an old copy."""

@@ -1,11 +1,23 @@
 """Builds the indexes of search keys away from the event loop, and keeps the latest one of each owner."""
 
-from collections.abc import Collection
-from typing import Final
+from collections.abc import Collection, Sequence
+from itertools import groupby
+from operator import attrgetter
+from typing import Final, NamedTuple
 from weakref import ReferenceType, ref
 
+import msgspec
+import numpy as np
+
+from engram.events import NOTES_COLLECTION
+from engram.inference.embedder import l2_normalize
+from engram.learning.notes import Note
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.record_vectors import EmbeddedRecord
+from engram.projections.primary.rows import EmbeddingSpace, RecordRow
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.vectors import Floats
 from engram.recall.ranking.search_keys import KEY_BYTES, KeyIndex, MessageKeys
 from engram.util.lru import LRU
 
@@ -13,35 +25,73 @@ CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is the limit for the indexes of keys."""
 
 
+class _Entry(NamedTuple):
+    source: ReferenceType[MessageKeys]
+    builtin: KeyIndex
+    with_model: KeyIndex
+    """The same until the node's embedder has embedded all notes."""
+
+
 class KeyIndexCache:
     """Only the event loop may use it; an index never changes, so any thread may read that."""
 
-    def __init__(self, thread: IndexThread, embedder: LazyBuiltinEmbedder, cache_bytes_max: int) -> None:
+    def __init__(
+        self, reads: PrimaryReads, thread: IndexThread, embedder: LazyBuiltinEmbedder, cache_bytes_max: int
+    ) -> None:
+        self._reads = reads
         self._thread = thread
         self._embedder = embedder
-        self._indexes: LRU[tuple[str, str], tuple[ReferenceType[MessageKeys], KeyIndex]] = LRU(
-            cache_bytes_max // CACHE_SHARE
-        )
+        self._indexes: LRU[tuple[str, str], _Entry] = LRU(cache_bytes_max // CACHE_SHARE)
         """By tenant and owner. The reference is weak, so that no text outlives its deletion here."""
         self._drop_count = 0
 
     def forget(self, session_keys: Collection[int]) -> None:
         """Drop the indexes that have keys of these sessions."""
         self._drop_count += 1
-        self._indexes.drop_where(lambda cached: cached[1].has_any_session(session_keys))
+        self._indexes.drop_where(lambda cached: cached.builtin.has_any_session(session_keys))
 
     def clear(self) -> None:
         """Drop all indexes."""
         self._drop_count += 1
         self._indexes.clear()
 
-    async def load(self, tenant: str, keys: MessageKeys) -> KeyIndex:
-        """Return the index of `keys`; only those that the owner's previous index lacks are embedded."""
-        source, previous = self._indexes.get((tenant, keys.owner)) or (None, None)
-        if previous is not None and source is not None and source() is keys:
-            return previous
+    async def load(self, tenant: str, keys: MessageKeys, space: EmbeddingSpace | None) -> KeyIndex:
+        """Return the index of `keys`, with the stored vectors of `space` if all their notes have them.
+
+        The built-in model embeds only the keys that the owner's previous index lacks.
+        """
         drop_count = self._drop_count
-        index = await self._thread.run([], KeyIndex, keys, await self._embedder.load(), previous)
-        if drop_count == self._drop_count:  # else it may have what was deleted meanwhile
-            self._indexes.put((tenant, keys.owner), (ref(keys), index), KEY_BYTES * len(keys.by_message), owner=tenant)
-        return index
+        entry = cached = self._indexes.get((tenant, keys.owner))
+        if entry is None or entry.source() is not keys:
+            index = await self._thread.run([], KeyIndex, keys, await self._embedder.load(), entry and entry.builtin)
+            entry = _Entry(ref(keys), index, index)
+        if space is not None and space not in entry.with_model.model_vectors:
+            notes = await self._reads.embedded_records(space, NOTES_COLLECTION, keys.notes)
+            vectors = None if notes is None else await self._thread.run([], _combine_vectors, keys, notes)
+            if vectors is not None:
+                entry = entry._replace(with_model=entry.builtin.with_model_vectors(space, vectors))
+        if entry is not cached and drop_count == self._drop_count:  # else it may have what was deleted meanwhile
+            model_bytes = sum(each.nbytes for each in entry.with_model.model_vectors.values())
+            self._indexes.put((tenant, keys.owner), entry, KEY_BYTES * len(keys.by_message) + model_bytes, owner=tenant)
+        return entry.with_model if space in entry.with_model.model_vectors else entry.builtin
+
+
+def format_note_keys(record: RecordRow) -> str:
+    """Return what the node's embedder gets of a note: its text and its cues. Empty if the record is no note."""
+    try:
+        note = msgspec.json.decode(record.value, type=Note)
+    except msgspec.MsgspecError:
+        return ""
+    return " ".join((note.text, *note.cues))
+
+
+def _combine_vectors(keys: MessageKeys, notes: Sequence[EmbeddedRecord]) -> Floats | None:
+    """Return the mean vector of each message's notes; None if one has another text by now."""
+    by_text = {format_note_keys(note.record): np.frombuffer(note.vectors, "<f2") for note in notes}
+    means = []
+    for of_message in keys.by_message.values():
+        texts = [" ".join(key.text for key in of_note) for _, of_note in groupby(of_message, attrgetter("note_id"))]
+        if not all(text in by_text for text in texts):
+            return None
+        means.append(l2_normalize(np.sum([by_text[text] for text in texts], axis=0, dtype=np.float32)))
+    return np.array(means)

@@ -514,6 +514,16 @@ MPSC_CHANNEL_SIZE = Setting(
     group=Group.SEARCH,
     description="The maximum number of messages in one pass of the embedding worker.",
 )
+EMBEDDER_SENDS = Setting[frozenset[str]](
+    "ENGRAM_EMBEDDER_SENDS",
+    frozenset({"messages"}),
+    parsers.parse_sent_kinds,
+    default_text="`messages`",
+    group=Group.SEARCH,
+    description="What an embedding server gets besides queries: `messages`, and optionally `files` and `notes`, separated "
+    "by commas. It covers the [files and notes](models.md#files-and-notes) that are stored from then on. A model "
+    "inside the node embeds them all, whatever this says.",
+)
 EMBEDDER_HOSTS = Setting[frozenset[str]](
     "ENGRAM_EMBEDDER_HOSTS",
     frozenset(),

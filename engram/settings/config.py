@@ -63,6 +63,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "audit": settings.AUDIT,
     "hosts": settings.HOSTS,
     "cors_origins": settings.CORS_ORIGINS,
+    "embedder_sends": settings.EMBEDDER_SENDS,
     "embedder_hosts": settings.EMBEDDER_HOSTS,
     "umask": settings.UMASK,
     "heartbeat_ms": settings.HEARTBEAT_MS,
@@ -203,6 +204,7 @@ class Config:
     """Names, besides those in the addresses above and below, under which clients reach this node; lower case."""
     cors_origins: frozenset[str]
     """Origins, as browsers send them, whose pages may call the API."""
+    embedder_sends: frozenset[str]
     embedder_hosts: frozenset[str]
     """`host` or `host:port` of servers that a request to re-embed may name, besides `openai_base_url` and loopback."""
     umask: int

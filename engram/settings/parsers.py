@@ -186,6 +186,14 @@ def comma_list_parser(parse: Callable[[str], str]) -> Callable[[str], frozenset[
     return lambda value: frozenset(parse(item) for item in map(str.strip, value.split(",")) if item)
 
 
+def parse_sent_kinds(value: str) -> frozenset[str]:
+    """Parse the kinds of memory that an embedding server gets."""
+    kinds = comma_list_parser(one_of_parser("messages", "files", "notes"))(value)
+    if "messages" not in kinds:
+        raise ValueError("it must name messages, as in messages,files; to send none, choose another EMBEDDER")
+    return kinds
+
+
 def parse_host(value: str) -> str:
     """Parse the name or address of a machine, and return it as a URL's `hostname` has it."""
     message = f"it takes names of hosts, with commas between, without scheme and port; {value!r} is not one"

@@ -17,8 +17,9 @@ UNUSED = {
     *("HEALTH", "METRICS", "OPENAPI", "GET_USAGE"),
     *("CREATE_KEY", "LIST_KEYS", "GET_KEY", "REVOKE_KEY", "ROTATE_KEY", "GET_ME"),
     *("LIST_TENANTS", "PUT_TENANT", "GET_TENANT", "DELETE_TENANT", "LOG_IN", "LOG_OUT"),
+    *("GET_RECORD_EMBEDDING", "SEND_OLDER_RECORDS"),
 }
-"""Routes for pages, for orchestrators and Prometheus, and for who hands out keys, which commands do."""
+"""Routes for pages, for orchestrators and Prometheus, and for who hands out keys or lets one node send older files, which commands do."""
 
 NOT_YET: set[str] = set()
 """Routes that the client gets methods for next."""

@@ -89,6 +89,7 @@ CONSTANT = {"engram_raft_is_leader", "engram_raft_term", "engram_build_info"}
 PASSING = {
     "engram_projection_lag_entries",
     "engram_memory_embedding_queue_size",
+    "engram_embedding_pending_records",
     "engram_reembedding_remaining",
     "engram_snapshot_install_total",
     "engram_history_reduced_entries_total",

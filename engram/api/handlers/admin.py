@@ -17,6 +17,7 @@ from engram.projections.maintenance.comparison import StoreDifference, describe_
 from engram.projections.maintenance.job import JobKind, MaintenanceJob, RebuildTarget
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.session_ids import is_client_session
+from engram.workers.embedding.records import RecordEmbeddingStatus, RecordEmbeddingWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
 
@@ -134,6 +135,7 @@ def _view_finding(finding: StoreDifference) -> FindingView:
 
 
 REEMBED_PATH = "/admin/reembed"
+REEMBED_RECORDS_PATH = "/admin/reembed/records"
 
 ModelName = Annotated[str, Meta(min_length=1, max_length=200)]
 
@@ -208,6 +210,27 @@ async def get_reembed(context: RequestContext) -> Reply:
     return json_reply(_view_reembed_status(await _require_reembed_requests(context).status()))
 
 
+async def get_record_embedding(context: RequestContext) -> Reply:
+    """Return how many files and notes lack vectors of the embedder in use, on this node."""
+    return json_reply(await _require_record_embedding(context).read_status())
+
+
+async def send_older_records(context: RequestContext) -> Reply:
+    """Let this node send its embedding server the files and notes that are older than `ENGRAM_EMBEDDER_SENDS`.
+
+    Only the kinds that the setting names are sent; if it names neither, the response is 400. `GET` says how much that is.
+    """
+    worker = _require_record_embedding(context)
+    await worker.send_older()
+    return json_reply(await worker.read_status(), is_accepted=True)
+
+
+def _require_record_embedding(context: RequestContext) -> RecordEmbeddingWorker:
+    if context.node.record_embedding is None:
+        raise NotReadyError("this node does not embed files and notes")
+    return context.node.record_embedding
+
+
 def _require_reembed_requests(context: RequestContext) -> ReembedRequestHandler:
     reembed_requests = context.node.reembed_requests
     if reembed_requests is None:
@@ -244,4 +267,12 @@ ROUTES: Sequence[Route] = (
         problems=["reembedding_running", "embedder_in_use", "embedder_unavailable", "not_ready"],
     ),
     Route("GET", REEMBED_PATH, get_reembed, needs="operator", tag="service", response=MoveView, problems=["not_ready"]),
+    Route(
+        "POST", REEMBED_RECORDS_PATH, send_older_records, needs="operator", tag="service", on_any_node=True,
+        response=RecordEmbeddingStatus, runs_in_background=True, problems=["invalid_value", "disk_full", "not_ready"],
+    ),
+    Route(
+        "GET", REEMBED_RECORDS_PATH, get_record_embedding, needs="operator", tag="service", response=RecordEmbeddingStatus,
+        problems=["not_ready"],
+    ),
 )  # fmt: skip

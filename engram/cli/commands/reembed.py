@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from engram import __version__
-from engram.api.handlers.admin import REEMBED_PATH, MoveView
+from engram.api.handlers.admin import REEMBED_PATH, REEMBED_RECORDS_PATH, MoveView
 from engram.cli.commands.rebuild import rebuild_lancedb
 from engram.cli.node_client import NodeClient, RefusedError, RetryPolicy, UnreachableError, open_client
 from engram.cli.offline import open_log
@@ -21,6 +21,7 @@ from engram.recall.ranking.query_vectors import embedder_space
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 from engram.workers.embedding.model_switch import as_remote_embedder
+from engram.workers.embedding.records import RecordEmbeddingStatus
 from engram.workers.embedding.reembedding import ReembedResult, count_messages_by_space, reembed
 
 COUNT_BATCH_SIZE = 20_000
@@ -41,6 +42,8 @@ class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
     model: str | None
     dimension: int | None
     base_url: str | None
+    files_and_notes: bool
+    send: bool
 
     def matches_migration(self, migration: MoveView) -> bool:
         """Return whether the running migration is the one that these options request."""
@@ -68,6 +71,12 @@ async def run(config: Config, options: ReembedOptions, progress: ProgressReporte
         RemoteError: No node answers, or it refuses.
         StorageError: A node runs, or a disk failed.
     """
+    if options.send and not options.files_and_notes:
+        raise ConfigError("--send needs --files-and-notes")
+    if options.files_and_notes:
+        if options.url is None or options.to_request_body():
+            raise ConfigError("--files-and-notes needs --url, and takes no embedder: a running node uses its own")
+        return await _embed_records(options.url, progress, should_send=options.send)
     if options.url is not None:
         return await _reembed_online(options, options.url, progress)
     if options.to_request_body():
@@ -75,6 +84,33 @@ async def run(config: Config, options: ReembedOptions, progress: ProgressReporte
             "--embedder, --model, --dimension and --base-url need --url: without it the embedder in the settings is used"
         )
     return await _reembed_offline(config, progress)
+
+
+async def _embed_records(url: str, progress: ProgressReporter, *, should_send: bool) -> int:
+    """Say what a node has left to embed, and only then let it send the older files and notes."""
+    async with open_client(url, RESPONSE_TIMEOUT_S) as node:
+        status = await node.request_json("GET", REEMBED_RECORDS_PATH, RecordEmbeddingStatus)
+        for kind, backlog in (("files", status.files), ("notes", status.notes)):
+            progress.report(f"{kind}: {backlog.pending} waiting for {status.model}")
+            if backlog.withheld:
+                advice = (
+                    "--send sends them to its server"
+                    if backlog.allowed
+                    else f"ENGRAM_EMBEDDER_SENDS does not name {kind}"
+                )
+                progress.report(
+                    f"{kind}: {backlog.withheld} withheld, with about {backlog.withheld_bytes} bytes of text; {advice}"
+                )
+        if status.refused:
+            progress.report(f"passages and notes that the embedder refused: {status.refused}")
+        if status.error is not None:
+            progress.report(f"paused: {status.error}")
+        if should_send:
+            status = await node.request_json("POST", REEMBED_RECORDS_PATH, RecordEmbeddingStatus)
+            progress.report(
+                f"files and notes that the node now embeds in the background: {status.files.pending + status.notes.pending}"
+            )
+    return 1 if status.refused else 0
 
 
 async def _reembed_offline(config: Config, progress: ProgressReporter) -> int:

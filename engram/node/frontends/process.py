@@ -258,6 +258,7 @@ class _Frontend:
             [self._embedder] if embedding.has_builtin else [], is_embedder_missing=embedding.lacks
         )
         self._searcher.query_embedder.has_remote_embedders = embedding.has_others
+        self._searcher.record_space = embedding.record_space
 
     async def _forget_sessions(self, session_keys: Sequence[int]) -> None:
         """Return when neither the caches nor SQLite's page cache hold deleted data."""

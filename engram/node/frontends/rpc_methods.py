@@ -33,6 +33,8 @@ class EmbeddingState(NamedTuple):
     """Whether some vectors are of a model that has no embedder here; every answer reports that."""
     nearest: EmbeddingSpace
     """The space of the vectors in the long-term store."""
+    record_space: EmbeddingSpace | None
+    """That of files and notes; None: they have only built-in vectors."""
 
 
 class FrontendConfig(msgspec.Struct, frozen=True):

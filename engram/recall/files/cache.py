@@ -8,12 +8,13 @@ from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
+from engram.events import FILES_COLLECTION
 from engram.inference.tokens import TokenCounter
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import RecordChanges, SessionRow
-from engram.recall.files.index import FileIndex, IndexTools, apply_changes, remove_files
+from engram.projections.primary.rows import EmbeddingSpace, RecordChanges, SessionRow
+from engram.recall.files.index import FileIndex, IndexTools, apply_changes, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.util.lru import LRU
@@ -82,10 +83,17 @@ class FileIndexCache:
                     else:
                         self._indexes.drop(key)
 
-    async def load(self, sessions: Sequence[SessionRow], wait_s: float, past: PastReads | None = None) -> FileScope:
+    async def load(
+        self,
+        sessions: Sequence[SessionRow],
+        wait_s: float,
+        past: PastReads | None = None,
+        space: EmbeddingSpace | None = None,
+    ) -> FileScope:
         """Return the files of these sessions, at least as recent as their rows, or as of `past`.
 
         An index that is not ready within `wait_s` is left out. Its building goes on, unless it is of the past.
+        The scope has the vectors of `space` if all its files have them.
         """
         indexes = {session.session_key: self._get_if_current(session, past) for session in sessions}
         if None in indexes.values():
@@ -95,7 +103,33 @@ class FileIndexCache:
                         indexes[session.session_key] = await self._load_index(session, past)
         ready = [(session, index) for session in sessions if (index := indexes[session.session_key]) is not None]
         degraded = len(ready) < len(sessions) or any(index.unreadable for _, index in ready)
-        return FileScope([(session, block) for session, index in ready for block in index.blocks], degraded)
+        if space is not None:
+            ready = [(session, await self._add_model_rows(session, index, space)) for session, index in ready]
+        blocks = [(session, block) for session, index in ready for block in index.blocks]
+        is_complete = blocks and all(block.model_rows and block.model_rows.space == space for _, block in blocks)
+        return FileScope(blocks, degraded, space if is_complete else None)
+
+    async def _add_model_rows(self, session: SessionRow, index: FileIndex, space: EmbeddingSpace) -> FileIndex:
+        """Return the index with the stored vectors of `space`, up to the first block that lacks some."""
+        key = session.session_key
+        for position, block in enumerate(index.blocks):
+            if block.model_rows is not None and block.model_rows.space == space:
+                continue
+            heads = await self._reads.embedded_records(
+                space, FILES_COLLECTION, [(key, name) for name in block.file_spans]
+            )
+            rows = None if heads is None else await asyncio.to_thread(build_model_rows, block, space, heads)
+            if rows is None:
+                break
+            is_cached = (
+                self._indexes.get(key) is index
+            )  # else it is of the past, or may have what was deleted meanwhile
+            blocks = list(index.blocks)
+            blocks[position] = block._replace(model_rows=rows)
+            index = index._replace(blocks=blocks)
+            if is_cached:
+                self._indexes.put(key, index, index.size_bytes, owner=session.tenant)
+        return index
 
     def _get_if_current(self, session: SessionRow, past: PastReads | None) -> FileIndex | None:
         index = self._indexes.get(session.session_key)

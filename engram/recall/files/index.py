@@ -1,6 +1,5 @@
 """The index of one owner's files. It never changes, so any thread may read it; an update shares all blocks that it does not touch."""
 
-import re
 import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -11,16 +10,18 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.events import FILES_COLLECTION, record_name
-from engram.files.passages import TextPassage, split_passages
+from engram.files.passages import TextPassage, format_searched_text, split_passages
 from engram.files.records import StoredFile, join_parts, parse_file
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.projections.primary.rows import RecallDelta, RecordChanges
+from engram.projections.primary.record_vectors import EmbeddedRecord
+from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges
 from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
+from engram.recall.index.vectors import RowVectors
 from engram.recall.line_rows import seal_line_index, view_as_message
-from engram.recall.search_types import Passage
+from engram.recall.search_types import ModelRows, Passage
 
 BLOCK_PASSAGES: Final = 512
 """A block with fewer takes the next file, too. An update copies one block, and a search visits them all."""
@@ -30,8 +31,6 @@ FOLD_PASSAGES: Final = 64
 
 PASSAGE_OVERHEAD_BYTES: Final = 300
 RECORD_OVERHEAD_BYTES: Final = 200
-
-_NOT_WORD: Final = re.compile(r"[\W_]+")
 
 
 class PassageBlock(NamedTuple):
@@ -46,6 +45,8 @@ class PassageBlock(NamedTuple):
     base_names: Sequence[str]
     """Their names without folders, in lower case."""
     size_bytes: int
+    """Without `model_rows`."""
+    model_rows: ModelRows | None = None
 
 
 class FileIndex(NamedTuple):
@@ -64,7 +65,10 @@ class FileIndex(NamedTuple):
     @property
     def size_bytes(self) -> int:
         """Memory held."""
-        return sum(block.size_bytes for block in self.blocks) + RECORD_OVERHEAD_BYTES * (1 + len(self.slots))
+        model_bytes = sum(block.model_rows.rows.size_bytes for block in self.blocks if block.model_rows)
+        return (
+            model_bytes + sum(block.size_bytes for block in self.blocks) + RECORD_OVERHEAD_BYTES * (1 + len(self.slots))
+        )
 
 
 class IndexTools(NamedTuple):
@@ -117,6 +121,18 @@ def apply_changes(index: FileIndex, changes: RecordChanges, tools: IndexTools) -
     )
 
 
+def build_model_rows(block: PassageBlock, space: EmbeddingSpace, heads: Sequence[EmbeddedRecord]) -> ModelRows | None:
+    """Return a block's index with the vectors of its files; None if one of `heads` is of another version than the block has."""
+    vectors = RowVectors.empty(space.dimension)
+    for span, head in zip(block.file_spans.values(), heads, strict=True):
+        matrix = np.frombuffer(head.vectors, "<f2").reshape(-1, space.dimension)
+        if (head.record.log_index, len(matrix)) != (block.passages[span.start].log_index, len(span)):
+            return None
+        vectors.replace(matrix.astype(np.float32), np.array(span))
+    rows = block.rows
+    return ModelRows(space, SessionIndex(rows.rows, rows.seal_postings(), {space: vectors.chunks}, list(rows.speakers)))
+
+
 class _BlockBuilder:
     """Adds files to a copy of a block."""
 
@@ -136,7 +152,6 @@ class _BlockBuilder:
 
     def _add_batch(self, file: StoredFile, batch: Sequence[TextPassage], first_number: int) -> None:
         """Index passages together with their file's name and their headings."""
-        name_words = _NOT_WORD.sub(" ", file.name.rpartition(".")[0] or file.name)
         file_hash, rows = record_name(FILES_COLLECTION, file.name)[:16], []
         counts = self._tools.tokens.count_all([passage.text for passage in batch])
         for number, ((text, page, headings), tokens) in enumerate(zip(batch, counts, strict=True), start=first_number):
@@ -151,7 +166,7 @@ class _BlockBuilder:
                 heading=headings[-1] if headings else None,
                 tokens=tokens,
             )
-            searched_text = "\n".join([name_words, *headings, text])
+            searched_text = format_searched_text(file.name, batch[number - first_number])
             rows.append(view_as_message(passage, 0, len(self.passages))._replace(text=searched_text))
             self.passages.append(passage)
         vectors = embed_rows({row.ordinal: [row.text] for row in rows}, self._tools.embedder)

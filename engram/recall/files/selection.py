@@ -3,6 +3,7 @@
 Passages are ranked by words and meaning, with the statistics of the files alone. A ranking always has a first place, so a passage must
 also *fit* the question: by its cosine and that of its whole file, and by the share and the rarity of the question's words that it has.
 A strict context has only such passages. A broad one has the best of a ranking that trusts words less, and those that do not fit are guesses.
+Only that ranking uses the vectors of the node's embedder: the fit is calibrated on the built-in ones.
 """
 
 import re
@@ -14,14 +15,16 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.inference.embedder import LocalEmbedder
-from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.files.index import PassageBlock
 from engram.recall.index.builtin_vectors import embed_query
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
+from engram.recall.ranking.query_vectors import VectorFunction
 from engram.recall.ranking.rank import (
     IDENTIFIER_MARGIN,
     compute_dense_similarities,
+    fuse_scores,
     parse_query,
     standardize_scores,
     top_k_positions,
@@ -62,11 +65,18 @@ class FileScope(NamedTuple):
     blocks: Sequence[tuple[SessionRow, PassageBlock]] = ()
     degraded: bool = False
     """Whether files are missing: their index was not ready, or their text of that time is not kept any more."""
+    space: EmbeddingSpace | None = None
+    """Set if all blocks have `model_rows` of this space."""
 
     @property
     def lines(self) -> list[SessionLines]:
         """The passages as a search takes them."""
-        return [SessionLines(row._replace(session_id=""), block.passages, block.rows) for row, block in self.blocks]
+        return [
+            SessionLines(
+                row._replace(session_id=""), block.passages, block.rows, block.model_rows if self.space else None
+            )
+            for row, block in self.blocks
+        ]
 
     def count_passages(self, without_file: str | None = None) -> int:
         """Return the number of passages, except for those of one file."""
@@ -112,14 +122,19 @@ class _Scores(NamedTuple):
     fits: Floats
 
 
-def select_passages(scope: FileScope, query: PassageQuery, embedder: LocalEmbedder) -> PassageSelection:
-    """Return the passages that fit a question, after those of the files that it names."""
+def select_passages(
+    scope: FileScope, query: PassageQuery, embedder: LocalEmbedder, vectors_of: VectorFunction | None = None
+) -> PassageSelection:
+    """Return the passages that fit a question, after those of the files that it names.
+
+    `vectors_of` gives the question's vector in the space of the scope; None: the built-in vectors rank.
+    """
     if not scope.blocks:
         return PassageSelection(degraded=scope.degraded)
     blocks = [block for _, block in scope.blocks]
     starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
     named, rest = _find_named_files(blocks, starts, query.text)
-    scores = _score_passages(blocks, rest, query.now_ms, embedder)
+    scores = _score_passages(blocks, rest, query.now_ms, embedder, vectors_of)
     is_about_files = scores.fits[top_k_positions(scores.ranks, LEADING)].max() >= LEADING_FIT_MIN
     is_match = ((scores.fits >= FIT_MIN) & is_about_files) | (not query.is_filtered)
     ranks = scores.broad_ranks if query.is_broad else scores.ranks
@@ -140,7 +155,13 @@ def select_passages(scope: FileScope, query: PassageQuery, embedder: LocalEmbedd
     return PassageSelection(list(chosen.values()), bool(named), scope.degraded)
 
 
-def _score_passages(blocks: Sequence[PassageBlock], question: str, now_ms: int, embedder: LocalEmbedder) -> _Scores:
+def _score_passages(
+    blocks: Sequence[PassageBlock],
+    question: str,
+    now_ms: int,
+    embedder: LocalEmbedder,
+    vectors_of: VectorFunction | None = None,
+) -> _Scores:
     indexes = [block.rows for block in blocks]
     query, frame = parse_query(question, now_ms), build_scope_frame(indexes)
     size = len(frame.lengths)
@@ -157,6 +178,11 @@ def _score_passages(blocks: Sequence[PassageBlock], question: str, now_ms: int, 
     size_penalties = np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
     ranks = standardize_scores(bm25) + meanings - size_penalties
     ranks += compute_identifier_lift(exact, ranks, question, IDENTIFIER_MARGIN)
+    if vectors_of is not None:
+        model_indexes = [block.model_rows.rows for block in blocks if block.model_rows]
+        _, meanings = fuse_scores(
+            bm25, compute_dense_similarities(model_indexes, vectors_of(word_idf), size), (0.0, 1.0)
+        )
     broad_ranks = meanings + BROAD_WORDS_WEIGHT * bm25 / (term_idf.sum() or 1.0) - BROAD_SIZE_WEIGHT * size_penalties
     broad_ranks += compute_identifier_lift(exact, broad_ranks, question, IDENTIFIER_MARGIN)
     weights = np.zeros(len(slots))

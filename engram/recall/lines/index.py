@@ -73,7 +73,7 @@ class LineIndexCache:
         """Return the lines with their indexes; no group may be empty."""
         blocks: list[LineBlock] = []
         drop_count = self._drop_count
-        for session, lines, rows in groups:
+        for session, lines, rows, _ in groups:
             if rows is not None:
                 blocks.append(LineBlock(session, lines, rows))
                 continue

@@ -42,7 +42,7 @@ async def read_lines(reads: ContextReads, kinds: Collection[MemoryKind], request
     groups: list[SessionLines] = []
     line_count = 0
     for read_kind in (read_kind for kind, read_kind in READERS.items() if kind in kinds):
-        async for session, lines, _ in read_kind(reads, request):
+        async for session, lines, *_ in read_kind(reads, request):
             line_count += len(lines)
             if line_count > LINES_MAX:
                 raise ScopeTooWideError(f"the scope has more than {LINES_MAX} facts, statements and notes")

@@ -6,6 +6,7 @@ selection of exchanges need no rules of their own for notes.
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -43,6 +44,10 @@ class MessageKeys:
         self.owner = owner
         """Tells owners apart within a tenant."""
         self.by_message = by_message
+        self.notes = list(
+            dict.fromkeys((session_key, key.note_id) for (session_key, _), keys in by_message.items() for key in keys)
+        )
+        """The session key and the id of each note."""
 
 
 class _IndexedText(NamedTuple):
@@ -75,6 +80,14 @@ class KeyIndex:
         self.vectors: Floats = np.array([each.vector for each in indexed])
         self.messages = np.array([key << _ORDINAL_BITS | ordinal for key, ordinal in keys.by_message], np.int64)
         """Session key and ordinal in one number."""
+        self.model_vectors: Mapping[EmbeddingSpace, Floats] = {}
+        """Like `vectors`, by the node's embedder."""
+
+    def with_model_vectors(self, space: EmbeddingSpace, vectors: Floats) -> "KeyIndex":
+        """Return a copy that compares messages of `space` by these vectors, one for each message."""
+        index = copy(self)
+        index.model_vectors = {space: vectors}
+        return index
 
     def has_any_session(self, session_keys: Iterable[int]) -> bool:
         """Return whether any of its messages is in one of these sessions."""
@@ -123,7 +136,10 @@ class KeyedRows:
         (positions,) = ((self._rows >= 0) & has_vector[self._rows]).nonzero()
         rows, key_cosines = self._rows[positions], (self._keys.vectors @ query_vectors[KEY_SPACE])[positions]
         for number, space in enumerate(sorted(query_vectors)):
-            if space != KEY_SPACE and (in_space := spaces[rows] == number).any():
+            in_space = spaces[rows] == number
+            if space in self._keys.model_vectors:
+                key_cosines[in_space] = (self._keys.model_vectors[space] @ query_vectors[space])[positions[in_space]]
+            elif space != KEY_SPACE and in_space.any():
                 key_cosines[in_space] = _convert_cosines(
                     key_cosines[in_space], cosines[has_vector & (spaces == number)]
                 )

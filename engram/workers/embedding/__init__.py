@@ -2,5 +2,6 @@
 
 `worker` embeds the messages that have no vectors yet. `model_switch` owns the choice of the embedder in use, and has `reembedding`
 replace the vectors of another model. Both find their work by querying the read models, and record vectors as events through the
-recorder, so a restart or a new leader continues where the work stopped. The embedders themselves are in `engram.inference`.
+recorder, so a restart or a new leader continues where the work stopped. `records` embeds files and notes, as far as `consent` allows.
+The embedders themselves are in `engram.inference`.
 """

@@ -28,6 +28,8 @@ class ActiveEmbedders:
         """Whether there are vectors of a model without an embedder here."""
         self.on_changed: Callable[[], None] = lambda: None
         """Called when `is_inline`, `embedders` or `lacks_embedder` may have changed."""
+        self.on_target_set: Callable[[Embedder], None] = lambda _: None
+        """Called with the embedder of new messages when it may have changed."""
         self.is_settled = is_settled
         """Whether the embedder in use is known; until then a worker embeds new messages later."""
         self.set_settled(is_settled=is_settled)
@@ -57,6 +59,7 @@ class ActiveEmbedders:
         """Embed new messages by `target`, queries by all; `lacks_embedder`: there are vectors of a model without an embedder here."""
         self._target, self._others, self.lacks_embedder = target, others, lacks_embedder
         self._searcher.set_embedders([target, *others], is_embedder_missing=lacks_embedder)
+        self.on_target_set(target)
         if self._importer is not None:
             self._importer.set_embedding_space(embedder_space(target))
         if self._as_of_reader is not None:

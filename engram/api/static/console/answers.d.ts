@@ -330,6 +330,13 @@ export interface ElectionView {
   at: string;
 }
 
+export interface EmbeddingBacklog {
+  allowed: boolean;
+  pending: number;
+  withheld: number;
+  withheld_bytes: number;
+}
+
 export interface EntityPage {
   entity_name: string;
   related: RelatedView[];
@@ -1066,6 +1073,14 @@ export interface RecallView {
   results: number;
   took_ms: number;
   trace_id: string | null;
+}
+
+export interface RecordEmbeddingStatus {
+  model: string;
+  files: EmbeddingBacklog;
+  notes: EmbeddingBacklog;
+  refused: number;
+  error: string | null;
 }
 
 export interface ReembedWanted {
