@@ -366,14 +366,7 @@ class AsyncSession:
         owner = self._owner_for_scope(scope)
         if owner:
             return await self._transport.request(build_owner_context_call(owner, params))
-        return Context(
-            context="",
-            tokens=0,
-            max_tokens=max_tokens,
-            index=0,
-            system="" if format == "anthropic" else None,
-            messages=None if format == "text" else [],
-        )
+        return _build_empty_context(max_tokens, format)
 
     async def learn(
         self,
@@ -500,3 +493,15 @@ def _reraise_unless_session_missing(error: NotFoundError) -> None:
 def _read_erased_message(response: httpx2.Response) -> MessageView | None:
     """Return the erased message; None if another request erased it first."""
     return _read_message(response) if response.content else None
+
+
+def _build_empty_context(max_tokens: int, context_format: Format) -> Context:
+    system = "" if context_format == "anthropic" else None
+    return Context(
+        context="",
+        tokens=0,
+        max_tokens=max_tokens,
+        index=0,
+        system=system,
+        messages=None if context_format == "text" else [],
+    )
