@@ -22,9 +22,11 @@ from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
 from engram.recall.ranking.query_vectors import VectorFunction
 from engram.recall.ranking.rank import (
+    ENGLISH_MODELS,
     IDENTIFIER_MARGIN,
     compute_dense_similarities,
     fuse_scores,
+    is_english_query,
     parse_query,
     standardize_scores,
     top_k_positions,
@@ -120,6 +122,8 @@ class _Scores(NamedTuple):
     ranks: Floats
     broad_ranks: Floats
     fits: Floats
+    has_better_model: bool
+    """Whether `broad_ranks` are by the node's embedder, and that knows the question's language."""
 
 
 def select_passages(
@@ -139,7 +143,8 @@ def select_passages(
     is_match = ((scores.fits >= FIT_MIN) & is_about_files) | (not query.is_filtered)
     ranks = scores.broad_ranks if query.is_broad else scores.ranks
     best = top_k_positions(ranks, CANDIDATES)
-    if query.is_broad and is_about_files:  # then shared words are no chance, and the two rankings take turns
+    if query.is_broad and is_about_files and not scores.has_better_model:
+        # Shared words are no chance then, and say as much as these vectors: the two rankings take turns.
         best = np.column_stack([best, top_k_positions(scores.ranks, CANDIDATES)]).ravel()
     if named or not query.is_broad:
         best = best[is_match[best]]
@@ -178,7 +183,10 @@ def _score_passages(
     size_penalties = np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
     ranks = standardize_scores(bm25) + meanings - size_penalties
     ranks += compute_identifier_lift(exact, ranks, question, IDENTIFIER_MARGIN)
+    has_better_model = False
     if vectors_of is not None:
+        models = {block.model_rows.space.model for block in blocks if block.model_rows}
+        has_better_model = is_english_query(query) or ENGLISH_MODELS.isdisjoint(models)
         model_indexes = [block.model_rows.rows for block in blocks if block.model_rows]
         _, meanings = fuse_scores(
             bm25, compute_dense_similarities(model_indexes, vectors_of(word_idf), size), (0.0, 1.0)
@@ -190,7 +198,12 @@ def _score_passages(
         weights[slots[term]] = 1.0 + informativeness(word)
     shared = np.bincount(postings.rows, weights[postings.slots], minlength=size)
     words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
-    return _Scores(ranks, broad_ranks, cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes))
+    return _Scores(
+        ranks,
+        broad_ranks,
+        cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes),
+        has_better_model,
+    )
 
 
 def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:

@@ -28,7 +28,7 @@ GUESSES_TOKENS_MAX: Final = 500
 """What files get of the unused budget if no passage fits the question."""
 
 GUESSES_SHARE: Final = 1 / 3
-"""The share for guessed passages of what the conversation and the fitting passages leave. Guessed messages come after them."""
+"""Of what the conversation and the fitting passages leave: the share of guessed messages if a passage fits, else of guessed passages."""
 
 
 class FilesSection(NamedTuple):
@@ -98,7 +98,8 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
         [piece.tokens + inputs.count_tokens(_format_prefix(piece)) + LINE_OVERHEAD_TOKENS for piece in matches]
     )
     unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
-    total_tokens = match_tokens + int(GUESSES_SHARE * max(unused_tokens, 0))
+    share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE
+    total_tokens = match_tokens + int(share * max(unused_tokens, 0))
     return min(match_tokens, tokens_max), min(total_tokens, tokens_max if matches else GUESSES_TOKENS_MAX)
 
 
