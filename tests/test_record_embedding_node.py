@@ -213,7 +213,7 @@ async def test_a_refused_passage_is_counted_and_an_outage_falls_back_to_the_buil
         return error_response(401, "no")
 
     async with start(**ALL_KINDS) as http:
-        await put(http, "house.md", HOUSE + "# Shed\nIt has poison.")
+        await put(http, "house.md", HOUSE + "# Shed\nIt has poison.\n" + build_sections("Box {} is empty.", 50))
         assert (await wait_embedded(http))["refused"] == 1
         assert await shows_cats(http)
         assert (await find(http, "shed"))[0]["heading"] == "Shed"
