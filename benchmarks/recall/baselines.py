@@ -35,9 +35,10 @@ from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 METHODS: Final = ("newest", "top-k", *get_args(RecallMode))
 
 
-async def measure(conversations: Iterable[Conversation], budget: int) -> Mapping[str, float]:
+async def measure(
+    conversations: Iterable[Conversation], budget: int, embedder: BuiltinEmbedder, tokens: TokenCounter
+) -> Mapping[str, float]:
     """Return for each of the `METHODS` the share of questions with all their evidence shown."""
-    embedder, tokens = BuiltinEmbedder(), TokenCounter()
     results: defaultdict[str, list[bool]] = defaultdict(list)
     for conversation in conversations:
         async for method, question, shown in _build_contexts(conversation, budget, embedder, tokens):
@@ -87,13 +88,15 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="baselines", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--budget", type=int, default=2_000, help="in tokens; default: 2000")
     budget = parser.parse_args(arguments).budget
+    embedder, tokens = BuiltinEmbedder(), TokenCounter()
     table = Table("data", "questions", *METHODS, title=f"All evidence shown in {budget} tokens")
     for name in FILES | MORE_FILES:
         try:
             conversations = load_conversations(name, CONVERSATIONS_DIR)
         except FileNotFoundError as error:
             parser.error(f"there is no {error.filename}; {HOW_TO_DOWNLOAD}")
-        shares = asyncio.run(measure(track(conversations, name, console=Console(stderr=True), transient=True), budget))
+        tracked = track(conversations, name, console=Console(stderr=True), transient=True)
+        shares = asyncio.run(measure(tracked, budget, embedder, tokens))
         question_count = sum(len(each.questions) for each in conversations)
         table.add_row(name, str(question_count), *(f"{shares[method]:.2f}" for method in METHODS))
     Console().print(table)

@@ -564,7 +564,7 @@ export interface Shown {
  * shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now`
  * or than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by
  * four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
- * message.
+ * message. An indented line right below a heading says that the section has guesses.
  */
 export interface Context {
   /** The text for the prompt. */

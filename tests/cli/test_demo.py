@@ -74,8 +74,8 @@ def test_first_link_shows_a_message_with_its_correction(demo: Demo) -> None:
     assert re.search(r"allergic to peanuts.*it's cashews", context_of(demo.links[0]), re.DOTALL)
 
 
-def test_first_link_recalls_only_messages_about_leo(demo: Demo) -> None:
-    memories = context_of(demo.links[0]).partition("Memories:\n")[2].splitlines()
+def test_first_link_matches_only_messages_about_leo(demo: Demo) -> None:
+    memories = context_of(f"{demo.links[0]}&recall=strict").partition("Memories:\n")[2].splitlines()
 
     assert memories
     assert [line for line in memories if not re.search("Leo|cashews", line, re.IGNORECASE)] == []
@@ -109,9 +109,10 @@ def test_time_travel_link_shows_the_earlier_home(demo: Demo) -> None:
 
 
 def test_file_link_shows_a_passage_of_the_lease_and_the_others_none(demo: Demo) -> None:
-    contexts = [context_of(link) for link in demo.links[:4]]
+    contexts = [context_of(f"{link}&recall=strict") for link in demo.links[:4]]
 
     assert re.search(r"Files:\n- \[lease\.md.*may keep one cat", contexts[3])
+    assert "may keep one cat" in context_of(demo.links[3])
     assert ["Files:" in context for context in contexts] == [False, False, False, True]
 
 

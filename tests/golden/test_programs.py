@@ -98,12 +98,21 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
             yield running
 
 
-def run_python(release: Path, folder: Path, *argv: object, stdin: str = "", url: str | None = None) -> str:
+def run_python(
+    release: Path, folder: Path, *argv: object, stdin: str = "", url: str | None = None, **settings: str
+) -> str:
     """Run Python with the release's client and today's server on its path, and return what it prints."""
     environ = {"PYTHONPATH": f"{release / 'client'}:{PROJECT}", **({} if url is None else {"ENGRAM_URL": url})}
     command = [sys.executable, *map(str, argv)]
     result = subprocess.run(
-        command, cwd=folder, env=environ, input=stdin, capture_output=True, text=True, check=False, timeout=100
+        command,
+        cwd=folder,
+        env=environ | settings,
+        input=stdin,
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=100,
     )
     assert result.returncode == 0, result.stderr
     return result.stdout
@@ -149,7 +158,7 @@ def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
     release = check_out(commit)
     shown = code_blocks(release / page, "text") or (release / page).read_text().split("```\n\n```\n")[1].split("```")[0]
 
-    output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"))
+    output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), ENGRAM_RECALL_MODE="strict")
 
     assert mask_variable_parts(output) == mask_variable_parts(shown)
 

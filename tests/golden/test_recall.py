@@ -1,4 +1,4 @@
-"""On a release's files without their notes, contexts and searches are the release's: every text, item, order and count of tokens."""
+"""On a release's files without their notes, strict contexts and searches are the release's: every text, item, order and count of tokens."""
 
 import json
 import math
@@ -66,7 +66,7 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
     keys, *reads = map(json.loads, (stored.folder / "recalls.jsonl").read_text(encoding="utf-8").splitlines())
     differences: list[str] = []
 
-    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", "ENGRAM_RECALL_MODE": "strict"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             with_notes = await send_read(http, Request("GET", "/context?user_id=ana&query=Where+do+I+live"), keys)
             await forget_notes(http, keys)

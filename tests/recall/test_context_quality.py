@@ -31,5 +31,5 @@ def test_the_evidence_is_shown(name: str) -> None:
     [line] = asyncio.run(measure(name, talks, BuiltinEmbedder(), TOKENS, [AIM_TOKENS]))
 
     assert line.shown >= AIMS[name]
-    shares = asyncio.run(baselines.measure(talks, AIM_TOKENS))
+    shares = asyncio.run(baselines.measure(talks, AIM_TOKENS, BuiltinEmbedder(), TOKENS))
     assert shares["broad"] >= max(shares["newest"], shares["top-k"], shares["strict"])

@@ -37,8 +37,8 @@ HEADINGS: Final = (
     CONVERSATION_HEADING,
 )
 
-GUESSES_NOTICE = "(Some may be unrelated to the request. Use only those that matter.)"
-"""Below the heading of a section that has guesses."""
+GUESSES_NOTICE = "    (Some may be unrelated to the request. Use only those that matter.)"
+"""Below the heading of a section that has guesses. It is indented, because released clients take any other line there for an item."""
 
 GAP_MARKER = "[… messages left out …]"
 """Marks messages left out between two messages of the conversation."""
