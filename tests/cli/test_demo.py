@@ -56,7 +56,7 @@ def get_json(url: str) -> dict:
 def context_of(link: str) -> str:
     """Return the context that the console requests for a link."""
     url, _, query = link.partition("/#/users/ann/context?")
-    parameters = {{"q": "query", "at": "as_of"}[name]: value for name, value in parse_qsl(query)}
+    parameters = {{"q": "query", "at": "as_of"}.get(name, name): value for name, value in parse_qsl(query)}
     return get_json(f"{url}/context?{urlencode({'user_id': 'ann', **parameters})}")["context"]
 
 

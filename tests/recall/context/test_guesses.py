@@ -182,9 +182,28 @@ def test_pleasantries_are_left_out_and_repeats_are_counted(user):
 def test_in_a_long_history_a_recurring_subject_leaves_room_for_what_was_said_once(user):
     store_many(user, 1600)
 
-    shown = [item["excerpt"] for item in memory_items(user.context(UNRELATED, max_matches=1))]
+    shown = [
+        item["excerpt"]
+        for item in memory_items(user.context("Write a poem about the sea", max_tokens=600, max_matches=1))
+    ]
 
-    assert "I work night shifts as a nurse" in shown
+    assert set(FACTS) <= set(shown)
+
+
+def test_the_setting_is_the_default_of_requests(tmp_path):
+    with (
+        ServerProcess(tmp_path, find_free_port(), {"ENGRAM_RECALL_MODE": "strict"}) as server,
+        closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection,
+    ):
+        user = User(connection, background=FACTS[:1])
+
+        assert [guesses(user.context(UNRELATED, recall=mode)) for mode in (None, "broad")] == [[], FACTS[:1]]
+
+
+def test_the_notice_is_no_item_for_a_client_that_counts_lines(user):
+    lines = user.context(UNRELATED)["context"].partition("Memories:\n")[2].splitlines()
+
+    assert sum(not line.startswith("    ") for line in lines) == len(FACTS)
 
 
 def test_a_trace_without_a_mode_that_the_node_does_not_know_is_repeated_strictly(user):
