@@ -85,9 +85,27 @@ def test_max_matches_limits_only_the_matches(user):
         user.context(UNRELATED, max_matches=1, long_term_top_k=1)
 
 
-@pytest.mark.parametrize("text", ["heyy", "Merhaba", "hey coach", "how are you?", "What did we talk about yesterday?"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "heyy",
+        "Merhaba",
+        "hey coach",
+        "how are you?",
+        "What did we talk about yesterday?",
+        "What did I say today?",
+        "Can we recap yesterday?",
+    ],
+)
 def test_small_talk_and_periods_get_no_guesses(user, text):
     assert guesses(user.context(text)) == []
+
+
+@pytest.mark.parametrize(
+    "text", ["What should I cook today?", "Where should I go on Saturday?", "Plan my day tomorrow"]
+)
+def test_a_plan_for_a_day_is_no_question_about_a_period(user, text):
+    assert [item["excerpt"] for item in memory_items(user.context(text))] == FACTS
 
 
 def test_a_yes_that_answers_something_gets_guesses(user):

@@ -56,6 +56,9 @@ LONG_PERIOD_MS: Final = 14 * DAY_MS
 PERIOD_WORDS_MIN: Final = 4
 """A shorter message with a time, unless it is a question, answers one: "on friday please"."""
 
+_ASKS_ADVICE: Final = re.compile(r"\b(?:should|shall|can|could) (?:i|we)\b", re.IGNORECASE)
+"""With "today" or a weekday, only the verb tells a plan from a memory: "What should I cook today?"."""
+
 _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
@@ -78,6 +81,8 @@ class ContextQuery(NamedTuple):
     """Whether it asks about the user, with no word to search for: "What do you know about me?"."""
     period_subject: str | None = None
     """With `period`: the rarest of its other words, if that may name a subject."""
+    looks_ahead: bool = False
+    """With `period`: whether it asks about a plan for that time, and not about what was said then."""
 
     @property
     def own_text(self) -> str:
@@ -87,7 +92,10 @@ class ContextQuery(NamedTuple):
     @property
     def takes_guesses(self) -> bool:
         """False for a question about a period, and for small talk. An "ok" with the turns that it answers is no small talk."""
-        return not (self.period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True))
+        is_about_period = self.period and not self.looks_ahead
+        return not (
+            is_about_period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True)
+        )
 
 
 def build_context_query(
@@ -132,6 +140,7 @@ def build_context_query(
         period=period,
         may_resume=may_resume,
         period_subject=period_subject,
+        looks_ahead=bool(period) and _looks_ahead(text, period, now_ms),
     )
 
 
@@ -193,6 +202,13 @@ def _find_queried_period(
             # "What did I tell you yesterday?" asks for the whole conversation, whatever its verb is.
             return parsed.spans, word if compute_specificity(word) and not is_about_addressee(sentence) else None
     return (), None
+
+
+def _looks_ahead(text: str, period: Sequence[TimeSpan], now_ms: int) -> bool:
+    if all(span.start_ms > now_ms for span in period):
+        return True
+    may_be_ahead = any(span.end_ms > now_ms for span in period) or date_parsing.has_ambiguous_weekday(text)
+    return may_be_ahead and _ASKS_ADVICE.search(text) is not None
 
 
 def _is_about_period(text: str, parsed: date_parsing.ParsedTimes, now_ms: int, *, is_query: bool) -> bool:
