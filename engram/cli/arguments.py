@@ -176,7 +176,33 @@ def _add_foreign_import_options(command: argparse.ArgumentParser) -> None:
         action="store_true",
         help="only report what would be imported from another program's export",
     )
+    _add_owner_options(command)
     _add_csv_options(command)
+
+
+def _add_owner_options(command: argparse.ArgumentParser) -> None:
+    command.add_argument(
+        "--column",
+        dest="columns",
+        nargs=2,
+        action="append",
+        default=[],
+        metavar=("USE", "NAME"),
+        help="for CSV and plain messages: the column or field NAME has the id of each message's user, sender or recipient "
+        "(USE); may be repeated",
+    )
+    command.add_argument(
+        "--replies-in-order",
+        dest="are_replies_in_order",
+        action="store_true",
+        help="give a reply whose user is not certain to the user of the message before it; default: the file is refused",
+    )
+    command.add_argument(
+        "--fill-down",
+        dest="fills_down",
+        action="store_true",
+        help="for CSV: a row without a session takes the session and the user of the row above it",
+    )
 
 
 def _add_csv_options(command: argparse.ArgumentParser) -> None:

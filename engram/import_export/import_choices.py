@@ -7,4 +7,6 @@ CSV_FORMAT: Final = "csv"
 
 FORMAT_NAMES: Final = ("chatgpt", "claude", "mem0", "zep", "letta", "mcp-memory", "messages", CSV_FORMAT)
 
+ColumnUse = Literal["user", "sender", "recipient"]
+
 DateOrder = Literal["dmy", "mdy", "ymd"]

@@ -24,7 +24,8 @@ from engram.cli.offline import check_data_dir_empty
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
 from engram.events import Role
-from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES, DateOrder
+from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES, ColumnUse, DateOrder
+from engram.import_export.importers.attribution import OwnerOptions
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.csv_messages import SKIP, CsvOptions, looks_like_chat_log, read_chat_log
 from engram.import_export.importers.formats import detect_format
@@ -47,7 +48,7 @@ _FORMAT_BYTES: Final = 64
 
 _CSV_SUFFIXES: Final = (".csv", ".tsv", ".csv.gz", ".tsv.gz")
 
-_CSV_OPTIONS_HINT: Final = "--role, --date-order, --time-zone and --encoding apply only to CSV files"
+_CSV_OPTIONS_HINT: Final = "--role, --fill-down, --date-order, --time-zone and --encoding apply only to CSV files"
 
 _PLAIN_MESSAGES_HINT: Final = (
     'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
@@ -65,6 +66,10 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     """Pairs of a user's id in the files, and the id here."""
     roles: Sequence[tuple[str, str]] = ()
     """Pairs of a speaker in a CSV file, and a role."""
+    columns: Sequence[tuple[str, str]] = ()
+    """Pairs of a `ColumnUse`, and the name of a column or field."""
+    are_replies_in_order: bool = False
+    fills_down: bool = False
     date_order: DateOrder | None = None
     time_zone: str | None = None
     encoding: str | None = None
@@ -72,7 +77,13 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     @property
     def has_csv_options(self) -> bool:
         """Whether an option is given that only applies to CSV."""
-        return any((self.roles, self.date_order, self.time_zone, self.encoding))
+        return any((self.roles, self.fills_down, self.date_order, self.time_zone, self.encoding))
+
+    @property
+    def owners(self) -> OwnerOptions:
+        """What the options say about owners."""
+        names = dict(self.columns)
+        return OwnerOptions({use: names[use] for use in get_args(ColumnUse) if use in names}, self.are_replies_in_order)
 
 
 class _ConvertedChunk(NamedTuple):
@@ -89,7 +100,8 @@ async def run(config: Config, options: ForeignImportOptions, progress: ProgressR
         CorruptionError: A file is damaged; nothing of it is imported.
         StorageError, RemoteError: As `import_.run`.
     """
-    if not (options.kind or options.has_csv_options or await asyncio.to_thread(_has_foreign_export, options.files)):
+    is_foreign = options.kind or options.has_csv_options or options.columns or options.are_replies_in_order
+    if not (is_foreign or await asyncio.to_thread(_has_foreign_export, options.files)):
         if options.user_id is not None or options.renamed_users or options.is_dry_run:
             raise ConfigError(
                 f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(options.files)} "
@@ -120,6 +132,11 @@ def _check_options(options: ForeignImportOptions) -> None:
         _check_user_id("--user", options.user_id)
     for _, user_id in options.renamed_users:
         _check_user_id("--rename-user", user_id)
+    for use, _ in options.columns:
+        if use not in get_args(ColumnUse):
+            raise ConfigError(
+                f"--column begins with {use!r}; it takes {', '.join(get_args(ColumnUse))}, and then a name"
+            )
     for speaker, role in options.roles:
         if role not in {*get_args(Role), SKIP}:
             raise ConfigError(f"--role {speaker!r} is {role!r}; it takes {', '.join(get_args(Role))} or {SKIP}")
@@ -213,6 +230,7 @@ async def _convert_to_temp_export(
         node,
         options.on_conflict == "skip",
         dict(options.renamed_users),
+        options.owners,
     )
     conversion = ExportConverter(conversion_options)
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="engram-import-")
@@ -299,6 +317,8 @@ def _convert_file(
     if (opened := _detect_and_open(file, byte_limit, options.kind)) is not None:
         kind, content = opened
         progress.report(f"{file.name} is an export of {kind}")
+        if options.columns and kind != "messages":
+            raise ConfigError(f"--column is for CSV and plain messages, and {file.name} is an export of {kind}")
         if options.has_csv_options:
             conversion.hints[_CSV_OPTIONS_HINT] = None
         return conversion.convert_records(kind, content, file.modified_ms, file.name)
@@ -320,7 +340,15 @@ def _open_chat_log(file: InputFile, byte_limit: ByteLimit, expected_format: str 
 
 def _build_csv_options(options: ForeignImportOptions) -> CsvOptions:
     zone = ZoneInfo(options.time_zone) if options.time_zone else UTC
-    return CsvOptions(options.encoding, options.date_order, zone, dict(options.roles))
+    return CsvOptions(
+        options.encoding,
+        options.date_order,
+        zone,
+        dict(options.roles),
+        options.owners,
+        options.fills_down,
+        options.user_id is not None,
+    )
 
 
 def _detect_and_open(
@@ -363,4 +391,6 @@ def _format_summary(conversion: ExportConverter) -> Iterator[str]:
         yield f"left out: {count} {reason}"
     if len(reasons) > REASONS_MAX:
         yield f"left out: {sum(count for _, count in reasons[REASONS_MAX:])} for other reasons"
+    if 0 < conversion.messages_without_user < conversion.messages:
+        yield f"without a user: {_pluralize(conversion.messages_without_user, 'message')}; --user ID would give them one"
     yield from islice(conversion.hints, REASONS_MAX)

@@ -11,6 +11,7 @@ from engram.errors import RequestError
 from engram.events import Event, FactPinned, MessageAppended, MetadataList, MetadataValue, Scalar, SessionCreated
 from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from engram.import_export.import_plan import check_event
+from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation, ForeignFact, ForeignMessage, id_or_hash
 from engram.import_export.importers.formats import FORMATS
 from engram.import_export.importers.json_stream import EnvelopeFields, Record
@@ -63,6 +64,7 @@ class ConversionOptions(NamedTuple):
     """Whether the import goes on after a conflict."""
     renamed_users: Mapping[str, str] = {}
     """Ids of users here, by their ids in the source."""
+    owners: OwnerOptions = NO_OWNER_OPTIONS
 
 
 class ExportConverter:
@@ -71,6 +73,7 @@ class ExportConverter:
     def __init__(self, options: ConversionOptions) -> None:
         self.conversations: set[str] = set()
         self.messages = 0
+        self.messages_without_user = 0
         self.facts = 0
         self.left_out: Counter[str] = Counter()
         self.hints: dict[str, None] = {}
@@ -101,7 +104,7 @@ class ExportConverter:
 
     def convert_records(self, kind: str, records: Iterable[Record], at_ms: int, file: str) -> Iterator[bytes]:
         """Yield the lines of the records in a file, those of one conversation at a time; `at_ms` is the default time."""
-        conversations = FORMATS[kind].read(self._filter_records(kind, records, file), file)
+        conversations = FORMATS[kind].read(self._filter_records(kind, records, file), file, self._options.owners)
         return self.convert_conversations(kind, conversations, at_ms, file)
 
     def convert_conversations(
@@ -168,6 +171,7 @@ class ExportConverter:
                         f"to give the messages in session {earlier!r} their owners, delete it and import again"
                     ] = None
             elif (event := self._build_event(session.session_id, content, last_ms, metadata)) is not None:
+                self.messages_without_user += isinstance(event, MessageAppended) and created.user_id is None
                 yield from self._encode_with_session(created, event, session)
 
     def _encode_with_session(self, created: SessionCreated, event: Event, session: TargetSession) -> Iterator[bytes]:

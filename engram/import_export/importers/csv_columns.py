@@ -1,12 +1,10 @@
 """What the columns of a chat log mean, by the names that help desks and databases give them."""
 
-import re
-import unicodedata
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from engram.import_export.importers.owners import to_snake_case
-from engram.import_export.importers.plain_messages import ROLE_BY_SPEAKER
+from engram.import_export.importers.speakers import ROLE_BY_LOG_SPEAKER, normalize
 
 # Names are compared in lower case, without spaces and punctuation. Of several columns that fit, the first name in a list wins.
 _TEXT: Final = "content text plainbody bodytext body message msg comment utterance value"
@@ -23,6 +21,7 @@ _USER: Final = (
     "userid enduserid requesterid contactid visitorid customerid useruuid useremail requesteremail contactemail visitoremail "
     "customeremail user username"
 )
+_CUSTOMER_WORDS: Final = ("enduser", "requester", "contact", "visitor", "customer")
 _AUTHOR_ID: Final = "authorid senderid fromid authoremail senderemail"
 _TIMESTAMP: Final = (
     "timestamp sentat createdat datetime createtime createdtime creationtime createddate datecreated createdon created "
@@ -39,23 +38,11 @@ _EXCHANGES: Final = (
 _PREFIXES: Final = ("message", "msg", "comment", "")
 """In a join of tickets and their messages, `message_created_at` is meant, not `created_at`."""
 
-_USER_SPEAKERS: Final = "customer enduser client visitor contact lead requester guest caller inbound incoming in"
-_ASSISTANT_SPEAKERS: Final = (
-    "agent admin operator support supportagent staff teammate chatbot agentbot outbound outgoing out"
-)
-_ROLES: Final[Mapping[str, str]] = {
-    **ROLE_BY_SPEAKER,
-    **dict.fromkeys(_USER_SPEAKERS.split(), "user"),
-    **dict.fromkeys(_ASSISTANT_SPEAKERS.split(), "assistant"),
-}
-
 _FLAGS: Final = (
     ("isuser fromuser isfromuser iscustomer fromcustomer inbound isinbound incoming isincoming", "user", "assistant"),
     ("isbot frombot isassistant isai isagent fromagent isstaff outbound isoutbound outgoing", "assistant", "user"),
 )
 """Columns that say yes or no, and the role for each."""
-
-_NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
 
 
 class RoleColumn(NamedTuple):
@@ -76,6 +63,8 @@ class Columns(NamedTuple):
     """Question and answer."""
     session: int | None
     user: int | None
+    customers: Sequence[int]
+    """The columns of users that cannot mean staff, as `user_id` can."""
     author: int | None
     """The id of the writer, who is the user only in a user's message."""
     message_id: int | None
@@ -89,11 +78,6 @@ class Columns(NamedTuple):
         return self.exchange is not None or (self.text is not None and bool(self.roles))
 
 
-def normalize(name: str) -> str:
-    """Return a column's name or a speaker as it is compared: `Created at (UTC)` is `createdat`."""
-    return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
-
-
 def find_columns(header: Sequence[str]) -> Columns:
     """Return the meaning of the columns with these names."""
     positions = {normalize(name): position for position, name in reversed([*enumerate(header)])}
@@ -105,7 +89,7 @@ def find_columns(header: Sequence[str]) -> Columns:
     def find(names: str) -> int | None:
         return next(iter(find_all(names)), None)
 
-    roles = [RoleColumn(position, _ROLES) for position in find_all(_ROLE)]
+    roles = [RoleColumn(position, ROLE_BY_LOG_SPEAKER) for position in find_all(_ROLE)]
     for names, if_true, if_false in _FLAGS:
         values = dict.fromkeys(("true", "t", "yes", "y", "1"), if_true) | dict.fromkeys(
             ("false", "f", "no", "n", "0"), if_false
@@ -118,6 +102,7 @@ def find_columns(header: Sequence[str]) -> Columns:
         exchange=None if question is None or answer is None else (question, answer),
         session=find(_SESSION),
         user=find(_USER),
+        customers=[each for each in find_all(_USER) if normalize(header[each]).startswith(_CUSTOMER_WORDS)],
         author=find(_AUTHOR_ID),
         message_id=find("id uuid"),
         speaker_names=find_all(_SPEAKER_NAME),

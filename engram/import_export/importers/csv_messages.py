@@ -1,6 +1,7 @@
 """Chat logs as CSV. The rows become plain messages, after all have been read: only then are roles, dates and order certain."""
 
 import re
+import shlex
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, tzinfo
@@ -10,8 +11,10 @@ from typing import Any, Final, NamedTuple
 from engram.errors import CorruptionError
 from engram.import_export.import_choices import DateOrder
 from engram.import_export.importers import plain_messages
+from engram.import_export.importers.addresses import check_not_rounded, find_addresses, find_field, get_address_kind
+from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation, id_or_hash, is_valid_id
-from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns, normalize
+from engram.import_export.importers.csv_columns import Columns, RoleColumn, build_metadata_keys, find_columns
 from engram.import_export.importers.csv_rows import (
     HEADER_LINES_MAX,
     Header,
@@ -24,6 +27,7 @@ from engram.import_export.importers.csv_rows import (
 from engram.import_export.importers.csv_times import TimeColumn
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import as_json_object
+from engram.import_export.importers.speakers import may_user_be_staff, normalize
 from engram.import_export.importers.spool import RecordSpool
 from engram.limits import ID_CHARACTERS_MAX
 
@@ -33,7 +37,6 @@ SKIP: Final = "skip"
 OTHER_SPEAKERS: Final = "*"
 
 _NULLS: Final = frozenset({"NULL", "null", "\\N"})
-_ROUNDED_NUMBER: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d\d")
 _WHOLE_FLOAT: Final = re.compile(r"\d+\.0")
 _SHOWN_CHARACTERS: Final = 200
 
@@ -47,6 +50,10 @@ class CsvOptions(NamedTuple):
     """Of the times that name none."""
     roles: Mapping[str, str] = {}
     """A role or `SKIP`, by speaker or `OTHER_SPEAKERS`."""
+    owners: OwnerOptions = NO_OWNER_OPTIONS
+    fills_down: bool = False
+    """Whether a row without a session continues the one above it."""
+    has_default_user: bool = False
 
 
 def looks_like_chat_log(first_bytes: bytes) -> bool:
@@ -73,7 +80,7 @@ def read_chat_log(
         encoding = "; it is read as Windows-1252" if decoder.is_windows_1252 else ""
         report(f"{file} is a chat log with {log.describe(layout)}{encoding}")
         for records in log.iter_sessions(layout):
-            yield from plain_messages.read_records(records, file)
+            yield from plain_messages.read_records(records, file, options.owners)
     if +log.left_out or log.hint:
         yield ForeignConversation(session_id="", left_out=+log.left_out, hint=log.hint)
 
@@ -111,10 +118,20 @@ class _ChatLog:
         self.left_out: Counter[str] = Counter()
         self.hint = ""
         self._names = [name.strip() for name in header.names]
+        self._options = options
         self._columns = find_columns(header.names)
+        named = {use: _require_column(self._names, name) for use, name in options.owners.columns.items()}
+        if "user" in named or "sender" in named:
+            self._columns = self._columns._replace(user=named.get("user"), author=named.get("sender"), customers=())
+        self._named = named
+        self._recipients = [
+            n
+            for n, name in enumerate(self._names)
+            if n == named.get("recipient") or find_addresses({name: name}, "recipient")
+        ]
+        self._addresses = {n: get_address_kind(name) for n, name in enumerate(self._names) if get_address_kind(name)}
         self._time_name = " and ".join(self._names[position] for position in self._columns.time)
         self._times = TimeColumn(self._time_name, options.date_order, options.time_zone)
-        self._zone = options.time_zone
         self._roles = {speaker.strip().casefold(): role for speaker, role in options.roles.items()}
         self._spool = spool
         self._offsets: list[int] = []
@@ -123,15 +140,20 @@ class _ChatLog:
         """Store the rows that have a message, check them, and return their layout."""
         known_speakers = [0] * len(self._columns.roles)
         offsets = []
+        above = None
         for row in rows:
             if [cell.strip() for cell in row.cells] == self._names:
                 self.left_out["repeated headers"] += 1
                 continue
-            offsets.append(self._spool.add(tuple(row)))
+            above = self._fill_down(row, above) if self._options.fills_down and above else row
+            offsets.append(self._spool.add(tuple(above)))
             for number, column in enumerate(self._columns.roles):
                 known_speakers[number] += self._find_role(row, column) is not None
         layout = _choose_layout(self._columns, known_speakers, self._names)
         self._offsets = self._select_messages(offsets, layout)
+        self._check_speakers(layout)
+        self._check_user_column(layout)
+        self._check_blank_sessions(offsets, layout)
         self._times.check_unambiguous()
         return layout
 
@@ -142,8 +164,9 @@ class _ChatLog:
             "role": [layout.role and layout.role.position],
             "session": [self._columns.session],
             "user": [self._columns.author if layout.user is None else layout.user],
+            "recipient": self._recipients,
             "agent": [position for position, key in layout.metadata.items() if key in {"agent_id", "agent"}],
-            f"time ({self._zone} unless stated)": self._columns.time,
+            f"time ({self._options.time_zone} unless stated)": self._columns.time,
         }
         return ", ".join(
             f"{use} in {' and '.join(names)}"
@@ -188,10 +211,85 @@ class _ChatLog:
                 if user := _get_cell(row, layout.user):
                     has_written[user] = has_written.get(user) or role == "user"
         if silent := next((user for user in has_written if not has_written[user]), None):
-            self.hint = f"user {silent!r} has only replies; if the column of users names the writer of each row, rename it to author_id"
+            self.hint = f"user {silent!r} has only replies; if the column of users names the writer of each row, pass --column sender NAME"
         if empty_lines:
             self.left_out[f"rows without a message, the first at line {empty_lines[0]}"] += len(empty_lines)
         return selected
+
+    def _fill_down(self, row: Row, above: Row) -> Row:
+        positions = [each for each in (self._columns.session, self._columns.user) if each is not None]
+        if not positions or _get_cell(row, positions[0]) or sum(bool(cell.strip()) for cell in row.cells) == 1:
+            return row
+        cells = [*row.cells]
+        for position in positions:
+            cells[position] = _get_cell(row, position) or above.cells[position]
+        return row._replace(cells=cells)
+
+    def _check_speakers(self, layout: _Layout) -> None:
+        """Refuse a file in which the speaker `user` may be staff."""
+        if layout.role is None:
+            return
+        speakers: set[str] = set()
+        spelling, is_outbound = "", False
+        for row in map(self._get_row, self._offsets):
+            speaker = _get_cell(row, layout.role.position)
+            speakers.add(normalize(speaker))
+            if normalize(speaker) == "user" and speaker.casefold() not in self._roles:
+                spelling = shlex.quote(speaker)
+                is_outbound = is_outbound or any(
+                    self._find_role(row, each) == "assistant" for each in self._columns.roles
+                )
+        if spelling and may_user_be_staff(speakers, is_outbound=is_outbound):
+            raise CorruptionError(
+                f"{spelling} in column {self._names[layout.role.position]!r} may mean your staff: "
+                f"pass --role {spelling} assistant if so, or else --role {spelling} user"
+            )
+
+    def _check_user_column(self, layout: _Layout) -> None:
+        """Refuse a file in which one `user_id` has several customers, as the assignee of tickets has."""
+        if layout.user is None or not self._columns.customers or layout.user in self._columns.customers:
+            return
+        position = self._columns.customers[0]
+        customers: dict[str, str] = {}
+        for row in map(self._get_row, self._offsets):
+            user, customer = _get_cell(row, layout.user), _get_cell(row, position)
+            if user and customer and customers.setdefault(user, customer) != customer:
+                user_name, customer_name = (shlex.quote(self._names[each]) for each in (layout.user, position))
+                raise CorruptionError(
+                    f"{user_name} {user[:_SHOWN_CHARACTERS]!r} has a second {customer_name} in line {row.line}, so may be one "
+                    f"of your staff: pass --column user {customer_name} if so, or else --column user {user_name}"
+                )
+
+    def _check_blank_sessions(self, offsets: Iterable[int], layout: _Layout) -> None:
+        """Refuse what may be a report that names a ticket and its user only in the first row."""
+        if self._options.has_default_user or (layout.user is None and self._columns.author is None):
+            return
+        selected = set(self._offsets)
+        session_above = ""
+        for offset in offsets:
+            row = self._get_row(offset)
+            session = _get_cell(row, self._columns.session)
+            if session_above and not session and offset in selected:
+                has_user = any(message["user_id"] for message in self._build_messages(row, layout))
+                if not (has_user or any(_get_cell(row, each) for each in self._recipients)):
+                    raise CorruptionError(
+                        f"line {row.line} names neither a session nor a user: pass --fill-down if such rows continue "
+                        "the row above, or --user ID to give them to one user"
+                    )
+            if session or offset in selected:
+                session_above = session
+
+    def _build_source_row(self, row: Row, layout: _Layout) -> plain_messages.SourceRow:
+        fields = {self._names[position]: _get_address(row, position) for position in self._addresses}
+        fields |= {self._names[position]: self._get_id(row, position) for position in self._named.values()}
+        label = f"in line {row.line}"
+        if layout.user is None:
+            author = self._columns.author
+            return plain_messages.SourceRow(
+                fields, label, "", "" if author is None else self._addresses.get(author, "")
+            )
+        is_certain = layout.role is None or (layout.user in self._columns.customers and _get_cell(row, layout.user))
+        return plain_messages.SourceRow(fields, label, "" if is_certain else self._names[layout.user])
 
     def _build_messages(self, row: Row, layout: _Layout) -> Iterator[dict[str, Any]]:
         roles = ("user", "assistant") if layout.role is None else (self._require_role(row, layout.role),)
@@ -217,6 +315,7 @@ class _ChatLog:
                 "name": "" if is_answer else name,
                 "user_id": user_id,
                 "metadata": metadata,
+                plain_messages.ROW_KEY: tuple(self._build_source_row(row, layout)),
             }
             if message["content"]:
                 yield message
@@ -225,12 +324,18 @@ class _ChatLog:
         """Give each message of a session an id of its own that does not depend on its position: exports overlap, and grow anywhere."""
         occurrences: Counter[str] = Counter()
         source_ids: set[tuple[str, str]] = set()
+        copies: set[tuple[str, str]] = set()
         for message in messages:
             digest = id_or_hash("", *(message[key] for key in ("id", "user_id", "role", "content", "timestamp")))
-            occurrences[digest] += 1
-            if message["id"] and occurrences[digest] > 1:
+            # A message to several people has a row for each.
+            fields = plain_messages.SourceRow(*message[plain_messages.ROW_KEY]).fields
+            copy = (digest, "" if message["user_id"] or message["session_id"] else repr(fields))
+            if copy in copies:
                 self.left_out["messages that repeat an earlier row, with the same id"] += 1
                 continue
+            if message["id"]:
+                copies.add(copy)
+            occurrences[digest] += 1
             source_id = "" if (message["user_id"], message["id"]) in source_ids else message["id"]
             if source_id:
                 source_ids.add((message["user_id"], source_id))
@@ -252,15 +357,7 @@ class _ChatLog:
 
     def _get_id(self, row: Row, position: int | None) -> str:
         """Return the id of a user or session."""
-        value = _get_cell(row, position)
-        if _ROUNDED_NUMBER.fullmatch(value):
-            raise CorruptionError(
-                f"the id {value!r} in line {row.line} was rounded by a spreadsheet, so different ids may look the same: "
-                "import the file as it was exported"
-            )
-        return (
-            value.removesuffix(".0") if _WHOLE_FLOAT.fullmatch(value) else value
-        )  # as pandas writes integers with gaps
+        return check_not_rounded(_get_address(row, position), f"in line {row.line}")
 
     def _get_time(self, row: Row) -> str:
         return " ".join(_get_cell(row, position) for position in self._columns.time).strip()
@@ -281,6 +378,18 @@ def _choose_layout(columns: Columns, known_speakers: Sequence[int], names: Seque
     used = {*texts, role_position, user, name, columns.session, columns.message_id, *columns.time}
     metadata = {position: key for position, key in enumerate(build_metadata_keys(names)) if position not in used}
     return _Layout(texts, role, user, name, metadata)
+
+
+def _require_column(names: Sequence[str], name: str) -> int:
+    column = find_field(dict.fromkeys(filter(None, names)), name)
+    if column is None:
+        raise CorruptionError(f"--column names {name!r}, and the header has {', '.join(map(repr, names))}")
+    return names.index(column)
+
+
+def _get_address(row: Row, position: int | None) -> str:
+    value = _get_cell(row, position)
+    return value.removesuffix(".0") if _WHOLE_FLOAT.fullmatch(value) else value  # as pandas writes integers with gaps
 
 
 def _get_cell(row: Row, position: int | None) -> str:

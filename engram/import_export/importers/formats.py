@@ -5,6 +5,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from engram.import_export.importers import chatgpt, claude, letta, mcp_memory, mem0, plain_messages, zep
+from engram.import_export.importers.attribution import OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import find_owners, with_owners
@@ -14,27 +15,27 @@ class ForeignFormat(NamedTuple):
     """How to detect and read the records of one program."""
 
     matches: Callable[[Record], bool]
-    read: Callable[[Iterable[Record], str], Iterator[ForeignConversation]]
-    """Takes all records of a file, and its name."""
+    read: Callable[[Iterable[Record], str, OwnerOptions], Iterator[ForeignConversation]]
+    """Takes all records of a file, its name, and the options."""
     reads_unmatched: bool = False
     """Whether `read` also gets the records that it does not know, as they may name the owner of the next."""
 
 
 def _per_record_reader(
     read: Callable[[Record], Iterator[ForeignConversation]],
-) -> Callable[[Iterable[Record], str], Iterator[ForeignConversation]]:
+) -> Callable[[Iterable[Record], str, OwnerOptions], Iterator[ForeignConversation]]:
     """Return a function that reads the records of a file one by one, and gives them the owners that they name."""
-    return lambda records, _: (with_owners(each, find_owners(record)) for record in records for each in read(record))
+    return lambda records, *_: (with_owners(each, find_owners(record)) for record in records for each in read(record))
 
 
 FORMATS: Final[Mapping[str, ForeignFormat]] = {
     "chatgpt": ForeignFormat(chatgpt.matches_format, _per_record_reader(chatgpt.read_record)),
     "claude": ForeignFormat(claude.matches_format, _per_record_reader(claude.read_record)),
-    "mem0": ForeignFormat(mem0.matches_format, lambda found, _: mem0.read_records(found)),
-    "zep": ForeignFormat(zep.matches_format, lambda found, _: zep.read_records(found)),
-    "letta": ForeignFormat(letta.matches_format, lambda found, _: chain.from_iterable(map(letta.read_record, found))),
+    "mem0": ForeignFormat(mem0.matches_format, lambda found, *_: mem0.read_records(found)),
+    "zep": ForeignFormat(zep.matches_format, lambda found, _, options: zep.read_records(found, options)),
+    "letta": ForeignFormat(letta.matches_format, lambda found, *_: chain.from_iterable(map(letta.read_record, found))),
     "mcp-memory": ForeignFormat(
-        mcp_memory.matches_format, lambda found, _: chain.from_iterable(map(mcp_memory.read_record, found))
+        mcp_memory.matches_format, lambda found, *_: chain.from_iterable(map(mcp_memory.read_record, found))
     ),
     "messages": ForeignFormat(plain_messages.matches_format, plain_messages.read_records, reads_unmatched=True),
 }

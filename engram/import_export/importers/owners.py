@@ -73,7 +73,7 @@ def find_session_id(*records: Mapping[str, Any]) -> str | None:
     """Return the id of the session that a record names, or a hash of it if the API would not take it."""
     for level in (snake_case_keys(level) for record in records for level in _iter_nested_objects(record)):
         for key in _SESSION_FIELDS:
-            if text := _id_to_string(level.get(key)):
+            if text := id_to_string(level.get(key)):
                 return text if is_valid_id(text) else id_or_hash(text)
     return None
 
@@ -91,33 +91,6 @@ def with_owners(
     if current == conversation:
         return conversation
     return msgspec.structs.replace(current, previous=conversation.previous or conversation)
-
-
-class ParticipantTracker:
-    """The users of one conversation, to attribute messages that name nobody."""
-
-    def __init__(self) -> None:
-        self._users: dict[str, RecordOwners] = {}
-        self._last: RecordOwners | None = None
-
-    def add(self, owners: RecordOwners) -> None:
-        """Note the owners that a message names."""
-        if owners.user is not None:
-            self._users.setdefault(owners.user, owners)
-
-    def attribute_message(self, owners: RecordOwners, *, is_reply: bool, is_one_conversation: bool) -> RecordOwners:
-        """Return the owners of the next message.
-
-        A reply belongs to the user of the message before it. Any message belongs to the only user of its conversation, as it
-        does in the API. The rest has no user: guessing could show one person's words to another.
-        """
-        source = owners
-        if owners.user is None and is_reply and self._last is not None:
-            source = self._last
-        elif owners.user is None and len(self._users) == 1 and (is_one_conversation or is_reply):
-            source = next(iter(self._users.values()))
-        self._last = source._replace(agent_id=owners.agent_id)
-        return self._last
 
 
 def to_snake_case(key: str) -> str:
@@ -142,28 +115,28 @@ def _iter_nested_objects(record: Mapping[str, Any], depth: int = 0) -> Iterator[
 
 def _find_owner_id(levels: list[Mapping[str, Any]], kind: str) -> str | None:
     for level in levels:
-        ids = {_parse_owner_id(key, value) for key, value in level.items() if to_snake_case(key) == f"{kind}_id"} - {""}
+        ids = {parse_owner_id(key, value) for key, value in level.items() if to_snake_case(key) == f"{kind}_id"} - {""}
         if len(ids) > 1:
             raise CorruptionError(f"a record names more than one {kind}: {' and '.join(map(repr, sorted(ids)))}")
         if ids:
             return ids.pop()
     # A plain `user` may be a display name or a flag, and `agent` a browser, so they count only where no id is given.
-    texts = (_id_to_string(snake_case_keys(level).get(kind)) for level in levels)
-    return next((_parse_owner_id(kind, text) for text in texts if text and (kind == "user" or is_valid_id(text))), None)
+    texts = (id_to_string(snake_case_keys(level).get(kind)) for level in levels)
+    return next((parse_owner_id(kind, text) for text in texts if text and (kind == "user" or is_valid_id(text))), None)
 
 
 def _find_user_uuid(levels: list[Mapping[str, Any]]) -> str | None:
     for level in map(snake_case_keys, levels):
         objects = (as_dict(level.get(key)).get("uuid") for key in ("user", "account", "creator"))
         for value in (level.get("user_uuid"), level.get("account_uuid"), *objects):
-            if text := _parse_owner_id("user_uuid", value):
+            if text := parse_owner_id("user_uuid", value):
                 return text
     return None
 
 
-def _parse_owner_id(field: str, value: object) -> str:
+def parse_owner_id(field: str, value: object) -> str:
     """Return an owner's id; empty if there is none."""
-    text = _id_to_string(value)
+    text = id_to_string(value)
     if text is None:
         raise CorruptionError(f"{field} is {repr(value)[:60]}; an id is a string or a whole number")
     try:
@@ -172,7 +145,7 @@ def _parse_owner_id(field: str, value: object) -> str:
         raise CorruptionError(str(error)) from None
 
 
-def _id_to_string(value: object) -> str | None:
+def id_to_string(value: object) -> str | None:
     """Return an id as a string: empty if there is none, None if the value cannot be one."""
     if isinstance(value, dict):
         members = snake_case_keys(value)

@@ -7,6 +7,7 @@ sent to a node.
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import groupby, islice, pairwise
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
@@ -15,7 +16,16 @@ import msgspec
 
 from engram.chat_formats.compare import DEPTH_MAX
 from engram.chat_formats.parse import parse_message
-from engram.errors import InvalidError
+from engram.errors import CorruptionError, InvalidError
+from engram.import_export.import_choices import ColumnUse
+from engram.import_export.importers.addresses import find_addresses, find_field
+from engram.import_export.importers.attribution import (
+    NO_OWNER_OPTIONS,
+    OwnerOptions,
+    Turn,
+    TurnOrder,
+    attribute_session,
+)
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
@@ -29,30 +39,24 @@ from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, filter_metadata
 from engram.import_export.importers.owners import (
     ENVELOPE_KEY,
-    ParticipantTracker,
     RecordOwners,
     as_json_object,
     find_owners,
     find_session_id,
+    parse_owner_id,
     snake_case_keys,
     to_snake_case,
     with_owners,
 )
+from engram.import_export.importers.speakers import ROLE_BY_LOG_SPEAKER, ROLE_BY_SPEAKER, may_user_be_staff, normalize
 from engram.import_export.importers.spool import RecordSpool
 from engram.import_export.importers.times import UNREADABLE_TIME, parse_time_ms
 
 _MESSAGE_LIST_FIELDS: Final = ("messages", "conversations", "conversation", "contents", "data")
 """Members that hold the messages of a conversation."""
 
-ROLE_BY_SPEAKER: Final[Mapping[str, str]] = {
-    "human": "user",
-    "gpt": "assistant",
-    "ai": "assistant",
-    "model": "assistant",
-    "bot": "assistant",
-    **{role: role for role in ("user", "assistant", "system", "developer", "tool", "function")},
-}
-"""Roles by the names that programs give to speakers."""
+ROW_KEY: Final = "\0row"
+"""Key of a message under which the reader of CSV puts a `SourceRow`, as a plain tuple."""
 
 _ROLE_FIELDS: Final = ("role", "from", "sender", "type")
 _TEXT_FIELDS: Final = ("content", "value", "text", "parts")
@@ -76,13 +80,24 @@ _CONSUMED_FIELDS: Final = frozenset(
 """Fields that are not kept as a part of the message."""
 
 _CONSUMED_NORMALIZED_FIELDS: Final = frozenset(
-    {*_SESSION_FIELDS, *_TIME_FIELDS, "user_id", "agent_id", "user_uuid", "user", ENVELOPE_KEY}
+    {*_SESSION_FIELDS, *_TIME_FIELDS, "user_id", "agent_id", "user_uuid", "user", ENVELOPE_KEY, ROW_KEY}
 )
 """Further such fields, matched in any spelling."""
 
 _BATCH_MESSAGES: Final = 100
+_CACHED_TURNS: Final = 10_000
+_LABEL_CHARACTERS: Final = 60
 
 _COMPRESSED_SUFFIXES: Final = frozenset({".gz", ".bz2", ".xz"})
+
+
+class SourceRow(NamedTuple):
+    """The fields of a message that may name people. The other members are those of `Turn`."""
+
+    fields: Record
+    label: str
+    doubtful_column: str
+    user_kind: str = ""
 
 
 def matches_format(record: Record) -> bool:
@@ -90,16 +105,21 @@ def matches_format(record: Record) -> bool:
     return _find_speaker(record) is not None or any(_find_speaker(as_dict(each)) for each in _nested_messages(record))
 
 
-def read_records(records: Iterable[Record], file: str) -> Iterator[ForeignConversation]:
+def read_records(
+    records: Iterable[Record], file: str, options: OwnerOptions = NO_OWNER_OPTIONS
+) -> Iterator[ForeignConversation]:
     """Yield the conversations in a file: one for each record that has a list of messages, then those of the single messages.
 
     Missing ids are made from the file's name and the positions, so importing a file that has grown adds only what is new.
+
+    Raises:
+        CorruptionError: The file does not say whose a message is.
     """
     name = _base_file_name(file)
     counts: Counter[bool] = Counter()
     singles: defaultdict[tuple[str, bool], array[int]] = defaultdict(lambda: array("q"))
     with RecordSpool() as spool:
-        for record in records:
+        for record in _check_records(records, options):
             number, owners = None, find_owners(record)
             if matches_format(record):
                 # Records that earlier versions did not read are numbered apart, so that the others keep their ids.
@@ -109,7 +129,7 @@ def read_records(records: Iterable[Record], file: str) -> Iterator[ForeignConver
             elif owners.user is None or record.keys().isdisjoint(_TEXT_FIELDS):
                 continue
             if number is not None and _nested_messages(record):
-                yield from _convert_message_list(record, f"messages-{id_or_hash('', name, number)}")
+                yield from _convert_message_list(record, f"messages-{id_or_hash('', name, number)}", options)
             else:
                 session_id = find_session_id(record)
                 key = (session_id or f"messages-{id_or_hash('', name)}", session_id is not None)
@@ -126,7 +146,29 @@ def read_records(records: Iterable[Record], file: str) -> Iterator[ForeignConver
             )
 
         for (session_id, is_named), offsets in singles.items():
-            yield from _convert_session(session_id, offsets, load, is_one_conversation=is_named)
+            yield from _convert_session(
+                session_id, offsets, load, options, is_one_conversation=is_named, has_id=is_named
+            )
+
+
+def _check_records(records: Iterable[Record], options: OwnerOptions) -> Iterator[Record]:
+    """Pass the records on; at their end, refuse a file that lacks a named field, or whose users may be staff."""
+    missing = set(options.columns.values())
+    speakers: set[str] = set()
+    has_users = False
+    for record in records:
+        for message in map(as_json_object, _nested_messages(record) or [record]):
+            missing = {name for name in missing if find_field(_find_row(message).fields, name) is None}
+            speakers.add(_raw_role(message))
+            has_users = has_users or find_owners(message).user is not None
+        yield record
+    if missing:
+        raise CorruptionError(f"--column names {min(missing)!r}, and no message has that field")
+    if has_users and "user" not in options.columns and may_user_be_staff({*map(normalize, speakers)}):
+        raise CorruptionError(
+            "it has another word for customers, so the role 'user' may mean your staff: change the roles to 'user' and "
+            "'assistant', or pass --column user NAME with the field that names the customer"
+        )
 
 
 class _SourceMessage(NamedTuple):
@@ -151,7 +193,7 @@ def _legacy_conversation(record: Record, default_id: str) -> ForeignConversation
     )
 
 
-def _convert_message_list(record: Record, default_id: str) -> Iterator[ForeignConversation]:
+def _convert_message_list(record: Record, default_id: str, options: OwnerOptions) -> Iterator[ForeignConversation]:
     """Yield the conversation in a record with a list of messages: several if they name different sessions or owners."""
     previous = msgspec.structs.replace(_legacy_conversation(record, default_id), at_ms=_find_time_ms(record))
     messages = [as_json_object(each) for each in _nested_messages(record)]
@@ -170,17 +212,45 @@ def _convert_message_list(record: Record, default_id: str) -> Iterator[ForeignCo
     for position, message in enumerate(messages):
         session_id = session_id if has_id else find_session_id(message) or session_id
         sessions[session_id].append(position)
+    if len(sessions) > 1 and len({entry.owners.user for entry in entries} - {None}) > 1:
+        _check_sessions_of_replies(entries, options)
+    has_id = has_id or any(map(find_session_id, messages))
     for session_id, positions in sessions.items():
-        yield from _convert_session(session_id, positions, entries.__getitem__, is_one_conversation=True)
+        yield from _convert_session(
+            session_id, positions, entries.__getitem__, options, is_one_conversation=True, has_id=has_id
+        )
+
+
+def _check_sessions_of_replies(entries: Sequence[_SourceMessage], options: OwnerOptions) -> None:
+    """Refuse a reply that names neither user nor session, unless it is certain to be in the session before it."""
+    order = TurnOrder(options, is_one_conversation=True)
+    session_id = None
+    for entry in entries:
+        turn, own_id = _build_turn(entry, options), find_session_id(entry.record)
+        session_id = own_id or session_id
+        if own_id or turn.role == "user" or turn.owners.user:
+            turn = turn._replace(owners=RecordOwners(session_id))
+        order.add(turn)
+        order.attribute(turn)
 
 
 def _convert_session(
-    session_id: str, keys: Sequence[int], load: Callable[[int], _SourceMessage], *, is_one_conversation: bool
+    session_id: str,
+    keys: Sequence[int],
+    load: Callable[[int], _SourceMessage],
+    options: OwnerOptions,
+    *,
+    is_one_conversation: bool,
+    has_id: bool,
 ) -> Iterator[ForeignConversation]:
     """Yield the messages of one session, oldest first, apart for each of their owners."""
     is_reversed = is_newest_first(load(key).at_ms for key in keys)
-    groups = _group_by_owners(keys[::-1] if is_reversed else keys, load, is_one_conversation=is_one_conversation)
-    for owners, group in groups.items():
+    keys = keys[::-1] if is_reversed else keys
+    load_turn = lru_cache(_CACHED_TURNS)(lambda key: _build_turn(load(key), options))
+    attributed = attribute_session(
+        lambda: map(load_turn, keys), options, is_one_conversation=is_one_conversation, has_id=has_id
+    )
+    for owners, group in _group_by_owners(zip(keys, attributed, strict=True), load).items():
         is_group_reversed = is_newest_first(load(key).at_ms for key in group)
         entries = enumerate(map(load, group[::-1] if is_group_reversed else group))
         for previous, run in groupby(entries, lambda each: each[1].previous):
@@ -192,21 +262,44 @@ def _convert_session(
                     yield with_owners(conversation, owners, session_id)
 
 
+def _find_row(record: Record) -> SourceRow:
+    if isinstance(row := record.get(ROW_KEY), tuple):
+        return SourceRow(*row)
+    inner = {**as_dict(record.get("data")), **record}
+    fields = {**as_json_object(inner.get("metadata")), **as_dict(inner.get("additional_kwargs")), **inner}
+    text = next((inner[key] for key in _TEXT_FIELDS if inner.get(key)), "")
+    user_field = find_field(fields, "user_id") or find_field(fields, "user")
+    return SourceRow(fields, repr(str(text)[:_LABEL_CHARACTERS]), user_field or "")
+
+
+def _build_turn(entry: _SourceMessage, options: OwnerOptions) -> Turn:
+    row, owners = _find_row(entry.record), entry.owners
+    role = ROLE_BY_LOG_SPEAKER.get(normalize(_raw_role(entry.record)), "user")
+    if role == "assistant" and _is_tool_call(entry.record):
+        role = "tool"
+    sides: tuple[ColumnUse, ColumnUse] = ("sender", "recipient") if role == "user" else ("recipient", "sender")
+    ids = {
+        use: parse_owner_id(name, row.fields.get(find_field(row.fields, name) or name))
+        for use, name in options.columns.items()
+    }
+    user_id = ids.get("user") or ids.get(sides[0]) or None
+    if user_id or "user" in ids or "sender" in ids:
+        owners, row = RecordOwners(user_id, owners.agent_id), row._replace(doubtful_column="")
+    addresses, staff_addresses = (find_addresses(row.fields, side) for side in sides)
+    return Turn(owners, role, row.label, addresses, staff_addresses, row.doubtful_column, row.user_kind)
+
+
+def _is_tool_call(record: Record) -> bool:
+    return any(each.get("tool_calls") or each.get("function_call") for each in (record, as_dict(record.get("data"))))
+
+
 def _group_by_owners(
-    keys: Sequence[int], load: Callable[[int], _SourceMessage], *, is_one_conversation: bool
+    attributed: Iterable[tuple[int, RecordOwners]], load: Callable[[int], _SourceMessage]
 ) -> Mapping[RecordOwners, Sequence[int]]:
     """Group messages by user, and by agent if each names one. Several agents that answer one user share a session."""
-    participants = ParticipantTracker()
-    for key in keys:
-        participants.add(load(key).owners)
     users: defaultdict[RecordOwners, array[int]] = defaultdict(lambda: array("q"))
     agents: defaultdict[RecordOwners, set[str | None]] = defaultdict(set)
-    for key in keys:
-        entry = load(key)
-        is_reply = ROLE_BY_SPEAKER.get(_find_speaker(entry.record) or "user") != "user"
-        owners = participants.attribute_message(
-            entry.owners, is_reply=is_reply, is_one_conversation=is_one_conversation
-        )
+    for key, owners in attributed:
         user = RecordOwners(owners.user_id, None, None if owners.user_id else owners.user_uuid)
         users[user].append(key)
         agents[user].add(owners.agent_id)

@@ -4,10 +4,10 @@ A graph has thousands of facts, so they are messages, which searches find. They 
 summaries of people and things.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions, Turn, TurnOrder
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
@@ -20,7 +20,6 @@ from engram.import_export.importers.conversation import (
 from engram.import_export.importers.json_stream import OWNER_FIELDS, Record
 from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, filter_metadata
 from engram.import_export.importers.owners import (
-    ParticipantTracker,
     as_json_object,
     find_owners,
     find_session_id,
@@ -40,28 +39,36 @@ def matches_format(record: Record) -> bool:
     return any(_is_zep_record(snake_case_keys(as_dict(each))) for each in as_list(record.get("messages")) or [record])
 
 
-def read_records(records: Iterable[Record]) -> Iterator[ForeignConversation]:
+def read_records(records: Iterable[Record], options: OwnerOptions = NO_OWNER_OPTIONS) -> Iterator[ForeignConversation]:
     """Yield a conversation for each record, or for each message in it."""
-    threads: defaultdict[str | None, ParticipantTracker] = defaultdict(ParticipantTracker)
+    threads: dict[str | None, TurnOrder] = {}
     for record in records:
         inherited = {key: record[key] for key in OWNER_FIELDS & record.keys()}
         entries = [as_dict(each) for each in as_list(record.get("messages")) or [record]]
         for entry in entries:
-            threads[find_session_id(entry, record)].add(find_owners(entry, record))
+            thread = _find_thread(entry, record)
+            if thread not in threads:
+                threads[thread] = TurnOrder(options, is_one_conversation=find_session_id(entry, record) is not None)
+            if thread or _is_message(entry):
+                threads[thread].add(_build_turn(entry, record))
         for entry in entries:
             conversation = _convert_record({**inherited, **entry})
             owners, thread = find_owners(entry, record), None
             if _is_message(entry):
-                thread = find_session_id(entry, record)
-                owners = threads[thread].attribute_message(
-                    owners,
-                    is_reply=_find_role(snake_case_keys(entry)) == "assistant",
-                    is_one_conversation=thread is not None,
-                )
-                thread = thread or sanitize_text(snake_case_keys(entry).get("thread_uuid")) or None
+                thread = _find_thread(entry, record)
+                owners = threads[thread].attribute(_build_turn(entry, record))
             yield with_owners(
                 conversation, owners, thread if thread is None or is_valid_id(thread) else id_or_hash(thread)
             )
+
+
+def _find_thread(entry: Record, record: Record) -> str | None:
+    return find_session_id(entry, record) or sanitize_text(snake_case_keys(entry).get("thread_uuid")) or None
+
+
+def _build_turn(entry: Record, record: Record) -> Turn:
+    role = _find_role(snake_case_keys(entry))
+    return Turn(find_owners(entry, record), "user" if role == "norole" else role, repr(_record_id(entry)))
 
 
 def _is_message(record: Record) -> bool:

@@ -83,3 +83,18 @@ def test_wrong_file_or_option_is_explained(
 
     assert result.code != 0
     assert cause in result.err
+
+
+def test_log_with_a_doubtful_owner_stores_nothing_until_options_settle_it(
+    folder: DataFolder, run: Run, tmp_path: Path
+) -> None:
+    (tmp_path / "a.csv").write_text("ticket,user,role,text\n1,,customer,A\n2,ann,customer,B\n,sam,agent,C\n")
+    refused = run("import", "a.csv", "--fill-down")
+    is_stored = folder.path.exists()
+
+    result = run("import", "a.csv", "--fill-down", "--column", "sender", "user")
+
+    assert "pass --column sender user" in refused.err
+    assert not is_stored
+    assert "without a user: 1 message" in result.err
+    assert [event.get("text") or event.get("user_id") for event in events(run)] == [None, "A", "ann", "B", "C"]

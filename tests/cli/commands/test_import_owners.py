@@ -262,4 +262,4 @@ def test_messages_imported_by_an_earlier_version_are_not_duplicated(run: Run, ur
 def test_a_reply_to_a_skipped_record_goes_to_its_user(folder: DataFolder, run: Run) -> None:
     records = [message("a", user_id="ann"), message("b", "customer", user_id="bob"), message("to b", "assistant")]
 
-    assert imported(run, records) == {("ann", None): ["a"], ("bob", None): ["to b"]}
+    assert imported(run, records, "--replies-in-order") == {("ann", None): ["a"], ("bob", None): ["to b"]}

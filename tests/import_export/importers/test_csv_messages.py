@@ -117,7 +117,7 @@ def test_users_of_a_log_without_sessions_are_kept_apart() -> None:
 
 
 def test_user_who_only_replies_is_pointed_out() -> None:
-    content = "ticket_id,user_id,role,body\n1,ann,customer,Hi\n1,sam,agent,Yes"
+    content = "ticket_id,user_id,role,body\n1,ann,customer,Hi\n2,sam,agent,Yes"
 
     assert "user 'sam' has only replies" in read(content)[-1].hint
     assert not read(content.replace("sam", "ann"))[-1].hint

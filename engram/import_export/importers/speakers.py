@@ -1,0 +1,44 @@
+"""The roles of speakers, by the words that chat APIs, help desks and SMS gateways have for them."""
+
+import re
+import unicodedata
+from collections.abc import Mapping
+from typing import Final
+
+ROLE_BY_SPEAKER: Final[Mapping[str, str]] = {
+    "human": "user",
+    "gpt": "assistant",
+    "ai": "assistant",
+    "model": "assistant",
+    "bot": "assistant",
+    **{role: role for role in ("user", "assistant", "system", "developer", "tool", "function")},
+}
+"""The words of chat APIs."""
+
+_CUSTOMERS: Final = "customer enduser client visitor contact lead requester guest caller"
+_STAFF: Final = "assistant agent admin operator support supportagent staff teammate"
+_INBOUND: Final = "inbound incoming in"
+_OUTBOUND: Final = "chatbot agentbot outbound outboundapi outboundreply outboundcall outgoing out"
+
+ROLE_BY_LOG_SPEAKER: Final[Mapping[str, str]] = {
+    **ROLE_BY_SPEAKER,
+    **dict.fromkeys(f"{_CUSTOMERS} {_INBOUND}".split(), "user"),
+    **dict.fromkeys(f"{_STAFF} {_OUTBOUND}".split(), "assistant"),
+}
+"""All words, normalized."""
+
+_NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
+
+
+def normalize(name: str) -> str:
+    """Return a column's name or a speaker as it is compared: `Created at (UTC)` is `createdat`."""
+    return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
+
+
+def may_user_be_staff(speakers: set[str], *, is_outbound: bool = False) -> bool:
+    """Return whether `user` may mean staff among these normalized speakers, as it does in many help desks.
+
+    That is so if staff have no other word, while customers have one or a message of a `user` is marked as outbound.
+    """
+    has_customers = not speakers.isdisjoint(_CUSTOMERS.split())
+    return "user" in speakers and speakers.isdisjoint(_STAFF.split()) and (has_customers or is_outbound)
