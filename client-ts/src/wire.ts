@@ -1554,7 +1554,9 @@ export interface FileStored {
   /** When this version was stored. */
   updated_at: string;
   index: number;
-  /** `unchanged`: the file had these bytes already. */
+  /** The label for where it came from, if an upload had one. */
+  origin?: string | null;
+  /** `unchanged`: the file had these bytes already. A key without `read` always gets `created`. */
   status: "created" | "replaced" | "unchanged";
 }
 
@@ -1591,6 +1593,8 @@ export interface FileView {
   /** When this version was stored. */
   updated_at: string;
   index: number;
+  /** The label for where it came from, if an upload had one. */
+  origin?: string | null;
 }
 
 /** A file with its text. */
@@ -1618,6 +1622,8 @@ export interface FileText {
   /** When this version was stored. */
   updated_at: string;
   index: number;
+  /** The label for where it came from, if an upload had one. */
+  origin?: string | null;
   /** The page that `text` is; null: it is the whole file. */
   page: number | null;
   /** Plain text or Markdown; in a whole file, a form feed ends each page. */

@@ -1669,8 +1669,10 @@ class FileStored(Result, frozen=True, kw_only=True, omit_defaults=True):
     updated_at: str
     """When this version was stored."""
     index: int
+    origin: str | None = None
+    """The label for where it came from, if an upload had one."""
     status: str
-    """`unchanged`: the file had these bytes already."""
+    """`unchanged`: the file had these bytes already. A key without `read` always gets `created`."""
 
     def __str__(self) -> str:
         return f"{self.name} ({display.describe_file(self)}): {self.status}"
@@ -1711,6 +1713,8 @@ class FileView(Result, frozen=True, kw_only=True, omit_defaults=True):
     updated_at: str
     """When this version was stored."""
     index: int
+    origin: str | None = None
+    """The label for where it came from, if an upload had one."""
 
     def __str__(self) -> str:
         return f"{self.name} ({display.describe_file(self)})"
@@ -1742,6 +1746,8 @@ class FileText(Result, frozen=True, kw_only=True, omit_defaults=True):
     updated_at: str
     """When this version was stored."""
     index: int
+    origin: str | None = None
+    """The label for where it came from, if an upload had one."""
     page: int | None = None
     """The page that `text` is; null: it is the whole file."""
     text: str

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final, NamedTuple
 
+from engram.files.names import normalize_name
 from engram.files.records import split_pages
 from engram.inference.chunking import split_text
 
@@ -49,7 +50,8 @@ def split_passages(text: str, file_format: str) -> Iterator[TextPassage]:
 
 def format_searched_text(file_name: str, passage: TextPassage) -> str:
     """Return what is indexed and embedded of a passage: the words of its file's name, its headings, and its text."""
-    return "\n".join([_NOT_WORD.sub(" ", file_name.rpartition(".")[0] or file_name), *passage.headings, passage.text])
+    stem = normalize_name(file_name.rpartition(".")[0] or file_name)
+    return "\n".join([_NOT_WORD.sub(" ", stem), *passage.headings, passage.text])
 
 
 def _choose_passage_bytes(body: str) -> int:

@@ -71,7 +71,7 @@ class FileContent(msgspec.Struct, frozen=True, kw_only=True):
     sha256: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 
-class FileHead(msgspec.Struct, frozen=True, kw_only=True):
+class FileHead(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The value of a file's first record."""
 
     format: str
@@ -81,6 +81,9 @@ class FileHead(msgspec.Struct, frozen=True, kw_only=True):
     parts: int
     pages: int | None = None
     pages_without_text: int = 0
+    origin: str | None = None
+    is_superseded: bool = False
+    """The file goes on under another spelling of its name. This head has no text, and only keeps the earlier versions."""
 
 
 class StoredFile(NamedTuple):
@@ -103,7 +106,9 @@ class _Part(msgspec.Struct, frozen=True):
     text: str
 
 
-def build_file_drafts(name: str, content: FileContent, previous: StoredFile | None = None) -> list[RecordDraft]:
+def build_file_drafts(
+    name: str, content: FileContent, previous: StoredFile | None = None, origin: str | None = None
+) -> list[RecordDraft]:
     """Return the records that put a file in place of its `previous` version, the head first.
 
     Raises:
@@ -121,7 +126,18 @@ def build_file_drafts(name: str, content: FileContent, previous: StoredFile | No
         parts=len(parts),
         pages=len(pages) or None,
         pages_without_text=sum(not page.strip() for page in pages),
+        origin=origin,
     )
+    return _build_drafts(name, head, parts, previous)
+
+
+def build_superseding_drafts(file: StoredFile) -> list[RecordDraft]:
+    """Return the records that end a file without erasing its past."""
+    head = FileHead(format=file.head.format, size_bytes=0, sha256="", text_bytes=0, parts=0, is_superseded=True)
+    return _build_drafts(file.name, head, [], file)
+
+
+def _build_drafts(name: str, head: FileHead, parts: list[str], previous: StoredFile | None) -> list[RecordDraft]:
     if previous is not None:  # surplus parts are emptied: to delete them would erase the previous version
         parts += [""] * (previous.head.parts - len(parts))
     values = [msgspec.json.encode(_Part(part)) for part in parts]
@@ -157,8 +173,9 @@ def parse_file(record: RecordRow) -> StoredFile | None:
 
 
 def parse_files(heads: Sequence[RecordRow]) -> list[StoredFile]:
-    """Return the files of heads, sorted by name."""
-    return sorted(filter(None, map(parse_file, heads)), key=lambda file: file.name)
+    """Return the files of heads, sorted by name, without superseded ones."""
+    files = (file for file in map(parse_file, heads) if file is not None and not file.head.is_superseded)
+    return sorted(files, key=lambda file: file.name)
 
 
 def join_parts(file: StoredFile, records: Mapping[str, RecordRow]) -> str | None:

@@ -1,10 +1,11 @@
 """Files of users and agents: upload, list, read and forget them. `search.py` finds their passages."""
 
 import asyncio
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from hashlib import sha256
+from itertools import islice
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -22,7 +23,8 @@ from engram.api.query_params import AsOfQuery, CursorParam, LimitParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.files import FileList, FileStored, FileText, FileView
-from engram.errors import InvalidError
+from engram.errors import ForbiddenError, InvalidError
+from engram.files.names import normalize_name
 from engram.files.records import FileContent, FileOwner, StoredFile, split_pages
 from engram.limits import FILE_BYTES_MAX
 
@@ -37,6 +39,18 @@ SMALL_UPLOAD_BYTES: Final = 256 * 1024
 
 _OwnerUserParam = Annotated[IdParam, Meta(description="The files of this user. It takes either this or `agent_id`.")]
 _OwnerAgentParam = Annotated[IdParam, Meta(description="The files of this agent.")]
+_OriginParam = Annotated[
+    IdParam,
+    Meta(
+        description="A label for where this version comes from; `engram add` sends a hash. Default: the previous one's."
+    ),
+]
+_OldNameParam = Annotated[
+    IdParam,
+    Meta(
+        description="Renames: the same write erases this file with all its versions, and frees its room. Needs `forget`."
+    ),
+]
 
 _content_decoder = msgspec.json.Decoder(FileContent)
 
@@ -46,6 +60,13 @@ class FileWriteQuery(Struct, frozen=True, kw_only=True):
 
     user_id: _OwnerUserParam | None = None
     agent_id: _OwnerAgentParam | None = None
+
+
+class FilePutQuery(FileWriteQuery, frozen=True, kw_only=True):
+    """Whose file it is, and where it comes from."""
+
+    origin: _OriginParam | None = None
+    old_name: _OldNameParam | None = None
 
 
 class FileReadQuery(AsOfQuery, frozen=True, kw_only=True):
@@ -69,7 +90,7 @@ class FileTextQuery(FileReadQuery, frozen=True, kw_only=True):
     page: Annotated[int, Meta(ge=1, le=1_000_000_000, description="Only this page, counted from 1.")] | None = None
 
 
-async def put_file(context: QueryContext[FileWriteQuery]) -> Reply:
+async def put_file(context: QueryContext[FilePutQuery]) -> Reply:
     """Store the text of a file, in place of the one with the same name. The response is sent when it can be found.
 
     The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF or EPUB. Its format is
@@ -78,15 +99,23 @@ async def put_file(context: QueryContext[FileWriteQuery]) -> Reply:
     """
     owner, [name], files = _parse_owner(context.query), context.path_params, context.memory.files
     files.check_access(owner, writes=True)
+    origin, old_name = context.query.origin, context.query.old_name
+    if old_name is not None and not context.access.has_right("forget"):
+        raise ForbiddenError("old_name erases a file: it takes a key with the right 'forget', too")
+    if old_name is not None and normalize_name(old_name) == normalize_name(name):
+        raise InvalidError(f"old_name is {old_name!r}, which is the name of this file; it takes that of another")
     async with read_upload(context) as (data, digest):
         await context.wait_for_acknowledged_writes()
-        previous = await files.get(owner, name)
-        if previous is not None and previous.head.sha256 == digest:
-            written = WrittenFile(previous, "unchanged")
-        elif context.request.content_type == EXTRACTED_TYPE:
-            written = await files.put(owner, name, decode_json(data, _content_decoder))
+        if old_name is None and (unchanged := await files.find_unchanged(owner, name, digest)) is not None:
+            written = WrittenFile(unchanged, "unchanged")
         else:
-            written = await files.put(owner, name, await extract_content(context, name, data, digest))
+            if context.request.content_type == EXTRACTED_TYPE:
+                content = decode_json(data, _content_decoder)
+            else:
+                content = await extract_content(context, name, data, digest)
+            written = await files.put(owner, name, content, origin=origin, old_name=old_name)
+    if old_name is not None:
+        await context.wait_erased(written.file.log_index)
     view = FileStored(**_view_fields(owner, written.file), status=written.status)
     return json_reply(view, log_index=max(written.file.log_index, context.read_index))
 
@@ -97,8 +126,11 @@ async def list_files(context: QueryContext[FileListQuery]) -> Reply:
     list_key, prefix = ("files", context.memory.tenant, *owner, query.prefix), query.prefix or ""
     after = "" if query.cursor is None else decode_name_cursor(query.cursor, list_key)
     files = await context.memory.files.list_all(owner)
-    start = max(bisect_left(files, prefix, key=_get_name), bisect_right(files, after, key=_get_name))
-    page = [file for file in files[start : start + query.limit + 1] if file.name.startswith(prefix)]
+    later, normalized = files[bisect_right(files, after, key=_get_name) :], normalize_name(prefix)
+    matches = (
+        file for file in later if file.name.startswith(prefix) or normalize_name(file.name).startswith(normalized)
+    )
+    page = list(islice(matches, query.limit + 1))
     next_cursor = encode_name_cursor(page[-2].name, list_key) if len(page) > query.limit else None
     views = [FileView(**_view_fields(owner, file)) for file in page[: query.limit]]
     return json_reply(FileList(files=views, next_cursor=next_cursor))
@@ -168,7 +200,8 @@ def _get_name(file: StoredFile) -> str:
 
 
 def _view_fields(owner: FileOwner, file: StoredFile) -> dict[str, Any]:
-    head = {field: value for field, value in msgspec.structs.asdict(file.head).items() if field != "parts"}
+    head = msgspec.structs.asdict(file.head)
+    del head["parts"], head["is_superseded"]
     return head | {
         "name": file.name,
         "user_id": owner.user_id,

@@ -13,8 +13,9 @@ from engram.api.memory.writes import WRITE_ATTEMPTS_MAX, MemoryWriter
 from engram.api.schemas.files import FileStatus
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
-from engram.errors import ForbiddenError, InvalidError, NotFoundError, OverloadedError, TooLargeError
+from engram.errors import ForbiddenError, InvalidError, NotFoundError, OverloadedError, QuotaError, TooLargeError
 from engram.events import FILES_COLLECTION, FILES_LEVEL, record_name
+from engram.files.names import has_one_spelling, normalize_name
 from engram.files.passages import split_passages
 from engram.files.records import (
     FileContent,
@@ -22,6 +23,7 @@ from engram.files.records import (
     FileOwner,
     StoredFile,
     build_file_drafts,
+    build_superseding_drafts,
     join_parts,
     list_record_names,
     parse_file,
@@ -44,6 +46,26 @@ class WrittenFile(NamedTuple):
 
     file: StoredFile
     status: FileStatus
+
+
+class _Replacement(NamedTuple):
+    """What an upload takes the place of."""
+
+    name: str
+    """The spelling to write."""
+    previous: StoredFile | None
+    duplicates: Sequence[StoredFile]
+    """Files with other spellings of the name, as imports, concurrent uploads and older nodes can leave them."""
+    erased: Sequence[StoredFile]
+
+    @property
+    def erased_record_names(self) -> list[str]:
+        return [name for file in self.erased for name in list_record_names(file.name)]
+
+    def build_drafts(self, content: FileContent, origin: str | None) -> list[RecordDraft]:
+        origins = (file.head.origin for file in (self.previous, *self.erased) if file is not None)
+        drafts = build_file_drafts(self.name, content, self.previous, origin or next(origins, None))
+        return drafts + [draft for file in self.duplicates for draft in build_superseding_drafts(file)]
 
 
 class TenantFiles(MemoryWriter):
@@ -75,10 +97,13 @@ class TenantFiles(MemoryWriter):
         return () if session is None else await self._reads.derive_from_records(session, FILES_COLLECTION, parse_files)
 
     async def get(self, owner: FileOwner, name: str) -> StoredFile | None:
-        """Return a file; None if there is none."""
-        session, head_name = await self._read_session(owner), record_name(FILES_COLLECTION, name)
-        head = None if session is None else await self._reads.record_row(session.session_key, head_name)
-        return None if head is None else parse_file(head)
+        """Return the file with this spelling, or else the newest with another; None if there is none."""
+        files = [file for file in await self._read_spellings(owner, name) if not file.head.is_superseded]
+        return max(files, key=lambda file: (file.name == name, file.log_index), default=None)
+
+    async def find_unchanged(self, owner: FileOwner, name: str, sha256: str) -> StoredFile | None:
+        """Return the file if an upload with this hash would change nothing, and the key may know that."""
+        return self._get_unchanged(await self._plan_replacement(owner, name, None), sha256)
 
     async def read(self, owner: FileOwner, name: str) -> tuple[StoredFile, str]:
         """Return a file and its text.
@@ -94,8 +119,18 @@ class TenantFiles(MemoryWriter):
             previous = file  # it may have been replaced meanwhile
         raise NotFoundError("file", name)
 
-    async def put(self, owner: FileOwner, name: str, content: FileContent) -> WrittenFile:
+    async def put(
+        self,
+        owner: FileOwner,
+        name: str,
+        content: FileContent,
+        *,
+        origin: str | None = None,
+        old_name: str | None = None,
+    ) -> WrittenFile:
         """Store a file in place of its previous version, in one entry, and return when it can be found.
+
+        The same entry forgets the file `old_name`. A key that may not read gets the same result whatever was stored before.
 
         Raises:
             TooLargeError, InvalidError: Its text, or that of all the owner's files, is over a limit.
@@ -104,75 +139,123 @@ class TenantFiles(MemoryWriter):
         self.check_access(owner, writes=True)
         self._services.check_cluster_level(FILES_LEVEL, "store files")
         for _ in range(WRITE_ATTEMPTS_MAX):
-            previous = await self.get(owner, name)
-            if previous is not None and previous.head.sha256 == content.sha256:
-                return WrittenFile(previous, "unchanged")
-            build = partial(build_file_drafts, name, content, previous)
+            replacement = await self._plan_replacement(owner, name, old_name)
+            if (unchanged := self._get_unchanged(replacement, content.sha256)) is not None:
+                return WrittenFile(unchanged, "unchanged")
+            build = partial(replacement.build_drafts, content, origin)
             drafts = build() if len(content.text) <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(build)
-            await self._check_total_size(owner, drafts)
-            await self._check_passage_count(owner, name, content)
-            if (file := await self._write_file(owner, drafts, previous)) is not None:
+            await self._check_total_size(owner, drafts, replacement)
+            await self._check_passage_count(owner, content, replacement)
+            if (file := await self._write_file(owner, drafts, replacement)) is not None:
                 await self._load_index(owner)
-                return WrittenFile(file, "created" if previous is None else "replaced")
+                if self._may_read:
+                    return WrittenFile(file, "created" if replacement.previous is None else "replaced")
+                head = msgspec.structs.replace(file.head, origin=origin)
+                return WrittenFile(file._replace(name=name, head=head, created_at_ms=file.at_ms), "created")
         raise OverloadedError(f"file {name!r} was changed by others {WRITE_ATTEMPTS_MAX} times meanwhile")
 
     async def forget(self, owner: FileOwner, name: str) -> Receipt | None:
-        """Forget a file with all its versions. The first verdict is that on the file; None: the owner never had any."""
+        """Forget a file with all its versions and spellings. The first verdict is that on the file; None: the owner never had any."""
         self.check_access(owner, writes=True)
         if await self._read_session(owner) is None:
             return None
-        names = dict.fromkeys(list_record_names(name))
+        spellings = [*(file.name for file in await self._read_spellings(owner, name)), name]
+        names = dict.fromkeys(each for spelling in spellings for each in list_record_names(spelling))
         return await self._write(
             lambda at_ms: commands.delete_records(
                 tenant=self.tenant, session_id=owner.session_id, names=names, at_ms=at_ms
             )
         )
 
+    @property
+    def _may_read(self) -> bool:
+        return self._access.has_right("read")
+
     async def _read_session(self, owner: FileOwner) -> SessionRow | None:
         self.check_access(owner, writes=False)
         return await self._reads.session(owner.session_id, self.tenant)
 
+    async def _read_spellings(self, owner: FileOwner, name: str) -> list[StoredFile]:
+        """Return the files under all spellings of a name, also superseded ones."""
+        session = await self._read_session(owner)
+        if session is None:
+            return []
+        normalized = normalize_name(name)
+        spellings = {normalized}
+        if not has_one_spelling(normalized):
+            # The present names also serve `as_of`: what was deleted is gone from the past.
+            query = partial(record_queries.non_ascii_keys, session_key=session.session_key, collection=FILES_COLLECTION)
+            spellings.update(key for key in await self._reads.run_query(query) if normalize_name(key) == normalized)
+        head_names = [record_name(FILES_COLLECTION, spelling) for spelling in sorted(spellings)]
+        heads = [await self._reads.record_row(session.session_key, head_name) for head_name in head_names]
+        return [file for head in heads if head is not None and (file := parse_file(head)) is not None]
+
+    async def _plan_replacement(self, owner: FileOwner, name: str, old_name: str | None) -> _Replacement:
+        files = await self._read_spellings(owner, name)
+        previous = max(files, key=lambda file: (not file.head.is_superseded, file.name == name), default=None)
+        duplicates = [file for file in files if file is not previous and not file.head.is_superseded]
+        erased = [] if old_name is None else await self._read_spellings(owner, old_name)
+        return _Replacement(name if previous is None else previous.name, previous, duplicates, erased)
+
+    def _get_unchanged(self, replacement: _Replacement, sha256: str) -> StoredFile | None:
+        file = replacement.previous
+        if file is None or replacement.duplicates or replacement.erased or not self._may_read:
+            return None
+        return file if file.head.sha256 == sha256 else None
+
     async def _write_file(
-        self, owner: FileOwner, drafts: Sequence[RecordDraft], previous: StoredFile | None
+        self, owner: FileOwner, drafts: Sequence[RecordDraft], replacement: _Replacement
     ) -> StoredFile | None:
-        """Return the new version; None if `previous` is not the present one any more."""
-        receipt, [event, *_] = await self._write_creating_session(
-            owner.session_id,
-            SessionIfNew(user_id=owner.user_id, agent_id=owner.agent_id),
-            lambda at_ms: commands.put_records(
-                tenant=self.tenant, session_id=owner.session_id, drafts=drafts, at_ms=at_ms
-            ),
-        )
+        """Return the new version; None if what it replaces has changed meanwhile."""
+        previous, erased = replacement.previous, dict.fromkeys(replacement.erased_record_names)
+        try:
+            receipt, [event, *_] = await self._write_creating_session(
+                owner.session_id,
+                SessionIfNew(user_id=owner.user_id, agent_id=owner.agent_id),
+                lambda at_ms: [
+                    *commands.put_records(tenant=self.tenant, session_id=owner.session_id, drafts=drafts, at_ms=at_ms),
+                    *commands.delete_records(
+                        tenant=self.tenant, session_id=owner.session_id, names=erased, at_ms=at_ms
+                    ),
+                ],
+            )
+        except QuotaError:
+            if self._may_read:
+                raise
+            raise QuotaError(f"with this file, tenant {self.tenant!r} would exceed its quota") from None
         if receipt.verdicts[0].outcome is not Outcome.ACCEPTED:
             return None
         head = msgspec.json.decode(drafts[0].value, type=FileHead)
         created_at_ms = event.at_ms if previous is None else previous.created_at_ms
         return StoredFile(drafts[0].key, head, receipt.log_index, event.at_ms, created_at_ms)
 
-    async def _check_total_size(self, owner: FileOwner, drafts: Sequence[RecordDraft]) -> None:
+    async def _check_total_size(
+        self, owner: FileOwner, drafts: Sequence[RecordDraft], replacement: _Replacement
+    ) -> None:
         """Refuse more than an owner may have. Like a quota, this does not count writes in flight, and lets a file shrink."""
         session = await self._read_session(owner)
         if session is None:
             return
-        names = [record_name(draft.collection, draft.key) for draft in drafts]
+        names = [record_name(draft.collection, draft.key) for draft in drafts] + replacement.erased_record_names
         total_bytes, replaced_bytes = await self._reads.run_query(
             partial(record_queries.stored_bytes, session_key=session.session_key, names=names)
         )
         added_bytes = sum(len(draft.value.encode()) for draft in drafts) - replaced_bytes
         if added_bytes > 0 and total_bytes + added_bytes > OWNER_FILES_BYTES_MAX:
-            raise TooLargeError(
-                f"with this file, the text of all files of {owner.kind} {owner.owner_id!r}",
-                size_bytes=total_bytes + added_bytes,
-                limit_bytes=OWNER_FILES_BYTES_MAX,
-            )
+            subject = f"with this file, the text of all files of {owner.kind} {owner.owner_id!r}"
+            if not self._may_read:
+                raise InvalidError(f"{subject} exceeds the limit of {OWNER_FILES_BYTES_MAX} bytes", code="too_large")
+            raise TooLargeError(subject, size_bytes=total_bytes + added_bytes, limit_bytes=OWNER_FILES_BYTES_MAX)
 
-    async def _check_passage_count(self, owner: FileOwner, name: str, content: FileContent) -> None:
-        others = (await self._load_index(owner)).count_passages(without_file=name)
+    async def _check_passage_count(self, owner: FileOwner, content: FileContent, replacement: _Replacement) -> None:
+        names = [replacement.name, *(file.name for file in (*replacement.duplicates, *replacement.erased))]
+        others = (await self._load_index(owner)).count_passages(without_files=names)
         passages = islice(split_passages(content.text, content.format), OWNER_PASSAGES_MAX + 1)
         if others + await asyncio.to_thread(sum, (1 for _ in passages)) > OWNER_PASSAGES_MAX:
+            count = f"the others have {others}, and " if self._may_read else ""
             raise InvalidError(
                 f"with this file, the files of {owner.kind} {owner.owner_id!r} have more than {OWNER_PASSAGES_MAX} passages,"
-                f" which is the limit; the others have {others}, and each page or section is at least one",
+                f" which is the limit; {count}each page or section is at least one",
                 code="too_large",
             )
 

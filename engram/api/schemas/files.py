@@ -25,12 +25,16 @@ class FileView(Struct, kw_only=True):
     created_at: Annotated[str, Meta(description="when its first version was stored")]
     updated_at: Annotated[str, Meta(description="when this version was stored")]
     index: LogIndex
+    origin: Annotated[str, Meta(description="the label for where it came from, if an upload had one")] | None = None
 
 
 class FileStored(FileView, kw_only=True):
     """A file that was uploaded."""
 
-    status: Annotated[FileStatus, Meta(description="`unchanged`: the file had these bytes already")]
+    status: Annotated[
+        FileStatus,
+        Meta(description="`unchanged`: the file had these bytes already. A key without `read` always gets `created`"),
+    ]
 
 
 class FileText(FileView, kw_only=True):

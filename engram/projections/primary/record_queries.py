@@ -45,6 +45,10 @@ SELECT text_bytes, (
   WHERE session_key = ?1 AND session_key > 0 AND name IN (SELECT value FROM json_each(?2))
 ) FROM sessions WHERE session_key = ?1
 """
+_NON_ASCII_KEYS: Final = """
+SELECT key FROM records
+WHERE session_key = ? AND collection = ? AND collection <> '' AND length(key) <> length(CAST(key AS BLOB))
+"""
 _SLOT_MAX: Final = 2**63 - 1
 
 
@@ -96,6 +100,11 @@ def stored_bytes(connection: Connection, session_key: int, names: Sequence[str])
     """Return the bytes that a session counts for in a quota, and those of some of its records."""
     row = connection.execute(_STORED_BYTES, (session_key, msgspec.json.encode(names).decode())).fetchone()
     return (0, 0) if row is None else (row[0], row[1])
+
+
+def non_ascii_keys(connection: Connection, session_key: int, collection: str) -> list[str]:
+    """Return the keys of a session's records of one collection that have other characters than ASCII."""
+    return [key for (key,) in connection.execute(_NON_ASCII_KEYS, (session_key, collection)).fetchall()]
 
 
 def records_by_slot(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:

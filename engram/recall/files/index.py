@@ -10,6 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.events import FILES_COLLECTION, record_name
+from engram.files.names import normalize_name
 from engram.files.passages import TextPassage, format_searched_text, split_passages
 from engram.files.records import StoredFile, join_parts, parse_file
 from engram.inference.embedder import LocalEmbedder
@@ -43,7 +44,7 @@ class PassageBlock(NamedTuple):
     file_sizes: npt.NDArray[np.intp]
     """The number of passages of each of these files."""
     base_names: Sequence[str]
-    """Their names without folders, in lower case."""
+    """Their names without folders, normalized and in lower case."""
     size_bytes: int
     """Without `model_rows`."""
     model_rows: ModelRows | None = None
@@ -185,7 +186,7 @@ def _build_block(passages: Sequence[Passage], rows: SessionIndex) -> PassageBloc
     spans = dict(zip(counts, starmap(range, pairwise(accumulate(counts.values(), initial=0))), strict=True))
     rows = seal_line_index(rows, passages)
     text_bytes = sum(sys.getsizeof(passage.text) + PASSAGE_OVERHEAD_BYTES for passage in passages)
-    base_names = [name.rpartition("/")[2].lower() for name in spans]
+    base_names = [normalize_name(name).rpartition("/")[2].lower() for name in spans]
     return PassageBlock(
         passages, rows, spans, np.array(list(counts.values()), np.intp), base_names, rows.size_bytes + text_bytes
     )

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from engram.files.names import normalize_name
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.files.index import PassageBlock
@@ -80,10 +81,11 @@ class FileScope(NamedTuple):
             for row, block in self.blocks
         ]
 
-    def count_passages(self, without_file: str | None = None) -> int:
-        """Return the number of passages, except for those of one file."""
+    def count_passages(self, without_files: Sequence[str] = ()) -> int:
+        """Return the number of passages, except for those of some files."""
         blocks = [block for _, block in self.blocks]
-        return sum([len(block.passages) - len(block.file_spans.get(without_file or "", ())) for block in blocks])
+        excluded_count = sum(len(block.file_spans.get(name, ())) for name in without_files for block in blocks)
+        return sum([len(block.passages) for block in blocks]) - excluded_count
 
 
 class PassageQuery(NamedTuple):
@@ -219,13 +221,17 @@ def _find_named_files(blocks: Sequence[PassageBlock], starts: Sequence[int], que
 
     A name counts with or without its folders.
     """
+    question = normalize_name(question)
     folded = question.lower()
     mentions: dict[str, list[range]] = {}
     for block, start in zip(blocks, starts, strict=False):
-        for (name, span), base_name in zip(block.file_spans.items(), block.base_names, strict=True):
-            if base_name in folded and not _is_plain_word(name.rpartition("/")[2]):
+        for (stored_name, span), base_name in zip(block.file_spans.items(), block.base_names, strict=True):
+            if base_name not in folded:
+                continue
+            name = normalize_name(stored_name)
+            if not _is_plain_word(name.rpartition("/")[2]):
                 mentions.setdefault(base_name, []).append(range(start + span.start, start + span.stop))
-            if "/" in name and base_name in folded and name.lower() in folded:
+            if "/" in name and name.lower() in folded:
                 mentions.setdefault(name.lower(), []).append(range(start + span.start, start + span.stop))
     named: list[range] = []
     for mention in sorted(mentions, key=len, reverse=True):  # "2025/lease.pdf" is no mention of "lease.pdf"

@@ -443,6 +443,7 @@ export interface FileStored {
   created_at: string;
   updated_at: string;
   index: number;
+  origin?: string | null;
   status: "created" | "replaced" | "unchanged";
 }
 
@@ -459,6 +460,7 @@ export interface FileText {
   created_at: string;
   updated_at: string;
   index: number;
+  origin?: string | null;
   page: number | null;
   text: string;
 }
@@ -476,6 +478,7 @@ export interface FileView {
   created_at: string;
   updated_at: string;
   index: number;
+  origin?: string | null;
 }
 
 export interface FilesQuery {
