@@ -73,6 +73,25 @@ def read_settings(checkout: Checkout | None) -> dict[str, str]:
     return settings
 
 
+def is_ignored(path: Path) -> bool:
+    """Return whether git ignores the file at a resolved path; False outside of a repository, and without git.
+
+    Raises:
+        GitError: git fails.
+    """
+    program, checkout = _find_git(), find_checkout(path.parent)
+    if program is None or checkout is None:
+        return False
+    where = ["-C", str(checkout.root), f"--git-dir={checkout.own_folder}", f"--work-tree={checkout.root}"]
+    status, _, errors = _run(
+        [str(program), *where, "check-ignore", "--quiet", "--no-index", "--", str(path)],
+        {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES},
+    )
+    if status not in {0, 1}:
+        raise GitError(f"`git check-ignore` failed, so nothing is stored: {errors.decode(errors='replace').strip()}")
+    return status == 0
+
+
 def _find_git() -> Path | None:
     """Search no relative folder: Windows would run a `git.exe` of the repository. A host's PATH may lack the system's folders."""
     name = "git.exe" if sys.platform == "win32" else "git"

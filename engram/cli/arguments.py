@@ -358,15 +358,54 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     )
 
 
+def _add_folder_options(add: argparse.ArgumentParser) -> None:
+    add.add_argument("--name", help="the name to store the one PATH under; default: its own")
+    add.add_argument(
+        "--exclude",
+        dest="excludes",
+        action="append",
+        default=[],
+        metavar="PATTERN",
+        help="skip what matches this line of a .gitignore in each folder, as in '*.log' or drafts/; can be repeated",
+    )
+    add.add_argument("--no-ignore", dest="adds_ignored", action="store_true", help="also add what git ignores")
+    add.add_argument(
+        "--prune",
+        dest="prunes",
+        action="store_true",
+        help="afterwards erase the stored files that are named after one of the folders, but are no longer in it or are "
+        "blank now; it refuses after a failure, and if the folder or a subfolder has become empty",
+    )
+    add.add_argument(
+        "--prune-excluded",
+        dest="prunes_excluded",
+        action="store_true",
+        help="like --prune, and also erase the stored files that are now ignored or excluded",
+    )
+    add.add_argument(
+        "--force",
+        dest="is_forced",
+        action="store_true",
+        help="replace or prune even the files of another folder of the same name; prune first, and in any case",
+    )
+    add.add_argument(
+        "--dry-run",
+        dest="is_dry_run",
+        action="store_true",
+        help="only list what would be done; damaged documents and limits show only in a real run",
+    )
+
+
 def _add_files_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     add = commands.add_parser(
         "add",
         help="store files and folders as memory of a user or an agent; can be interrupted and resumed",
         description="Store files, so that contexts have the passages that fit. A file in a folder is named by its path from "
         "the folder's parent, as in notes/2026/may.md, and a single file by its base name. Unchanged files are not sent "
-        "again. In folders, hidden files, links, empty files and unknown formats are skipped. What was skipped or failed is "
-        "listed with the cause, and a stored version of it stays. Needs the rights `read` and `write`, and `forget` for "
-        "--prune. It exits with 1 if a file failed, and stops at once if the node is unreachable or refuses the key.",
+        "again. In folders, what git ignores, hidden files, links, Office's lock files, blank files and unknown formats are "
+        "skipped. What was skipped or failed is listed with the cause. Needs the rights `read` and `write`, and `forget` "
+        "for --prune. It exits with 1 if a file failed or if it refuses to erase or replace something, and stops at once "
+        "if the node is unreachable or refuses the key.",
     )
     add.add_argument(
         "paths",
@@ -378,12 +417,7 @@ def _add_files_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     owner = add.add_mutually_exclusive_group(required=True)
     owner.add_argument("--user", dest="user_id", metavar="ID", help="the user who owns the files")
     owner.add_argument("--agent", dest="agent_id", metavar="ID", help="the agent that has the files for all its users")
-    add.add_argument(
-        "--prune",
-        dest="prunes",
-        action="store_true",
-        help="afterwards erase the stored files that are named after one of the folders, but are no longer in it",
-    )
+    _add_folder_options(add)
     node = add.add_mutually_exclusive_group()
     node.add_argument(
         "--url",

@@ -36,7 +36,7 @@ _OTHER_SIGNATURES: Final[Mapping[str, tuple[int, bytes | tuple[bytes, ...]]]] = 
 }
 """What people upload by mistake, with the offset and the bytes by which it is known."""
 
-_DOCUMENT_SUFFIXES: Final = {"pdf", "doc", "docx", "ppt", "pptx", "xls", "xlsx", "odt", "odp", "ods", "rtf", "epub"}
+DOCUMENT_SUFFIXES: Final = {"pdf", "doc", "docx", "ppt", "pptx", "xls", "xlsx", "odt", "odp", "ods", "rtf", "epub"}
 
 # An XML declaration and comments may come first.
 _HTML_START: Final = re.compile(r"\A(?:\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype\s+html|html)[\s>]", re.IGNORECASE)
@@ -66,7 +66,7 @@ def detect_format(name: str, data: bytes) -> Literal["text", "markdown"] | Parse
     text = decode_start(data)
     if text is not None:
         return _detect_text_format(suffix, text)
-    if suffix in _DOCUMENT_SUFFIXES:
+    if suffix in DOCUMENT_SUFFIXES:
         raise UnreadableFileError(f"the file is damaged: it does not begin as a .{suffix} file does")
     raise build_unsupported_error("binary data")
 

@@ -15,6 +15,8 @@ WAITING_FILES_MAX: Final = 8
 
 PARSER_LIMITS: Final = ParserLimits(time_s=60, memory_bytes=1024**3, text_bytes=FILE_TEXT_BYTES_MAX)
 
+BLANK_CAUSE: Final = "it is empty, or only pictures"
+
 _PARSER_INPUTS: Final = {"html": "HTML", "pdf": "a PDF", "office": "an Office document, an e-book or a ZIP archive"}
 
 
@@ -57,7 +59,7 @@ class TextExtractor:
                 extracted = await self._parse(parser, name, data)
         if not extracted.text or extracted.text.isspace():
             is_pdf = extracted.format == "pdf"
-            cause = "its pages are scanned or empty; run OCR on it first" if is_pdf else "it is empty, or only pictures"
+            cause = "its pages are scanned or empty; run OCR on it first" if is_pdf else BLANK_CAUSE
             raise UnreadableFileError(f"the file has no text: {cause}")
         return extracted
 

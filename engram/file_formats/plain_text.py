@@ -10,7 +10,7 @@ from typing import Final
 from engram.errors import TooLargeError, UnreadableFileError
 from engram.file_formats.legacy_encodings import guess_legacy_encoding
 
-_START_BYTES: Final = 8192
+START_BYTES: Final = 8192
 
 _BYTE_ORDER_MARKS: Final = {
     codecs.BOM_UTF32_LE: "utf-32-le",  # before UTF-16, whose mark it begins with
@@ -42,7 +42,7 @@ class TextTooLargeError(TooLargeError):
 
 def decode_start(data: bytes) -> str | None:
     """Return the first few kilobytes of a text, in which only ASCII is sure to be right; None for binary data."""
-    start = data[:_START_BYTES]
+    start = data[:START_BYTES]
     if encoding := _detect_wide_encoding(start):
         return start.decode(encoding, "replace")
     return start.decode("utf-8", "replace") if _is_narrow_text(start) else None
@@ -54,7 +54,7 @@ def decode_text(data: bytes, declared_encoding: str | None = None) -> str:
     Raises:
         UnreadableFileError: No known encoding fits.
     """
-    if encoding := _detect_wide_encoding(data[:_START_BYTES]):
+    if encoding := _detect_wide_encoding(data[:START_BYTES]):
         return data.decode(encoding, "replace")
     if data.isascii() and b"\x1b$B" in data:
         return data.decode("iso2022_jp", "replace")

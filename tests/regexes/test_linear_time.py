@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from engram.cli.ignore_rules import compile_glob
 from engram.learning.model_check import load_cases
 from engram.recall.files.selection import compile_name_pattern
 from engram.recall.text import instructions
@@ -16,6 +17,7 @@ from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
+    "engram.cli.ignore_rules.compile_glob": [compile_glob(each, ignores_case=True) for each in ("**/*.log", "/a/**/b")],
     "engram.learning.model_check._matches": [
         re.compile(pattern, re.IGNORECASE)
         for case in load_cases()

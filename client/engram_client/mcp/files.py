@@ -7,6 +7,7 @@ one passage must not lose the whole file by accident.
 import asyncio
 import os
 import re
+import unicodedata
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -17,6 +18,7 @@ from engram_client.mcp.arguments import ALL_TIME, TimeRange
 from engram_client.mcp.formatting import format_local_date, format_text_page, split_id_and_offset
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.wire import FileView
+from engram_hooks.git import GitError, is_ignored
 
 ID_PREFIX: Final = "file:"
 LISTED_FILES_MAX: Final = 30
@@ -102,6 +104,8 @@ class FileTools:
             stored = await (await self._storage.get_client()).user(self._storage.user_id).add_file(real_path, name=name)
         except OSError as error:
             raise InvalidError(f"{path!r:.200} cannot be read: {error.strerror}") from error
+        except GitError as error:
+            raise InvalidError(str(error)) from error
         verb = {"created": "Added", "replaced": "Replaced"}.get(stored.status, "Already there:")
         return f"{verb} [{ID_PREFIX}{stored.name}] ({describe_file(stored)})."
 
@@ -111,8 +115,10 @@ class FileTools:
             rest = label.removeprefix(ID_PREFIX)
             prefix = re.split(r"[,\]]", rest)[0]
             with suppress(InvalidError):  # it cannot be a name
+                normalized = unicodedata.normalize("NFC", rest)
                 for file in sorted(await self.list_all(prefix) if prefix else (), key=lambda each: -len(each.name)):
-                    if rest.startswith(file.name) and (match := _AFTER_NAME.fullmatch(rest, len(file.name))):
+                    name = unicodedata.normalize("NFC", file.name)
+                    if normalized.startswith(name) and (match := _AFTER_NAME.fullmatch(normalized, len(name))):
                         page = int(match["page"]) if match["page"] and file.pages else None
                         return FileReference(file, page, is_whole=rest != label and not match["place"])
         return None
@@ -122,7 +128,7 @@ def _resolve_below(folder: Path, path: str) -> tuple[Path, str]:
     """Return the real path of a file that `path` names, absolutely or from `folder`, and its name in memory.
 
     Raises:
-        InvalidError: It is outside of the folder, hidden, or no regular file. Whether one of the first two exists is not revealed.
+        InvalidError: It is outside of the folder, hidden, no regular file, or ignored. Whether one of the first two exists is not revealed.
     """
     root = folder.resolve()
     try:
@@ -134,4 +140,6 @@ def _resolve_below(folder: Path, path: str) -> tuple[Path, str]:
         raise InvalidError(f"{path!r:.200} is hidden, or in a hidden folder; those are not read")
     if not real_path.is_file():
         raise InvalidError(f"{path!r:.200} is no file; it takes the path of one file, absolute or from {folder}")
+    if is_ignored(real_path):
+        raise InvalidError(f"{path!r:.200} is ignored by git; such files are not read")
     return real_path, Path(folder.name, relative).as_posix()

@@ -2,46 +2,47 @@
 
 import asyncio
 import hashlib
-import os
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Final, TextIO
-from urllib.parse import quote
 
 import msgspec
 
-from engram.api.schemas.files import FileList, FileStored, FileView
+from engram.api.schemas.files import FileView
 from engram.cli.commands.cluster import local_node_url
-from engram.cli.file_scan import LocalFile, Omission, Scan, scan_paths
-from engram.cli.folder_node import open_folder_node
-from engram.cli.node_client import (
-    NodeClient,
-    RawBody,
-    RefusedError,
-    RemoteError,
-    RetryPolicy,
-    is_transient,
-    open_client,
+from engram.cli.file_scan import (
+    LocalFile,
+    Omission,
+    OmissionKind,
+    Scan,
+    describe_failure,
+    inspect_file,
+    read_file,
+    scan_paths,
 )
+from engram.cli.folder_node import open_folder_node
+from engram.cli.folder_origin import hash_location, list_ancestors, match_origins
+from engram.cli.node_client import RefusedError, RemoteError, open_client
 from engram.cli.progress import ProgressReporter
+from engram.cli.prune_plan import find_departed, find_mishap, pair_successors
+from engram.cli.remote_files import RemoteFiles
 from engram.errors import ConfigError, InvalidError
-from engram.limits import FILE_BYTES_MAX, check_id
+from engram.file_formats.extractor import BLANK_CAUSE
+from engram.files.names import normalize_name
+from engram.limits import check_id
 from engram.settings.config import Config
 
 UPLOAD_TIMEOUT_S: Final = 180.0
 """A node may take two minutes for a file."""
 
-RETRY_S: Final = 15.0
-"""Enough for an election or a restart."""
-
-PAGE_SIZE: Final = 200
-
 _FILE_ERROR_STATUSES: Final = frozenset({400, 413, 415, 500})
 """Refusals that one file can cause. After any other, the next file would fail, too."""
 
 _VERBS: Final = {"created": "added", "replaced": "replaced", "unchanged": "unchanged"}
+
+_ERASING_OPTIONS: Final = {"blank": "--prune", "excluded": "--prune-excluded"}
 
 
 class AddOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,11 +53,17 @@ class AddOptions(msgspec.Struct, frozen=True, kw_only=True):
     agent_id: str | None = None
     url: str | None = None
     data_dir: str | None = None
+    name: str | None = None
+    excludes: Sequence[str] = ()
+    adds_ignored: bool = False
     prunes: bool = False
+    prunes_excluded: bool = False
+    is_forced: bool = False
+    is_dry_run: bool = False
 
 
 async def run(config: Config, options: AddOptions, out: TextIO, progress: ProgressReporter) -> int:
-    """Store the files, print what was done to `out`, also after an error or Ctrl-C, and return 1 if a file failed.
+    """Store the files, print what was done to `out`, also after an error or Ctrl-C, and return 1 after a failure or a refusal.
 
     Raises:
         ConfigError: An argument cannot be used.
@@ -67,141 +74,211 @@ async def run(config: Config, options: AddOptions, out: TextIO, progress: Progre
         owner = {field: check_id(f"--{field.removesuffix('_id')}", owner_id)}
     except InvalidError as error:
         raise ConfigError(str(error)) from None
-    scan = await asyncio.to_thread(scan_paths, options.paths)
-    if options.prunes and not scan.folder_names:
-        raise ConfigError("--prune erases what has left a folder, and none of the paths is a folder")
+    if options.name is not None and (len(options.paths) > 1 or not options.name or "/" in options.name):
+        raise ConfigError(f"--name is {options.name!r}; it takes a name without a slash, and only one path")
+    scan = await asyncio.to_thread(
+        scan_paths,
+        options.paths,
+        name=options.name,
+        excludes=options.excludes,
+        follows_gitignore=not options.adds_ignored,
+    )
+    if (options.prunes or options.prunes_excluded) and not scan.roots:
+        raise ConfigError("--prune erases what has left a folder, and none of the paths is a folder that can be read")
+    locations = {folder.root: await asyncio.to_thread(hash_location, folder.root, owner_id) for folder in scan.roots}
     node = nullcontext(options.url or local_node_url(config)) if options.data_dir is None else open_folder_node(config)
     async with node as url, open_client(url, UPLOAD_TIMEOUT_S, names_path=False) as client:
-        upload = _FolderUpload(client, owner, scan, progress)
-        await upload.fetch_stored()
+        remote = RemoteFiles(client, owner, progress)
+        stored = await remote.list_all()
+        await _inspect_files(scan, progress)
+        sync = _FolderSync(remote, scan, stored=stored, locations=locations, options=options, progress=progress)
         try:
-            await upload.send_files()
-            if options.prunes:
-                await upload.prune()
-        except (asyncio.CancelledError, RemoteError):
-            progress.report("what was stored is kept: run the same command again to continue")
+            await sync.run()
+        except (asyncio.CancelledError, RemoteError) as error:
+            is_full = isinstance(error, RefusedError) and error.problem_code == "quota_reached"
+            advice = "raise the quota, or erase first with --prune --force" if is_full else "run the same command again"
+            progress.report(f"what was stored is kept: {advice} to continue")
             raise
         finally:
-            out.write(upload.format_summary())
+            out.write(sync.format_summary())
             out.flush()
-    return int(any(omission.is_failure for omission in scan.omissions))
+    return int(scan.has_failures or sync.refusal is not None)
 
 
-class _FolderUpload:
-    """Sends the files of a scan, and adds those that the node refuses to its omissions."""
+async def _inspect_files(scan: Scan, progress: ProgressReporter) -> None:
+    """Give the files of a scan their hashes, or move them to its omissions."""
+    files, scan.files = scan.files, []
+    with progress.step("reading", len(files)) as advance:
+        for file in files:
+            result = await asyncio.to_thread(inspect_file, file)
+            if isinstance(result, Omission):
+                scan.omissions.append(result)
+            else:
+                scan.files.append(result)
+            advance(1)
 
-    def __init__(self, node: NodeClient, owner: Mapping[str, str], scan: Scan, progress: ProgressReporter) -> None:
-        self._node = node
-        self._owner = owner
+
+class _FolderSync:
+    """Sends the files of a scan and prunes. Files that the node refuses are added to the scan's omissions."""
+
+    def __init__(
+        self,
+        remote: RemoteFiles,
+        scan: Scan,
+        *,
+        stored: Sequence[FileView],
+        locations: Mapping[Path, str],
+        options: AddOptions,
+        progress: ProgressReporter,
+    ) -> None:
+        self.refusal: str | None = None
+        self._remote = remote
         self._scan = scan
+        self._options = options
         self._progress = progress
-        self._stored: dict[str, FileView] = {}
-        self._done: list[tuple[str, FileView]] = []
-        """What happened to each file that the node has now."""
-        self._erased: list[str] = []
-        self._remaining_count = len(scan.files)
-        # A node that has never answered is more likely a wrong address than a restart.
-        self._retry = RetryPolicy(
-            is_retryable=lambda error: node.has_answered and is_transient(error),
-            duration_s=RETRY_S,
-            on_retry=self._report_retry,
+        self._stored = {normalize_name(view.name): view for view in stored}
+        """What the node had at the start, without what was erased since."""
+        self._spelling_counts = Counter(normalize_name(view.name) for view in stored)
+        self._origins = match_origins(scan, locations, self._stored, is_forced=options.is_forced)
+        self._lines: list[str] = []
+        self._counts = Counter({"not done": len(scan.files)})
+
+    async def run(self) -> None:
+        """Do first what erases nothing, so that a failure can still prevent the rest."""
+        if self._refuse_other_folder():
+            return
+        self._lines += [
+            f"note: {name}/ is taken for the stored folder of that name, because its files have the same names"
+            for name in sorted(self._origins.unconfirmed_names)
+        ]
+        pairs = pair_successors(
+            [file for file in self._scan.files if file.key not in self._stored], self._find_departed()
         )
-
-    async def fetch_stored(self) -> None:
-        """Read the owner's list, as the leader has it: a follower's may have the hash of a replaced version."""
-        query = {**self._owner, "limit": str(PAGE_SIZE), "consistency": "linearizable"}
-        while True:
-            try:
-                page = await self._node.request_json("GET", "/files", FileList, query=query, retry=self._retry)
-            except RefusedError as error:
-                if error.problem_code == "not_found":
-                    raise RemoteError(f"the node at {self._node.url} is too old to store files") from None
-                raise
-            self._stored |= {file.name: file for file in page.files}
-            if page.next_cursor is None:
-                return
-            query["cursor"] = page.next_cursor
-
-    async def send_files(self) -> None:
-        """Send each file that is new or has changed."""
+        renames = {file: old for file, old in pairs.items() if file.sha256 == old.sha256}
+        if self._options.is_forced:
+            pairs = renames
+            await self._prune(renames)
+        has_mishap = self._find_mishap() is not None
         with self._progress.step("files", len(self._scan.files)) as advance:
-            for file in self._scan.files:
-                if omission := await self._try_send(file):
+            for file in sorted(self._scan.files, key=lambda file: (file in pairs, file in renames)):
+                is_waiting = has_mishap and file in renames  # a second copy would only use up the room
+                if not is_waiting and (omission := await self._try_send(file, None if has_mishap else pairs.get(file))):
                     self._scan.omissions.append(omission)
-                self._remaining_count -= 1
+                    has_mishap |= omission.is_failure and not self._options.is_forced
+                self._counts["not done"] -= not is_waiting
                 advance(1)
-
-    async def prune(self) -> None:
-        """Erase the stored files that have left the folders."""
-        for name in self._scan.find_departed(self._stored):
-            await self._node.request_bytes("DELETE", _build_path(name), query=self._owner, retry=self._retry)
-            self._erased.append(name)
+        if mishap := self._find_mishap():
+            self.refusal = f"refused to erase {_describe_names(list(self._find_departed()))} without --force: {mishap}"
+        else:
+            await self._prune(renames)
 
     def format_summary(self) -> str:
-        """Return a line for each file that is not stored in full, and the totals."""
-        lines = [
-            f"{'failed' if is_failure else 'skipped'} {file.path}: {reason}"
-            + ("; the stored version stays" if file.name in self._stored else "")
-            for file, reason, is_failure in sorted(self._scan.omissions, key=lambda each: each.is_failure)
-        ]
-        lines += [
-            f"incomplete {view.name}: no text on {view.pages_without_text} of {view.pages} pages"
-            for _, view in self._done
-            if view.pages_without_text
-        ]
-        lines += [f"erased {name}" for name in self._erased]
-        counts = Counter(verb for verb, _ in self._done)
-        counts.update("failed" if each.is_failure else "skipped" for each in self._scan.omissions)
+        """Return a line for each file that is not stored in full or was erased, and the totals."""
+        stored_counts = Counter(ancestor for key in self._stored for ancestor in list_ancestors(key))
+        lines, counts = [], self._counts.copy()
+        for omission in sorted(self._scan.omissions, key=lambda each: each.is_failure):
+            file, verb = omission.file, "failed" if omission.is_failure else "skipped"
+            counts[verb] += 1
+            lines.append(f"{verb} {file.path}: {omission.reason}")
+            if count := stored_counts[file.key]:
+                lines[-1] += (
+                    "; the stored version stays" if file.key in self._stored else f"; {count} stored from it stay"
+                )
+                if not file.is_argument and omission.kind in _ERASING_OPTIONS:
+                    lines[-1] += f" (erase with {_ERASING_OPTIONS[omission.kind]})"
+                    counts["skipped but still stored"] += count
         totals = [f"{counts[word]} {word}" for word in (*_VERBS.values(), "skipped", "failed")]
-        totals += [f"{len(self._erased)} erased"] if self._erased else []
-        totals += [f"{self._remaining_count} not done"] if self._remaining_count else []
-        return "".join(f"{_escape(line)}\n" for line in (*lines, ", ".join(totals)))
+        totals += [
+            f"{counts[word]} {word}" for word in ("erased", "skipped but still stored", "not done") if counts[word]
+        ]
+        last_line = ", ".join(totals) + (" (dry run: nothing was changed)" if self._options.is_dry_run else "")
+        return "".join(f"{_escape(line)}\n" for line in (*lines, *self._lines, self.refusal, last_line) if line)
 
-    async def _try_send(self, file: LocalFile) -> Omission | None:
+    def _find_departed(self) -> dict[str, FileView]:
+        if not self._options.prunes and not self._options.prunes_excluded:
+            return {}
+        return find_departed(self._scan, self._stored, includes_excluded=self._options.prunes_excluded)
+
+    def _find_mishap(self) -> str | None:
+        return None if self._options.is_forced else find_mishap(self._scan, self._find_departed())
+
+    def _refuse_other_folder(self) -> bool:
+        """Return whether the run would change files that came from another folder."""
+        changed = [file.key for file in self._scan.files if not self._is_unchanged(file)]
+        changed += [] if self._find_mishap() else self._find_departed()
+        if foreign := sorted(self._origins.foreign_keys.intersection(changed)):
+            self.refusal = (
+                f"refused to replace or erase {_describe_names(foreign)}, which another folder of the same name seems to"
+                " have stored. Store this one under another --name, or use --force if it is the same folder"
+            )
+        return bool(foreign)
+
+    def _is_unchanged(self, file: LocalFile) -> bool:
+        return self._spelling_counts[file.key] == 1 and self._stored[file.key].sha256 == file.sha256
+
+    async def _prune(self, renames: Mapping[LocalFile, FileView]) -> None:
+        """Erase the departed files. A renamed one is erased only by the upload of its new name."""
+        renamed = {view.name for view in renames.values()}
+        if views := [view for view in self._find_departed().values() if view.name not in renamed]:
+            with self._progress.step("pruning", len(views)) as advance:
+                for view in views:
+                    if not self._options.is_dry_run:
+                        await self._remote.forget(view.name)
+                    self._record_erasure(view)
+                    advance(1)
+
+    def _record_erasure(self, view: FileView, remark: str = "") -> None:
+        del self._stored[normalize_name(view.name)]
+        self._counts["erased"] += 1
+        self._lines.append(f"{'would erase' if self._options.is_dry_run else 'erased'} {view.name}{remark}")
+
+    def _record_stored(self, verb: str, view: FileView) -> None:
+        self._counts[verb] += 1
+        if view.pages_without_text:
+            self._lines.append(f"incomplete {view.name}: no text on {view.pages_without_text} of {view.pages} pages")
+
+    async def _try_send(self, file: LocalFile, old: FileView | None) -> Omission | None:
+        """Store a file if it has changed, and erase `old` in the same write."""
+        is_rename = old is not None and old.sha256 == file.sha256
         try:
-            data = await asyncio.to_thread(_read_file, file.path)
-            if not data:
-                return Omission(file, "empty", is_failure=file.is_argument)
-            await self._send_if_changed(file.name, data)
-        except OSError as error:
-            return Omission(file, error.strerror or str(error), is_failure=True)
-        except InvalidError as error:
-            return Omission(file, str(error), is_failure=True)
+            if self._is_unchanged(file):
+                self._record_stored("unchanged", self._stored[file.key])
+            elif self._options.is_dry_run:
+                self._counts["replaced" if file.key in self._stored else "added"] += 1
+                self._lines.append(f"would {'replace' if file.key in self._stored else 'add'} {file.name}")
+            else:
+                await self._send(file, old)
+        except (OSError, InvalidError) as error:
+            return describe_failure(file, error)
         except RefusedError as error:
             if error.status not in _FILE_ERROR_STATUSES or error.problem_code == "quota_reached":
                 raise
-            is_expected = error.problem_code == "unsupported_format" and not file.is_argument
-            return Omission(file, error.detail or str(error), is_failure=not is_expected)
+            return Omission(file, error.detail or str(error), "failed" if is_rename else _classify_refusal(error))
+        if old is not None:
+            self._record_erasure(old, f": renamed to {file.name}" if is_rename else "")
         return None
 
-    async def _send_if_changed(self, name: str, data: bytes) -> None:
-        known = self._stored.get(name)
-        if known is not None and known.sha256 == hashlib.sha256(data).hexdigest():
-            self._done.append(("unchanged", known))
-            return
-        body = RawBody("application/octet-stream", data)
-        stored = await self._node.request_json(
-            "PUT", _build_path(name), FileStored, body, query=self._owner, retry=self._retry
-        )
-        self._done.append((_VERBS[stored.status], stored))
+    async def _send(self, file: LocalFile, old: FileView | None) -> None:
+        data, origin = await asyncio.to_thread(read_file, file.path), self._origins.by_root.get(file.root)
+        if old is not None and hashlib.sha256(data).hexdigest() != file.sha256:
+            raise InvalidError("it has changed during this run")
+        if old is not None and old.origin is None and old.sha256 == file.sha256:
+            origin = None  # it takes room, and a rename must fit a full quota
+        # An older node knows only the stored spelling. Of several, that of the folder is kept.
+        name = self._stored[file.key].name if self._spelling_counts[file.key] == 1 else file.name
+        stored = await self._remote.put(name, data, origin=origin, old_name=None if old is None else old.name)
+        self._record_stored(_VERBS[stored.status], stored)
         self._progress.report(_escape(f"{_VERBS[stored.status]} {name}"))
 
-    def _report_retry(self, error: RemoteError, failure_count: int) -> None:
-        if failure_count == 1:
-            self._progress.report(f"{error}; retrying for {RETRY_S:g} s")
+
+def _classify_refusal(error: RefusedError) -> OmissionKind:
+    if error.problem_code == "unsupported_format":
+        return "unsupported"
+    return "blank" if error.detail.endswith(BLANK_CAUSE) else "failed"
 
 
-def _read_file(path: Path) -> bytes:
-    with path.open("rb") as file:
-        size_bytes = os.fstat(file.fileno()).st_size
-        if size_bytes > FILE_BYTES_MAX:
-            raise InvalidError(f"it has {size_bytes} bytes; a file may have {FILE_BYTES_MAX} (50 MiB)")
-        return file.read(FILE_BYTES_MAX + 1)  # the node refuses one that has grown meanwhile
-
-
-def _build_path(name: str) -> str:
-    segment = "%73earch" if name == "search" else quote(name, safe="")  # `/files/search` is a route of its own
-    return f"/files/{segment}"
+def _describe_names(names: Sequence[str]) -> str:
+    return names[0] if len(names) == 1 else f"{names[0]} and {len(names) - 1} more"
 
 
 def _escape(line: str) -> str:

@@ -15,7 +15,17 @@ from engram.files.names import has_one_spelling, normalize_name
 from engram.files.records import FileContent, build_file_drafts
 from tests.api.auth.keyed import KeyedClient
 from tests.api.handlers.test_file_imports import SESSION_ID, has_zebras
-from tests.api.handlers.test_files import ANN, LEASE, file_items, file_url, find, get_json, put, read_context
+from tests.api.handlers.test_files import (
+    ANN,
+    LEASE,
+    build_long_text,
+    file_items,
+    file_url,
+    find,
+    get_json,
+    put,
+    read_context,
+)
 from tests.api.handlers.test_imports import THEN_MS, build_export, import_export
 from tests.api.node import Node
 
@@ -59,8 +69,9 @@ async def test_a_name_matches_in_any_spelling(node: Node, http: ClientSession, s
     assert await list_names(http, prefix=typed.removesuffix(".md")) == [saved]
     assert (await get_json(http, file_url(typed)))["text"] == LEASE
     assert (await get_json(http, file_url(typed, f"{ANN}&as_of={first['index']}")))["text"] == "One zebra."
-    await put(http, "other/K\xfcche.md", "The oven is new.")
-    assert len(file_items(await read_context(http, f"Summarize {typed}"))) == 3
+    await put(http, typed, build_long_text("box", 20_000))
+    named = file_items(await read_context(http, f"Summarize {typed}", max_tokens=6000))
+    assert sum(item["tokens"] for item in named) > 4000
     assert (await http.delete(file_url(typed))).headers["Engram-Deleted"] == "true"
     assert not has_zebras(node)
 

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -11,7 +12,6 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from engram.cli.file_scan import scan_paths
 from engram.limits import FILE_BYTES_MAX
 from engram_client import Engram, User
 from tests.cli.conftest import Output, Run
@@ -79,7 +79,7 @@ def test_only_changed_files_are_sent_again(add: Run, user: User) -> None:
 
     output = add("notes")
 
-    assert output.err.splitlines() == ["files: 2", "replaced notes/a.txt"]
+    assert output.err.splitlines() == ["reading: 2", "files: 2", "replaced notes/a.txt"]
     assert output.out.splitlines() == [
         "incomplete notes/scan.pdf: no text on 1 of 2 pages",
         "0 added, 1 replaced, 1 unchanged, 0 skipped, 0 failed",
@@ -92,10 +92,16 @@ def test_what_is_skipped_is_listed_and_no_failure(add: Run, user: User) -> None:
     Path("n/link.txt").symlink_to("z.txt")
     Path("n/up").symlink_to("..")
     os.mkfifo("n/pipe")
+    write({"n/~$a.docx": b"\3Ann" + bytes(99), "n/new.md": "\r\n".encode("utf-16"), "n/new.html": b"<html></html>"})
+    for name, start in (("n/film.mp4", b"\0\0\0 ftypisom"), ("n/all.zip", b"PK\3\4")):
+        write({name: start})
+        os.truncate(name, FILE_BYTES_MAX + 1)
 
     output = add("n")
 
     causes = {".env": "hidden", ".git": "hidden", "link.txt": "a link", "up": "a link", "pipe": "not a regular file"}
+    causes |= {"~$a.docx": "a lock file", "new.md": "empty", "new.html": "the file has no text"}
+    causes |= {"film.mp4": "the file looks like an MP4", "all.zip": "the file looks like an archive"}
     for name, cause in {**causes, "empty": "empty", "cat.png": "the file looks like a PNG"}.items():
         assert f"skipped n/{name}: {cause}" in output.out
     assert (output.code, list_names(user), add("n/cat.png").code) == (0, ["n/z.txt"], 1)
@@ -105,7 +111,7 @@ def test_failures_are_listed_and_the_other_files_are_stored(add: Run, user: User
     write(
         {"n/a.pdf": DAMAGED, "n/caf\udce9.txt": b"x", "n/a\x1b[2J\nb": b"x", f"n/{'x' * 199}": b"x", "n/z.txt": b"Milk"}
     )
-    write({"one/a.txt": b"One", "two/a.txt": b"Two", "n/large.txt": b""})
+    write({"one/a.txt": b"One", "two/a.txt": b"Two", "n/large.txt": b"Milk " * 2000})
     os.truncate("n/large.txt", FILE_BYTES_MAX + 1)
 
     output = add("missing", "n", "one/a.txt", "two/a.txt")
@@ -133,21 +139,190 @@ def test_prune_erases_only_what_has_left_the_folder(add: Run, user: User) -> Non
     add("n")
     count_without_prune = len(list_names(user))
 
-    output = add("n", "--prune")
+    output = add("n", "--prune", "--force")
 
     assert (count_without_prune, list_names(user)) == (8, kept)
     assert ("erased n/sub/gone.txt" in output.out, "; the stored version stays" in output.out) == (True, True)
 
 
-def test_nothing_counts_as_gone_below_a_folder_that_cannot_be_read() -> None:
+def test_nothing_counts_as_gone_below_a_folder_that_cannot_be_read(add: Run, user: User) -> None:
     """A path beyond the system's limit cannot be read even by root, unlike a folder without permissions."""
     write({"n/a.txt": b"Milk", f"n/{'s' * 150}/a.txt": b"Milk"})
     long_way = "n/../" * ((os.pathconf(".", "PC_PATH_MAX") - 100) // 5) + "n"
 
-    scan = scan_paths([long_way])
+    add("n")
 
-    assert [each.is_failure for each in scan.omissions] == [True]
-    assert scan.find_departed([f"n/{'s' * 150}/a.txt", "n/gone.txt"]) == ["n/gone.txt"]
+    output = add(long_way, "--prune", "--force")
+
+    assert (output.code, len(list_names(user))) == (1, 2)
+
+
+def test_ignored_files_that_are_stored_stay_until_they_are_pruned_by_name(add: Run, user: User) -> None:
+    write({"n/.gitignore": b"lib/", "n/a.txt": b"Milk", "n/b.log": b"Up", "n/lib/1.js": b"1", "n/lib/2.js": b"2"})
+    add("n", "--no-ignore")
+
+    kept, erased = [add("n", "--exclude", "*.log", option) for option in ("--prune", "--prune-excluded")]
+
+    assert kept.out.splitlines()[1:] == [
+        "skipped n/b.log: matches --exclude *.log; the stored version stays (erase with --prune-excluded)",
+        "skipped n/lib: matches lib/ in n/.gitignore; 2 stored from it stay (erase with --prune-excluded)",
+        "0 added, 0 replaced, 1 unchanged, 3 skipped, 0 failed, 3 skipped but still stored",
+    ]
+    assert (kept.code, erased.code, list_names(user)) == (0, 0, ["n/a.txt"])
+
+
+def replace_folder(name: str, files: Mapping[str, bytes]) -> None:
+    shutil.rmtree(name, ignore_errors=True)
+    write({f"{name}/{path}": data for path, data in files.items()})
+
+
+NOTES = {"a.md": b"Milk", "b.md": b"Bread", "sub/c.md": b"Tea"}
+
+
+def test_a_dry_run_changes_nothing_and_counts_like_a_real_one(add: Run, user: User) -> None:
+    replace_folder("n", NOTES)
+    add("n")
+    before = user.files.list().all()
+    replace_folder("n", {"a.md": b"Oat milk", "c.md": b"Tea"})
+
+    *lines, totals = add("n", "--prune", "--dry-run").out.splitlines()
+
+    assert user.files.list().all() == before
+    assert lines == [
+        "would replace n/a.md",
+        "would add n/c.md",
+        "would erase n/sub/c.md: renamed to n/c.md",
+        "would erase n/b.md",
+    ]
+    assert totals == add("n", "--prune").out.splitlines()[-1] + " (dry run: nothing was changed)"
+
+
+@pytest.mark.parametrize("blank", [b"", b"\n" * 10_000], ids=["seen here", "seen by the node"])
+def test_an_emptied_note_is_reported_or_pruned(add: Run, user: User, blank: bytes) -> None:
+    replace_folder("n", NOTES)
+    add("n")
+    write({"n/sub/c.md": blank})
+
+    kept, pruned = add("n"), add("n", "--prune")
+
+    assert "the stored version stays (erase with --prune)" in kept.out
+    assert (kept.code, pruned.code, list_names(user)) == (0, 0, ["n/a.md", "n/b.md"])
+
+
+@pytest.mark.parametrize(
+    ("files", "cause", "left"),
+    [
+        ({".DS_Store": b"x", "cat.png": PICTURE}, "n has no files", []),
+        (dict.fromkeys(NOTES, b""), "n has no files", []),
+        ({"a.md": b"Milk", "sub/.keep": b""}, "n/sub has no files", ["n/a.md"]),
+        ({"a.md": b"Milk", "b.pdf": b""}, "n/b.pdf is empty", ["n/a.md"]),
+        ({"a2.md": b"Milk", "z.pdf": DAMAGED}, "has failed", ["n/a2.md"]),
+    ],
+)
+def test_after_a_mishap_only_force_prunes(
+    add: Run, user: User, files: dict[str, bytes], cause: str, left: list[str]
+) -> None:
+    replace_folder("n", NOTES)
+    add("n")
+    replace_folder("n", files)
+
+    refused, names = add("n", "--prune"), list_names(user)
+    add("n", "--prune", "--force")
+
+    assert (refused.code, cause in refused.out, names) == (1, True, [f"n/{name}" for name in NOTES])
+    assert list_names(user) == left
+
+
+@pytest.mark.parametrize("options", [[], ["--prune"]])
+@pytest.mark.parametrize("has_origin", [True, False])
+def test_another_folder_of_the_same_name_changes_nothing(
+    add: Run, user: User, options: list[str], *, has_origin: bool
+) -> None:
+    if has_origin:
+        replace_folder("billing/n", NOTES)
+        add("billing/n")
+    else:
+        store_without_origin(user, NOTES)
+    before = user.files.list().all()
+    replace_folder("shipping/n", {"a.md": b"Parcels", "new.md": b"Stamps"})
+
+    output = add("shipping/n", *options)
+
+    assert (output.code, "another folder" in output.out, user.files.list().all()) == (1, True, before)
+    assert not any("billing" in (file.origin or "") for file in before)
+    assert add("shipping/n", "--name", "shipping", *options).out.startswith("2 added")
+    assert "1 added, 1 replaced" in add("shipping/n", "--force", *options).out
+
+
+def store_without_origin(user: User, files: Mapping[str, bytes]) -> None:
+    for name, data in files.items():
+        user.add_file(data, name=f"n/{name}")
+
+
+def test_folders_that_share_a_name_are_pruned_only_together(add: Run, user: User) -> None:
+    write({"one/n/a.md": b"Milk", "one/n/b.md": b"Bread", "two/n/c.md": b"Tea"})
+    codes = [add("one/n").code, add("two/n").code]
+    Path("one/n/b.md").unlink()
+
+    codes += [add("two/n", "--prune").code, add("one/n", "two/n", "two/../two/n", "--prune").code]
+
+    assert (codes, list_names(user)) == ([0, 0, 1, 0], ["n/a.md", "n/c.md"])
+
+
+def test_a_moved_folder_keeps_syncing_until_all_of_it_has_changed(add: Run, user: User) -> None:
+    replace_folder("old/n", NOTES)
+    add("old/n")
+
+    for files in (NOTES | {"a.md": b"Oat milk"}, {"b.md": b"Rolls"}):
+        replace_folder("new/n", files)
+        assert add("new/n", "--prune").code == 0
+
+    assert list_names(user) == ["n/b.md"]
+
+
+@pytest.mark.parametrize(
+    "files", [{"a.md": b"Milk"}, {"a.md": b"Milk", "b.md": b"Rolls"}, dict.fromkeys(NOTES, b"New")]
+)
+def test_files_without_an_origin_keep_syncing(add: Run, user: User, files: dict[str, bytes]) -> None:
+    store_without_origin(user, NOTES | {f"lib/{number}.js": b"1" for number in range(4)})
+    replace_folder("n", files | {".gitignore": b"lib", "lib/0.js": b"1"})
+
+    output = add("n", "--prune-excluded")
+
+    assert (output.code, list_names(user)) == (0, [f"n/{name}" for name in files])
+    assert ("is taken for the stored folder" in output.out) == (b"Milk" not in files.values())
+
+
+def test_a_clone_is_the_same_folder_whatever_has_changed(add: Run) -> None:
+    urls = ("git@example.com:shop/docs.git", "https://ci:token@example.com/shop/docs", "https://example.com/shop/other")
+    for number, url in enumerate(urls):
+        write({f"{number}/n/a.md": f"Version {number}".encode()})
+        subprocess.run(["git", "init", "-q", str(number)], check=True)
+        subprocess.run(["git", "-C", str(number), "remote", "add", "origin", url], check=True)
+
+    assert [add(f"{number}/n", "--prune").code for number in range(3)] == [0, 0, 1]
+
+
+def test_a_name_in_another_normal_form_has_not_left(add: Run, user: User) -> None:
+    user.add_file(b"Milk", name="B\xfcro/Ku\u0308che.md")
+    write({"Bu\u0308ro/K\xfcche.md": b"Milk"})
+
+    assert add("Bu\u0308ro", "--prune").out == "0 added, 0 replaced, 1 unchanged, 0 skipped, 0 failed\n"
+
+
+@pytest.mark.node
+def test_renames_fit_a_full_quota(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ENGRAM_KEY", "o" * 40)
+    replace_folder("n", NOTES)
+    with ServerProcess(tmp_path / "node", find_free_port(), {"ENGRAM_OPERATOR_KEY": "o" * 40}) as node:
+        command = ("add", "n", "--prune", "--user", "ann", "--tenant", "default", "--url", node.url)
+        run(*command)
+        assert run("tenant", "set", "default", "--bytes", "1", "--url", node.url).code == 0
+        replace_folder("n", {"renamed.md": b"Milk", "moved/b.md": b"Rolls", "edited.md": b"Ale"})
+
+        output = run(*command)
+
+    assert output.out.endswith("3 added, 0 replaced, 0 unchanged, 0 skipped, 0 failed, 3 erased\n")
 
 
 def test_an_agents_files_are_not_the_users(run: Run, node: ServerProcess, user: User) -> None:
@@ -168,6 +343,8 @@ def test_an_agents_files_are_not_the_users(run: Run, node: ServerProcess, user: 
         (["", "--user", "ann"], 2, "has no name"),
         (["a.txt", "--user", "ann", "--prune"], 2, "none of the paths is a folder"),
         (["a.txt", "--user", "ann", "--data-dir", "typo"], 2, "is no folder"),
+        (["a.txt", "--user", "ann", "--exclude", "[a"], 2, "--exclude is '[a'"),
+        (["a.txt", "--user", "ann", "--name", "a/b"], 2, "--name is 'a/b'"),
         (["a.txt", "--user", "ann"], 1, "no node answers"),
     ],
 )
@@ -198,8 +375,10 @@ def test_a_key_that_may_not_write_stops_it_at_the_first_file(
 
 
 @pytest.mark.node
-def test_ctrl_c_says_what_was_done_and_prunes_nothing(node: ServerProcess, user: User) -> None:
-    user.add_file(b"Milk", name="n/gone.txt")
+def test_ctrl_c_says_what_was_done_and_prunes_nothing(add: Run, node: ServerProcess, user: User) -> None:
+    write({"n/gone.txt": b"Bread"})
+    add("n")
+    Path("n/gone.txt").unlink()
     write({"n/a.txt": b"Milk", **{f"n/b{number}.pdf": build_pdf(["Cats"]) for number in range(500)}})
     command = [sys.executable, "-m", "engram", "add", "n", "--prune", "--user", user.user_id, "--url", node.url]
 

@@ -1,7 +1,9 @@
 """Files in engram-mcp."""
 
+import asyncio
 import os
 import re
+import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -86,6 +88,15 @@ async def test_only_the_id_of_the_whole_file_erases_it(node: ServerProcess, user
     assert [each.name for each in user.files.list()] == ["lease.pdf.old"]
 
 
+async def test_a_decomposed_name_is_erased_as_it_is_typed(node: ServerProcess, user: User) -> None:
+    user.add_file(b"The oven is new.", name="Ku\u0308che.md")
+
+    async with connect(node.url, user.user_id) as host:
+        await call(host, "forget", id="file:K\xfcche.md")
+
+    assert user.files.list().all() == []
+
+
 async def test_add_file_exists_only_with_a_folder(node: ServerProcess, user: User, tmp_path: Path) -> None:
     (tmp_path / "flat").mkdir()
     (tmp_path / "flat" / "lease.pdf").write_bytes(LEASE)
@@ -104,13 +115,16 @@ async def test_add_file_reads_only_visible_files_below_its_folder(
     node: ServerProcess, user: User, tmp_path: Path
 ) -> None:
     folder = tmp_path / "flat"
-    for name in ("outside.txt", "flat-old/a.txt", "flat/.env", "flat/.git/config"):
+    for name in ("outside.txt", "flat-old/a.txt", "flat/.env", "flat/.git/config", "flat/app/key.pem"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("Not for the model.")
     for name, target in (("out", tmp_path), ("env.txt", ".env"), ("loop", "loop")):
         (folder / name).symlink_to(target)
     os.mkfifo(folder / "pipe")
+    await asyncio.to_thread(subprocess.run, ["git", "init", "-q", folder / "app"], check=True)
+    (folder / "app" / ".gitignore").write_text("*.pem")
     causes = {
+        "is ignored by git": ["app/key.pem"],
         "is not below": ["../outside.txt", "../missing", str(tmp_path / "flat-old/a.txt"), "out/outside.txt", "a\0b"],
         "is hidden": [".env", ".git/config", "env.txt"],
         "is no file": ["pipe", "", "missing.txt", "loop"],

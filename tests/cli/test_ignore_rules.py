@@ -1,0 +1,94 @@
+"""What `engram add` ignores, compared with git."""
+
+import os
+import random
+import subprocess
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from engram.cli.file_scan import scan_paths
+
+pytestmark = pytest.mark.usefixtures("folder")
+
+FOLDERS = ("", "a/", "a/a/", "a/b/", "b/", "b/a/", "b/a/b/")
+FILES = ("x.md", "Y.log", "1", "#c", "!d", "e ")
+SEGMENTS = (
+    "a", "a", "b", "B", "*", "**", "?", "*.md", "y.*", "[ab]", "[!a]", "[[:digit:]]", "#c", "\\#c", "\\!d", "e\\ ", "\\", "",
+)  # fmt: skip
+
+
+def git(*arguments: str) -> str:
+    environ = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+    return subprocess.run(["git", *arguments], env=environ, check=True, capture_output=True, text=True).stdout
+
+
+def create(*names: str) -> None:
+    for name in names:
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
+        Path(name).touch()
+
+
+def scan(path: str, *excludes: str) -> set[str]:
+    return {file.name.partition("/")[2] for file in scan_paths([path], excludes=excludes).files}
+
+
+def build_line(chance: random.Random) -> str:
+    path = "/".join(chance.choices(SEGMENTS, k=chance.choice([1, 1, 2, 3]))).replace("\\/", "/")
+    return chance.choice(["", "", "!", "/", "!/"]) + path + chance.choice(["", "", "/", "  ", "\r", "["]) + "\n"
+
+
+@pytest.mark.parametrize("ignores_case", ["false", "true"])
+def test_random_rules_ignore_what_git_ignores(ignores_case: str) -> None:
+    chance = random.Random(ignores_case)
+    create(*(f"r/{folder}{file}" for folder, file in product(FOLDERS, FILES)))
+    git("init", "r")
+    git("-C", "r", "config", "core.ignorecase", ignores_case)
+
+    for _ in range(60):
+        sources = (".git/info/exclude", ".gitignore", "a/.gitignore", "b/a/.gitignore")
+        rules = {source: "".join(build_line(chance) for _ in range(chance.randrange(5))) for source in sources}
+        for source, text in rules.items():
+            Path("r", source).write_bytes(text.encode())
+        listed = git("-C", "r", "ls-files", "-z", "--others", "--exclude-standard").split("\0")
+        expected = {name for name in listed if name and not name.endswith(".gitignore")}
+
+        assert scan("r") == expected, rules
+        if below := {name.removeprefix("b/a/") for name in expected if name.startswith("b/a/")}:
+            assert scan("r/b/a") == below, rules
+
+
+def test_a_named_folder_is_read_though_it_is_ignored() -> None:
+    create("build/a.md", "build/key.pem")
+    git("init")
+    Path(".gitignore").write_text("build/\n*.pem")
+
+    assert scan("build") == {"a.md"}
+
+
+def test_a_worktree_has_the_rules_of_its_repository_and_none_from_above() -> None:
+    git("init", "r")
+    git("-C", "r", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--allow-empty", "-m", "1")
+    git("-C", "r", "worktree", "add", "../w")
+    create("w/n/a.md", "w/n/key.pem")
+    Path("r/.git/info/exclude").write_text("*.pem")
+    Path(".gitignore").write_text("*.md")
+
+    assert scan("w/n") == {"a.md"}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_rules_need_no_repository_and_match_any_normal_form(encoding: str) -> None:
+    create("n/a.md", "n/Schlu\u0308ssel")
+    Path("n/.gitignore").write_text("Schl\xfcssel\r\n", encoding)
+
+    assert scan("n") == {"a.md"}
+
+
+@pytest.mark.parametrize("pattern", ["drafts", "/drafts/", "./drafts", "n/drafts/", "./n/drafts/*", "b.*"])
+def test_an_exclude_is_stronger_than_a_negation(pattern: str) -> None:
+    create("n/a.md", "n/drafts/b.md")
+    Path("n/.gitignore").write_text("!*")
+
+    assert scan("n", pattern) == {"a.md"}
