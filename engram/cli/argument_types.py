@@ -14,6 +14,13 @@ from engram.session_ids import namespace_session_id
 from engram.util.addresses import PORT_MAX, parse_address
 
 
+def parse_text(value: str) -> str:
+    """Refuse an empty argument: it would mean the current folder, the default tenant, or every user."""
+    if not value:
+        raise argparse.ArgumentTypeError("it is empty; is a variable of the shell not set?")
+    return value
+
+
 def parse_rights(value: str) -> list[str]:
     """Parse a comma-separated list of rights."""
     rights = value.split(",")
@@ -143,7 +150,7 @@ def parse_positive_int(value: str) -> int:
 
 def parse_path(value: str) -> Path:
     """Parse the path of a file or folder. `-` (a standard stream) is not accepted."""
-    if value == "-":
+    if parse_text(value) == "-":
         raise argparse.ArgumentTypeError("'-' (standard input or output) cannot be used here: name a path")
     return Path(value).absolute() if Path(value) == Path("-") else Path(value)
 

@@ -2,7 +2,7 @@
 
 import argparse
 from pathlib import Path
-from typing import TypeVar, get_args
+from typing import Any, TypeVar, get_args
 
 import msgspec
 
@@ -272,11 +272,23 @@ All settings: {DOCS_DIR / "settings.md"}
 OptionsT = TypeVar("OptionsT")
 
 
+class _Parser(argparse.ArgumentParser):
+    """Refuses empty values for arguments without a type, also in its subcommands."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.register("type", None, argument_types.parse_text)
+
+    def add_subparsers(self, **options: Any) -> Any:
+        """Leave the words after a subcommand to its parser, which can name the argument."""
+        commands = super().add_subparsers(**options)
+        commands.type = str
+        return commands
+
+
 def build_parser(version: str) -> argparse.ArgumentParser:
     """Build the parser. `command` in the parsed arguments is the name of the command to run."""
-    top = argparse.ArgumentParser(
-        prog="engram", description="A memory service for LLM agents.", epilog=EPILOG, allow_abbrev=False
-    )
+    top = _Parser(prog="engram", description="A memory service for LLM agents.", epilog=EPILOG, allow_abbrev=False)
     top.add_argument("--version", action="version", version=f"engram {version}")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
     _add_demo_command(commands)
@@ -335,7 +347,7 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         epilog=SERVE_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    serve.add_argument("--host", help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
+    serve.add_argument("--host", type=str, help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
     serve.add_argument(
         "--port",
         type=argument_types.parse_port,
@@ -482,7 +494,7 @@ def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
         "--from", dest="first", default="0", metavar="INDEX|TIME", help="the earlier state; default: the beginning"
     )
     diff.add_argument("--to", dest="last", metavar="INDEX|TIME", help="the later state; default: now")
-    diff.add_argument("--query", metavar="TEXT", help="also show how the context for this query changed")
+    diff.add_argument("--query", type=str, metavar="TEXT", help="also show how the context for this query changed")
     diff.add_argument(
         "--json", dest="is_json", action="store_true", help="print the full diff as JSON, like GET /sessions/ID/diff"
     )

@@ -2,14 +2,16 @@
 
 import asyncio
 import bz2
+import glob
 import gzip
 import lzma
 import os
+import secrets
 import sys
 import zipfile
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from io import BufferedReader
 from pathlib import Path
 from typing import IO, BinaryIO, Final, Protocol, cast
@@ -74,15 +76,17 @@ async def create_atomically(path: Path) -> AsyncIterator[OutputFile]:
         ConfigError: The file exists already, or cannot be created.
         StorageError: The disk failed.
     """
-    temp_path = path.with_name(path.name + UNFINISHED_SUFFIX)
+    temp_path = path.with_name(f"{path.name}.{secrets.token_hex(4)}{UNFINISHED_SUFFIX}")
     stream = await asyncio.to_thread(_create_temp_file, path, temp_path)
     try:
         yield OutputFile(stream, str(path))
         await asyncio.to_thread(stream.close)
+        await asyncio.to_thread(_check_absent, path)
         await rename_durably(temp_path, path)
     except BaseException:
         await asyncio.to_thread(_discard_temp_file, stream, temp_path)
         raise
+    await asyncio.to_thread(_discard_other_attempts, path)
 
 
 @asynccontextmanager
@@ -128,19 +132,31 @@ async def read_file_chunks(name: str, *, private_key: Path | None = None) -> Asy
             await asyncio.to_thread(stream.close)
 
 
-def _create_temp_file(path: Path, temp_path: Path) -> BinaryIO:
+def _check_absent(path: Path) -> None:
     if path.exists():
         raise ConfigError(f"{path} already exists: name another file, or move it away")
+
+
+def _create_temp_file(path: Path, temp_path: Path) -> BinaryIO:
+    _check_absent(path)
     try:
-        descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, OWNER_ONLY_MODE)
+        descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, OWNER_ONLY_MODE)
     except OSError as error:
         raise ConfigError(f"{path} cannot be created: {error.strerror}") from error
     return os.fdopen(descriptor, "wb")
 
 
 def _discard_temp_file(stream: BinaryIO, temp_path: Path) -> None:
-    stream.close()
+    with suppress(OSError):  # on a full disk, the buffer cannot be written
+        stream.close()
     temp_path.unlink(missing_ok=True)
+
+
+def _discard_other_attempts(path: Path) -> None:
+    """Delete what killed commands left of `path`."""
+    for temp_path in path.parent.glob(f"{glob.escape(path.name)}.{'[0-9a-f]' * 8}{UNFINISHED_SUFFIX}"):
+        with suppress(OSError):
+            temp_path.unlink()
 
 
 def standard_input() -> BufferedReader:

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from engram.cli.progress import ProgressReporter
-from engram.errors import ConfigError
+from engram.errors import ConfigError, CorruptionError, StorageError
 from engram.log.consensus.types import ConfState, Entry
 from engram.log.disk.restore import discard_unfinished
 from engram.log.disk.sqlite import SqliteLog
@@ -15,6 +15,7 @@ from engram.projections.entries import read_in_batches
 from engram.projections.eraser import Eraser
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.maintenance.replay import replay_up_to
+from engram.projections.primary.db_file import open_reader
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 
@@ -49,7 +50,7 @@ async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLo
     """Open an existing log. Unless `read_only`, it is checked first, and no node can start meanwhile.
 
     Raises:
-        ConfigError: There is no log.
+        ConfigError: There is no log, or it lacks entries that the read models have.
         StorageError: A node has it open, or the disk failed.
         CorruptionError: It is damaged; never when `read_only`.
     """
@@ -59,9 +60,35 @@ async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLo
         )
     log = await open_log_of(config, read_only=read_only)
     try:
+        if not read_only:
+            await _check_log_is_complete(config, log.state.last_index)
         yield log
     finally:
         await log.close()
+
+
+async def _check_log_is_complete(config: Config, last_index: int) -> None:
+    """Refuse a log that was lost or put back: a rebuild would erase the last copy of the data, and a backup would lack it."""
+    applied_index = await _read_applied_index(config.projections_path)
+    if applied_index > last_index:
+        raise ConfigError(
+            f"{config.log_path} ends at entry {last_index}, but {config.projections_path} has entries up to {applied_index} "
+            "and may be the only copy of them. Check RAFT_DB_PATH and its disk, or restore a backup. To go on with this log, "
+            f"move {config.projections_path} away"
+        )
+
+
+async def _read_applied_index(path: Path) -> int:
+    """Return 0 for missing or damaged read models. `PrimaryStore.open` would delete a file that it cannot continue."""
+    try:
+        reader = await open_reader(path)
+        try:
+            row = await reader.run(lambda connection: connection.execute("SELECT applied_index FROM state").fetchone())
+        finally:
+            await reader.close()
+    except (CorruptionError, StorageError):
+        return 0
+    return int(row[0]) if row else 0
 
 
 def committed_prefix(log: SqliteLog) -> OfflineLog:

@@ -31,11 +31,14 @@ class PostBackupDeletions(NamedTuple):
             CorruptionError: It is damaged, or no export.
         """
         for file in self.files:
-            count = 0
-            async with aclosing(self._read_deletions(file)) as deletions:
+            count, reader = 0, ExportReader()
+            async with aclosing(self._read_deletions(file, reader)) as deletions:
                 async for events in deletions:
                     count += len(events)
             progress.report(f"{file} has {count} deletions that are later than the backup: they are reapplied")
+            assert reader.head is not None
+            if doubt := self._find_doubt(reader.head):
+                progress.report(f"warning: {file} {doubt}")
 
     async def append_to_entries(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
         """Yield the entries of the backup, and then one for each deletion."""
@@ -43,14 +46,13 @@ class PostBackupDeletions(NamedTuple):
             yield batch
         index = self.tail.index
         for file in self.files:
-            async with aclosing(self._read_deletions(file)) as deletions:
+            async with aclosing(self._read_deletions(file, ExportReader())) as deletions:
                 async for events in deletions:
                     index += 1
                     yield [Entry(term=self.tail.term, index=index, data=encode(events))]
 
-    async def _read_deletions(self, file: str) -> AsyncGenerator[Sequence[Event]]:
+    async def _read_deletions(self, file: str, reader: ExportReader) -> AsyncGenerator[Sequence[Event]]:
         """Yield the deletions of each entry of a file."""
-        reader = ExportReader()
         async with aclosing(read_file_chunks(file, private_key=self.private_key)) as parts:
             async for data in parts:
                 for entry in reader.feed(data):
@@ -64,6 +66,16 @@ class PostBackupDeletions(NamedTuple):
                 f"{file} begins after log entry {reader.head.after}, and the backup ends with entry {self.tail.index}: what was "
                 "deleted between them is missing. Export the deletions again, without --after"
             )
+
+    def _find_doubt(self, export: ExportHeader) -> str:
+        """Return why a list may be the wrong one. That is no error: after a disaster there may be no better one."""
+        if export.created_at_ms < self.head.created_at_ms:
+            return "is older than the backup, so whatever was deleted after the backup comes back"
+        if export.user_id is not None or export.session_id is not None:
+            return "covers only one user or session, so what others deleted comes back"
+        if not self._is_from_same_log(export):
+            return "is of another store than the backup, which is right only if that store was restored from this one"
+        return ""
 
     def _is_after_backup(self, export: ExportHeader, entry: ExportEntry) -> bool:
         """Return whether an entry is not in the backup.

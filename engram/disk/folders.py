@@ -1,6 +1,7 @@
 """The folders of a node: created if missing, with a warning if other users may read them."""
 
 import logging
+import re
 from collections.abc import Collection
 from pathlib import Path
 from stat import S_IMODE, S_ISVTX
@@ -11,6 +12,8 @@ GROUP_BITS, OTHERS_BITS = 0o070, 0o007
 
 FOLDER_SETTINGS = "ENGRAM_DATA_DIR and RAFT_DB_PATH"
 """The settings that configure the folders, for error messages."""
+
+_LANCE_TABLE = re.compile(r"memories(_[0-9a-f-]{36})?\.lance")
 
 _log = logging.getLogger(__name__)
 
@@ -23,6 +26,12 @@ def check_lance_folder(uri: str) -> None:
     """
     if Path(uri).is_file():
         raise ConfigError(f"{uri} is a file, where a folder is needed: see LANCE_DB_PATH")
+
+
+def list_lance_tables(folder: Path) -> list[tuple[Path, Path]]:
+    """Return the tables of documents and of messages for each node that uses `folder`, which may have anything else, too."""
+    matches = filter(None, (_LANCE_TABLE.fullmatch(path.name) for path in folder.glob("*.lance")))
+    return [(folder / f"documents{match[1] or ''}.lance", folder / match[0]) for match in matches]
 
 
 def create_data_folders(folders: Collection[Path], umask: int) -> None:

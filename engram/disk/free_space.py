@@ -15,6 +15,7 @@ from typing import Final, Self, TypeVar
 from engram.disk import files as disk
 from engram.disk.checkpoint import checkpoint_wal
 from engram.disk.database import Database
+from engram.disk.folders import list_lance_tables
 from engram.errors import DiskFullError, NoRoomError, StorageError
 
 CHECK_INTERVAL_S: Final = 1.0
@@ -64,16 +65,26 @@ def default_reserve_bytes(folder: Path) -> int:
 
 
 def free_disk_space(log_folder: Path, rebuildable_folder: Path, needed_bytes: int = STARTUP_FREE_BYTES) -> None:
-    """Free `needed_bytes` on a full disk: delete the spare file, and if that is not enough, `rebuildable_folder`.
+    """Free `needed_bytes` on a full disk: delete the spare file, and if that is not enough, the node's tables of LanceDB.
 
-    `rebuildable_folder` is a folder that can be rebuilt. `needed_bytes` defaults to what it takes to open the log. Blocks.
+    These are in `rebuildable_folder`. `needed_bytes` defaults to what it takes to open the log. Blocks.
     """
-    for path in (log_folder / SPARE_FILE_NAME, rebuildable_folder):
-        if not log_folder.exists() or disk.free_bytes(log_folder) >= needed_bytes:
-            return
-        if path.exists():
-            _log.warning("the disk is full: deleting data that can be rebuilt", extra={"path": str(path)})
-            disk.remove_all(path)
+    if not log_folder.exists() or disk.free_bytes(log_folder) >= needed_bytes:
+        return
+    _remove_rebuildable(log_folder / SPARE_FILE_NAME)
+    tables = list_lance_tables(rebuildable_folder)
+    # In a folder of several nodes, only the log would tell which tables are this one's.
+    if len(tables) == 1 and disk.free_bytes(log_folder) < needed_bytes:
+        for path in tables[0]:
+            _remove_rebuildable(path)
+        with suppress(OSError):  # it has other files
+            rebuildable_folder.rmdir()
+
+
+def _remove_rebuildable(path: Path) -> None:
+    if path.exists():
+        _log.warning("the disk is full: deleting data that can be rebuilt", extra={"path": str(path)})
+        disk.remove_all(path)
 
 
 class FreeSpaceGuard:
@@ -112,7 +123,7 @@ class FreeSpaceGuard:
     ) -> Self:
         """Create a guard for `folders`; without `reserve_bytes`, use the default reserve for the log's disk.
 
-        `rebuildable_folder` is a folder that can be rebuilt, and is deleted if a deletion finds no free space.
+        `rebuildable_folder` has the tables of LanceDB, which are deleted if a deletion finds no free space.
         """
         if reserve_bytes is None:
             reserve_bytes = await asyncio.to_thread(default_reserve_bytes, folders["log"])

@@ -494,16 +494,18 @@ def test_categories_are_refused_while_no_memory_has_any(memory: Memory) -> None:
 
 
 def test_a_deleted_user_is_gone_unless_other_programs_have_data(platform: MemoryClient, engram: Engram) -> None:
-    for user_id in ("only-mem0", "has-session", "has-knowledge"):
+    for user_id in ("only-mem0", "has-session", "has-knowledge", "has-file"):
         platform.add("I row.", user_id=user_id)
     engram.session("kept by delete_users", user_id="has-session").add("Hello.")
+    engram.user("has-file").files.add(b"The rent is due.", name="lease.txt")
     engram.user("has-knowledge").knowledge.state("lives in", "Oslo")
 
-    for user_id in ("only-mem0", "has-session", "has-knowledge", "unknown"):
+    for user_id in ("only-mem0", "has-session", "has-knowledge", "has-file", "unknown"):
         platform.delete_users(user_id=user_id)
 
     with pytest.raises(NotFoundError):
         engram.user("only-mem0").view()
+    assert engram.user("has-file").view().counts.files == 1
     assert engram.user("has-session").view().counts.messages == 1
     assert len(engram.user("has-knowledge").knowledge.history()) == 1
 

@@ -218,10 +218,27 @@ def test_a_node_starts_on_a_full_disk_and_answers_and_deletes(tmp_path: Path, sm
         assert request(f"{messages}/m1", "DELETE") == ""
 
 
+@pytest.mark.parametrize(
+    ("own", "others"),
+    [
+        (["memories.lance", "documents.lance"], ["raft", "photos.lance", "memories_old.lance"]),
+        ([f"memories_{'a' * 36}.lance"], ["documents.lance"]),
+        ([], [f"memories_{'a' * 36}.lance", f"memories_{'b' * 36}.lance"]),
+    ],
+)
+def test_full_disk_costs_only_the_nodes_own_tables(tmp_path: Path, own: list[str], others: list[str]) -> None:
+    for name in (*own, *others):
+        (tmp_path / name).mkdir()
+
+    free_disk_space(tmp_path, tmp_path, needed_bytes=2**62)
+
+    assert {path.name for path in tmp_path.iterdir()} == {*others}
+
+
 def test_rebuildable_folder_is_deleted_only_when_the_disk_is_full(small_disk: Path) -> None:
     (small_disk / SPARE_FILE_NAME).write_bytes(bytes(100))
-    (small_disk / "lancedb").mkdir()
-    (small_disk / "lancedb" / "rows").write_bytes(bytes(2 * MEBIBYTE))
+    (small_disk / "lancedb" / "memories.lance").mkdir(parents=True)
+    (small_disk / "lancedb" / "memories.lance" / "rows").write_bytes(bytes(2 * MEBIBYTE))
     free_disk_space(small_disk, small_disk / "lancedb")
     assert {path.name for path in small_disk.iterdir()} == {SPARE_FILE_NAME, "lancedb"}
     fill(small_disk)

@@ -200,7 +200,9 @@ class AsyncMem0Platform:
         user = self.memories.client.user(user_id)
         try:
             counts = (await user.view()).counts
-            if not (counts.sessions or counts.facts or counts.documents or await user.knowledge.history()):
+            if not (
+                counts.sessions or counts.facts or counts.documents or counts.files or await user.knowledge.history()
+            ):
                 await user.forget()
         except NotFoundError:
             return

@@ -199,7 +199,7 @@ class Mem0Platform:
         user = self.memories.client.user(user_id)
         try:
             counts = (user.view()).counts
-            if not (counts.sessions or counts.facts or counts.documents or user.knowledge.history()):
+            if not (counts.sessions or counts.facts or counts.documents or counts.files or user.knowledge.history()):
                 user.forget()
         except NotFoundError:
             return

@@ -1,6 +1,7 @@
 """`engram backup`: copies the log of a running or stopped node, consistent at one index and with checksums."""
 
 import asyncio
+import os
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
@@ -100,6 +101,8 @@ def _resolve_target_path(target: str, clock: Clock, suffix: str) -> str:
     """Return the file to write: `target`, or, if that is a folder, a file in it that is named after the current time."""
     if target == STDIO_NAME and sys.stdout.isatty():
         raise ConfigError("a backup is binary, and standard output is a terminal: redirect it, or name a file")
+    if target.endswith(("/", os.sep)) and not Path(target).is_dir():
+        raise ConfigError(f"there is no folder {target}: create it, or mount its disk")
     if target == STDIO_NAME or not Path(target).is_dir():
         return target
     at = datetime.fromtimestamp(clock.now_ms() / 1000, UTC)

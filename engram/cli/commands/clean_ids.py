@@ -7,6 +7,7 @@ import asyncio
 import re
 from collections.abc import Mapping
 from hashlib import sha256
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from engram.cli.commands import rebuild
 from engram.cli.offline import OfflineLog, open_log_after_erasure
 from engram.cli.progress import ProgressReporter
 from engram.disk.files import remove, remove_all, write_durably
+from engram.disk.folders import list_lance_tables
 from engram.events import Event, encode
 from engram.import_export.importers.conversation import ForeignConversation
 from engram.import_export.importers.session_resolver import derive_session_id
@@ -86,7 +88,8 @@ async def run(config: Config, options: CleanIdsOptions, progress: ProgressReport
 def _delete_lance_files(config: Config) -> None:
     """Remove LanceDB's files where they are the node's own: older versions of its tables would stay in them."""
     if is_inside_folder(config.lance_uri, config.data_dir):
-        remove_all(Path(config.lance_uri))
+        for table in chain.from_iterable(list_lance_tables(Path(config.lance_uri))):
+            remove_all(table)
 
 
 def _save_plan(plan: Path, renames: SessionRenames) -> None:

@@ -12,9 +12,12 @@ from engram.cli.files import open_output, validate_stream
 from engram.cli.node_client import open_client
 from engram.cli.offline import open_log_after_erasure
 from engram.cli.progress import ProgressReporter
+from engram.errors import ConfigError
 from engram.events import TENANT_DEFAULT
 from engram.import_export.dump import stream_export
 from engram.import_export.export_format import ExportHeader, ExportReader
+from engram.projections.primary.keyring import find_tenants_with_data
+from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
@@ -52,7 +55,7 @@ async def run(config: Config, options: ExportOptions, progress: ProgressReporter
     """Write an export and check it while it is written.
 
     Raises:
-        ConfigError: There is no log, or the file already exists.
+        ConfigError: There is no log or no such tenant, or the file already exists.
         CorruptionError: The log, or what came over the network, is damaged.
         StorageError: The node runs and no `--url` was given, or a disk failed.
         RemoteError: The node at `--url` is unreachable, or rejects the request.
@@ -64,6 +67,13 @@ async def run(config: Config, options: ExportOptions, progress: ProgressReporter
         end = reader.finish()
     progress.report(f"{end.events} events in {end.entries} entries, up to log entry {end.index}")
     return 0
+
+
+async def _is_known_tenant(store: PrimaryStore, tenant: str) -> bool:
+    """Return whether a tenant exists or did: the deletions of a deleted one are needed to restore older backups."""
+    if tenant == TENANT_DEFAULT or tenant in store.keyring.tenants:
+        return True
+    return bool(await store.run_query(lambda connection: find_tenants_with_data(connection, [tenant])))
 
 
 @asynccontextmanager
@@ -85,5 +95,7 @@ async def _open_export_stream(
             user_id=options.user_id,
         )
         tenant, only_deletions = options.tenant or TENANT_DEFAULT, options.only == "deletions"
+        if not await _is_known_tenant(store, tenant):
+            raise ConfigError(f"tenant {tenant!r} is unknown in {config.data_dir}")
         async with aclosing(stream_export(offline_log, store, head, tenant, only_deletions=only_deletions)) as lines:
             yield lines

@@ -339,8 +339,8 @@ def test_an_agents_files_are_not_the_users(run: Run, node: ServerProcess, user: 
     ("arguments", "code", "message"),
     [
         (["a.txt"], 2, "--user --agent is required"),
-        (["a.txt", "--user", ""], 2, "--user has 0 characters"),
-        (["", "--user", "ann"], 2, "has no name"),
+        (["a.txt", "--user", ""], 2, "--user: it is empty"),
+        (["", "--user", "ann"], 2, "PATH: it is empty"),
         (["a.txt", "--user", "ann", "--prune"], 2, "none of the paths is a folder"),
         (["a.txt", "--user", "ann", "--data-dir", "typo"], 2, "is no folder"),
         (["a.txt", "--user", "ann", "--exclude", "[a"], 2, "--exclude is '[a'"),

@@ -87,3 +87,14 @@ def test_interrupted_renaming_resumes(filled: DataFolder, run: Run, monkeypatch:
     assert result.code == 0, result.err
     assert files_containing(filled, BEN) == []
     assert list(asyncio.run(sessions(filled)).values()) == [(ANN, 3)] * 3
+
+
+def test_log_survives_if_lancedb_shares_its_folder(
+    filled: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("LANCE_DB_PATH", str(filled.path))
+
+    result = run("clean-ids", "--yes")
+
+    assert result.code == 0, result.err
+    assert len(asyncio.run(sessions(filled))) == 3

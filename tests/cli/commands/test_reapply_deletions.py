@@ -178,3 +178,21 @@ def test_file_that_is_not_an_export_is_reported_and_nothing_is_written(
 
     assert (exit_code, expected_message in stderr) == (code, True), stderr
     assert not past.copy.exists()
+
+
+@pytest.mark.parametrize(
+    ("change", "warning"),
+    [
+        ({"created_at_ms": 1}, "is older than the backup"),
+        ({"store_id": "another"}, "is of another store"),
+        ({"user_id": "ann"}, "covers only one user or session"),
+    ],
+)
+def test_list_that_may_be_the_wrong_one_is_pointed_out(past: Past, change: dict[str, object], warning: str) -> None:
+    file = past.top / "default.jsonl"
+    edited(file, lambda head: msgspec.structs.replace(head, **change), ended("gone"))
+
+    _, stderr = past.restore(*past.deletions)
+
+    assert f"warning: {file} {warning}" in stderr
+    assert stderr.count("warning:") == 1
