@@ -160,6 +160,8 @@ class _Directory:
         # In a log with neither users nor sessions, such as one of SMS, only the addresses keep people apart.
         shared_kinds = (kind for kind in kinds if kind in self._sender_kinds or not self._writers)
         self._account_kind = "" if has_users or has_id else next(shared_kinds, "")
+        if not (has_users or has_id or self._account_kind or options.are_replies_in_order):
+            _check_one_recipient(recipients)
         self._senders: defaultdict[tuple[bool, str], set[str | None]] = defaultdict(set)
         for turn in read_turns() if recipients else ():
             for each in turn.addresses if turn.role == "user" else ():
@@ -204,6 +206,18 @@ class _Directory:
             f"the reply {reply.label} is for {address.value[:60]!r}, which identifies no user of its conversation: pass "
             f"--column recipient {shlex.quote(address.column)} if that has the ids of users, or {_IN_ORDER_HINT}"
         )
+
+
+def _check_one_recipient(recipients: Iterable[Address]) -> None:
+    """Refuse to put the replies to several people into one session."""
+    first_values: dict[str, str] = {}
+    for each in recipients:
+        is_person = each.kind != MESSAGE_KIND and each.column != "recipient"  # chat APIs have a tool's name there
+        if is_person and first_values.setdefault(each.column, each.value) != each.value:
+            raise CorruptionError(
+                "its replies are for several people, but nothing matches them with the other messages: pass "
+                f"--column recipient {shlex.quote(each.column)} with --column sender NAME, or {_IN_ORDER_HINT}"
+            )
 
 
 def _parse_user(address: Address, turn: Turn) -> str:

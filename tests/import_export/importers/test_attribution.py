@@ -73,6 +73,7 @@ def test_reply_goes_to_the_user_whom_the_file_names(form: str, table: str, expec
             OwnerOptions({"recipient": "to_id"}),
             "a b",
         ),
+        ("role,src,to user,a, bot,,a bot,,b", "--column sender NAME", OwnerOptions({"sender": "src"}), "a a b"),
         ("role,user_id user,a bot,sam", "--column user user_id", OwnerOptions({"user": "user_id"}), "a sam"),
         ("role,chat_id,user user,1,3 bot,1,5 user,2,5", "sender user", OwnerOptions({"sender": "user"}), "3 3 5"),
         ("role,chat_id,user_id,who user,1,,a bot,1,5,", "--column user", OwnerOptions({"user": "who"}), "a a"),
