@@ -48,6 +48,7 @@ nav:
           - coding-agents.md
           - mem0.md
           - users.md
+          - forgetting.md
           - files.md
           - knowledge.md
           - learning.md

@@ -114,3 +114,7 @@ export const DELETE_USER: Route = ["DELETE", "/users/{}", true];
 export const PIN_USER_FACT: Route = ["PUT", "/users/{}/core-memory", true];
 export const LIST_USER_FACTS: Route = ["GET", "/users/{}/core-memory", false];
 export const UNPIN_USER_FACT: Route = ["DELETE", "/users/{}/core-memory/{}", true];
+export const FIND_USER_MENTIONS: Route = ["POST", "/users/{}/mentions/search", false];
+export const FORGET_USER_MENTIONS: Route = ["POST", "/users/{}/mentions/forget", true];
+export const FIND_SESSION_MENTIONS: Route = ["POST", "/sessions/{}/mentions/search", false];
+export const FORGET_SESSION_MENTIONS: Route = ["POST", "/sessions/{}/mentions/forget", true];

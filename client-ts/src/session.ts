@@ -38,6 +38,7 @@ import {
   Notes,
   SESSION_NOTE_ROUTES,
 } from "./learning.ts";
+import { Mentions, SESSION_MENTION_ROUTES } from "./mentions.ts";
 import { defaultIfSessionMissing, Pages } from "./pagination.ts";
 import {
   buildContextCall,
@@ -105,6 +106,8 @@ export class Session {
   readonly graph: Graph;
   /** What a model has noted from the messages of this session. */
   readonly notes: Notes;
+  /** Lists and erases what mentions a subject in this session. */
+  readonly mentions: Mentions;
   #transport: Transport;
   /** For the ids in search hits: they are the real ones, which a default session's need not be. */
   #hitTransport: Transport;
@@ -121,6 +124,7 @@ export class Session {
     this.#ownerIds = pickOwnerIds(owner);
     this.knowledge = new Knowledge(transport, SESSION_KNOWLEDGE_ROUTES, this.id, this.#buildOwnerClaim(), this.#ownerIds);
     this.graph = new Graph(transport, SESSION_GRAPH_ROUTES, [this.id], this.#ownerIds);
+    this.mentions = new Mentions(transport, SESSION_MENTION_ROUTES, this.id, this.#ownerIds);
     this.notes = new Notes(transport, SESSION_NOTE_ROUTES, this.id, this.#ownerIds);
   }
 

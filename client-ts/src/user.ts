@@ -18,6 +18,7 @@ import {
   Notes,
   USER_NOTE_ROUTES,
 } from "./learning.ts";
+import { Mentions, USER_MENTION_ROUTES } from "./mentions.ts";
 import type { Drafted } from "./message_batches.ts";
 import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
@@ -52,6 +53,8 @@ export class User {
   readonly notes: Notes;
   /** The user's files. */
   readonly files: Files;
+  /** Lists and erases what mentions a subject, in all of the user's memory. */
+  readonly mentions: Mentions;
   #transport: Transport;
 
   constructor(transport: Transport, id: string) {
@@ -59,6 +62,7 @@ export class User {
     this.#transport = transport;
     this.knowledge = new Knowledge(transport, USER_KNOWLEDGE_ROUTES, this.id);
     this.notes = new Notes(transport, USER_NOTE_ROUTES, this.id);
+    this.mentions = new Mentions(transport, USER_MENTION_ROUTES, this.id);
     this.files = new Files(transport, { user_id: this.id });
   }
 
@@ -91,8 +95,7 @@ export class User {
 
   /**
    * Return the most relevant messages of all the user's sessions, or memories of the given `kinds`, best first; none for an
-   * unknown user. `user.session().forget(hit)` erases a hit, whichever session it is in; a file is erased only as a whole, by
-   * `user.files.forget(hit.file)`.
+   * unknown user. Hits may be about something else: to forget a subject, use `user.mentions`.
    */
   async search(query: string, options: SearchOptions & { agent_id?: string } = {}): Promise<MessageHits> {
     const ownerOptions = { ...checkOptions("user.search", options, ["agent_id", ...SEARCH_OPTIONS]), user_id: this.id };
@@ -201,7 +204,7 @@ export class User {
     if (options !== null && !isCallOptions(options)) {
       throw new InvalidError(
         "user.forget() erases the whole user and takes only an object with signal and timeoutMs; nothing was erased. " +
-          "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)",
+          "To erase a subject use user.mentions, for one message user.session().forget(message), for a fact user.unpin(fact)",
       );
     }
     options = checkOptions("user.forget", options);

@@ -2569,6 +2569,68 @@ export interface UserFact {
   replaces?: string | null;
 }
 
+/** A subject to look for. */
+export interface MentionQuery {
+  /** The few words that name it, such as `door code`; a sentence must have them all, except stop words. */
+  subject: string;
+}
+
+/** Everything that mentions a subject. */
+export interface MentionList {
+  /** What to erase in order to forget the subject. */
+  mentions: Array<MentionView>;
+  /** What may be about something else, or has much else in it. */
+  optional: Array<MentionView>;
+}
+
+/** Something stored that mentions a subject. */
+export interface MentionView {
+  /** Names this version for erasing; null: `why` says how else to erase it. */
+  ref: string | null;
+  /** What it is. */
+  kind: "document" | "fact" | "file" | "message" | "note" | "session" | "statement" | "summary";
+  /** Its id; a document's key, or a file's name. */
+  id: string;
+  /** Its session; null: it is in none. */
+  session_id: string | null;
+  /** The labels of a document's namespace. */
+  namespace: Array<string> | null;
+  /** The agent of its session, namespace or file. */
+  agent_id: string | null;
+  /** Who wrote a message. */
+  role: "assistant" | "system" | "tool" | "user" | null;
+  /** Its text and fields; of a long item or an old version, the part that it is listed for. */
+  text: string;
+  /** The length of the whole text that erasing it removes. */
+  characters: number;
+  /** When it was stored. */
+  at: string;
+  /** Why it is listed, for programs. */
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  /** The same for people. */
+  why: string;
+  /** The `ref` of each listed message that takes it along. */
+  erased_with: Array<string>;
+}
+
+/** The listed items to erase. */
+export interface MentionRefs {
+  /** The `ref` of each. */
+  refs: Array<string>;
+}
+
+/** What became of the items. */
+export interface MentionsGone {
+  /** How many were erased during this request. */
+  erased: number;
+  /** How many were erased before, for example by an earlier attempt. */
+  already_gone: number;
+  /** How many stay because they were changed after the listing: list again. */
+  changed: number;
+  /** How many summaries stay because none of their messages was erased. */
+  kept: number;
+}
+
 /** What went wrong: RFC 9457 problem details. */
 export interface Problem {
   /** `urn:engram:problem:` and the code. */

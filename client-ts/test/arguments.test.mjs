@@ -86,7 +86,7 @@ test("the error names the option that was probably meant", async () => {
 
 test("a delete refuses what it does not understand", async () => {
   for (const argument of ["I have a cat.", { id: "m", text: "I have a cat." }, { userId: "tia" }, []]) {
-    await assertInvalid(() => user.forget(argument), /nothing was erased.*user\.session\(\)\.forget\(hit\)/);
+    await assertInvalid(() => user.forget(argument), /nothing was erased.*user\.session\(\)\.forget\(message\)/);
   }
   await assertInvalid(() => engram.user("ann", { agent_id: "a" }), /no option "agent_id"/);
   await assertInvalid(() => session.delete("m"), /session\.delete got a string/);

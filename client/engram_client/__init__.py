@@ -27,6 +27,7 @@ from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.files import AsyncFiles
 from engram_client.asynchronous.knowledge import AsyncKnowledge
 from engram_client.asynchronous.learning import AsyncLearning, AsyncNotes
+from engram_client.asynchronous.mentions import AsyncMentions
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
@@ -49,6 +50,7 @@ from engram_client.synchronous.events import Events
 from engram_client.synchronous.files import Files
 from engram_client.synchronous.knowledge import Knowledge
 from engram_client.synchronous.learning import Learning, Notes
+from engram_client.synchronous.mentions import Mentions
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.user import User
@@ -63,6 +65,7 @@ __all__ = [
     "AsyncFiles",
     "AsyncKnowledge",
     "AsyncLearning",
+    "AsyncMentions",
     "AsyncNotes",
     "AsyncPages",
     "AsyncSession",
@@ -78,6 +81,7 @@ __all__ = [
     "InvalidError",
     "Knowledge",
     "Learning",
+    "Mentions",
     "NewMessage",
     "NewStatement",
     "NotFoundError",

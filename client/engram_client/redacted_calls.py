@@ -19,7 +19,7 @@ REMOVED: Final = "[private]"
 
 _NAMED_CHARACTERS_MAX: Final = 400
 
-_OPAQUE_FIELDS: Final = frozenset({"id", "session_id", "user_id", "agent_id", "signature", "encrypted_content"})
+_OPAQUE_FIELDS: Final = frozenset({"id", "session_id", "user_id", "agent_id", "refs", "signature", "encrypted_content"})
 """Ids must match those in paths, and a model's API refuses its signatures if they are changed."""
 
 _ENCODINGS_BY_MARK: Final = {
@@ -41,10 +41,16 @@ def redact_call(call: ApiCall[T]) -> ApiCall[T]:
     """Return `call` with its query and the texts in its body redacted. An import of an export stays as it is.
 
     Raises:
-        InvalidError: It uploads a file that is not plain text.
+        InvalidError: It uploads a file that is not plain text, or asks for the mentions of a secret.
     """
     if call.route == routes.PUT_FILE:
         return replace(call, body=_redact_text(_decode_plain_text(call.path_params[0], call.body or b"")).encode())
+    if call.route in {routes.FIND_USER_MENTIONS, routes.FIND_SESSION_MENTIONS}:
+        fields = msgspec.json.decode(call.body or b"")
+        if _redact_value(fields, "") != fields:  # its placeholder would list every other redacted text
+            raise InvalidError(
+                "the subject was not sent, because it has a secret and redaction is on: name it in words"
+            )
     if call.fallback is not None:
         call = replace(call, fallback=redact_call(call.fallback))
     query = {

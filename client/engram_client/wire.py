@@ -2743,6 +2743,82 @@ class UserFact(Result, frozen=True, kw_only=True, omit_defaults=True):
     id is 404 `fact_not_found`, unless the new fact exists already. A leader of version 0.1.0 ignores this field."""
 
 
+class MentionQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A subject to look for."""
+
+    subject: str
+    """The few words that name it, such as `door code`; a sentence must have them all, except stop words."""
+
+
+class MentionList(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """Everything that mentions a subject."""
+
+    mentions: "list[MentionView]" = []
+    """What to erase in order to forget the subject."""
+    optional: "list[MentionView]" = []
+    """What may be about something else, or has much else in it."""
+
+    def __iter__(self) -> Iterator["MentionView"]:
+        return iter(self.mentions)
+
+    def __len__(self) -> int:
+        return len(self.mentions)
+
+
+class MentionView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """Something stored that mentions a subject."""
+
+    ref: str | None = None
+    """Names this version for erasing; null: `why` says how else to erase it."""
+    kind: str
+    """What it is."""
+    id: str
+    """Its id; a document's key, or a file's name."""
+    session_id: str | None = None
+    """Its session; null: it is in none."""
+    namespace: list[str] | None = None
+    """The labels of a document's namespace."""
+    agent_id: str | None = None
+    """The agent of its session, namespace or file."""
+    role: Role | None = None
+    """Who wrote a message."""
+    text: str
+    """Its text and fields; of a long item or an old version, the part that it is listed for."""
+    characters: int
+    """The length of the whole text that erasing it removes."""
+    at: str
+    """When it was stored."""
+    reason: str
+    """Why it is listed, for programs."""
+    why: str
+    """The same for people."""
+    erased_with: list[str] = []
+    """The `ref` of each listed message that takes it along."""
+
+    def __str__(self) -> str:
+        return f"{self.role or self.kind}: {self.text} ({self.why})"
+
+
+class MentionRefs(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The listed items to erase."""
+
+    refs: list[str] = []
+    """The `ref` of each."""
+
+
+class MentionsGone(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What became of the items."""
+
+    erased: int
+    """How many were erased during this request."""
+    already_gone: int
+    """How many were erased before, for example by an earlier attempt."""
+    changed: int
+    """How many stay because they were changed after the listing: list again."""
+    kept: int
+    """How many summaries stay because none of their messages was erased."""
+
+
 class Problem(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What went wrong: RFC 9457 problem details."""
 

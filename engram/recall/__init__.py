@@ -7,6 +7,7 @@
 * `search` ties these together and reads the messages of the hits. In a scope of more than 200 000 messages only some sessions are searched
   (`scope_pruning`). `documents` searches JSON documents with the same index and ranking code.
 * `context` builds a prompt context from a search and the session's own state.
+* `mentions` lists everything that names a subject, so that it can be erased.
 * `as_of` runs the same searches and contexts at an earlier log index, and `diff` compares two log indexes.
 
 While the embedder is being changed there are vectors of both models, each compared with the query vector of its own model

@@ -87,6 +87,8 @@ def test_all_non_get_routes_are_writes_except_search_and_cluster_init() -> None:
         "learn_session",
         "answer_for_user",
         "answer_for_session",
+        "forget_user_mentions",
+        "forget_session_mentions",
     }
 
 

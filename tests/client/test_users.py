@@ -144,7 +144,7 @@ def test_forgetting_a_user_with_an_argument_erases_nothing(engram: Engram, sessi
     user = engram.user(session_id)
     user.add("My boat is red.")
 
-    with pytest.raises(TypeError, match=r"user\.session\(\)\.forget\(hit\)"):
+    with pytest.raises(TypeError, match=r"user\.session\(\)\.forget\(message\)"):
         user.forget(user.search("boat")[0])  # type: ignore[arg-type]
 
     assert len(user.search("boat")) == 1
@@ -175,7 +175,7 @@ def test_adding_a_list_of_messages_names_the_right_call(engram: Engram) -> None:
 def test_forgetting_all_hits_at_once_names_the_right_call(engram: Engram, session_id: str) -> None:
     user = engram.user(session_id)
 
-    with pytest.raises(InvalidError, match="once for each hit"):
+    with pytest.raises(InvalidError, match="for a subject, call mentions"):
         user.session().forget(user.search("boat"))  # type: ignore[arg-type]
 
 

@@ -311,3 +311,18 @@ def test_a_key_sees_only_the_actions_that_it_has_the_rights_for(
         ):
             expect(open_screen(page, fragment).locator(row)).to_contain_text("French")
             expect(page.locator(row).get_by_role("button")).to_have_text(expected)
+
+
+def test_a_subject_is_reviewed_and_only_the_checked_items_are_erased(page: Page, node: ServerProcess) -> None:
+    add(node, "sue", "My salary is 48,000.", "Got it, 48,000.", f"My salary {HOSTILE}", "Noted.", "I have a dog.")
+    open_screen(page, "#/users/sue")
+    page.get_by_label("A subject to forget").fill("salary")
+    page.get_by_role("button", name="Review").click()
+    expect(page.get_by_role("dialog").get_by_role("checkbox", checked=True)).to_have_count(3)
+    check_looks(page, "subject")
+
+    page.get_by_role("checkbox", name="Got it").uncheck()
+    page.get_by_role("checkbox", name="Noted.").check()
+    submit(page, "Forget 3 items")
+
+    assert read_texts(node, "sue") == ["Got it, 48,000.", "I have a dog."]

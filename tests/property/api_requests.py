@@ -28,6 +28,8 @@ TEXT = st.sampled_from(["a cat sat", "the boat sails", "tea at eight", "oil and 
 STAMPS = frozenset(
     {
         "index",
+        "ref",
+        "erased_with",
         "from_index",
         "to_index",
         "from_at",
@@ -166,6 +168,15 @@ FILES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
 }  # fmt: skip
 """Only those of users: the files of an agent are meant to be seen by keys of different users."""
 
+MENTIONS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "find_user_mentions": st.builds(lambda owner, text: ApiRequest("find_user_mentions", (owner,), body={"subject": text}), OWNER, TEXT),
+    "find_session_mentions": st.builds(
+        lambda session, text: ApiRequest("find_session_mentions", (session,), body={"subject": text}), SESSION, TEXT
+    ),
+    "forget_user_mentions": st.builds(lambda owner: ApiRequest("forget_user_mentions", (owner,), body={"refs": []}), OWNER),
+    "forget_session_mentions": st.builds(lambda session: ApiRequest("forget_session_mentions", (session,), body={"refs": []}), SESSION),
+}  # fmt: skip
+
 USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "list_users": st.just(ApiRequest("list_users")),
     "get_user": st.builds(lambda owner: ApiRequest("get_user", (owner,)), OWNER),
@@ -182,6 +193,7 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **LEARNING,
     **DOCUMENTS,
     **FILES,
+    **MENTIONS,
     **USERS,
     "create_session": st.builds(
         lambda session, owner: ApiRequest("create_session", body={"session_id": session, **owned_by(owner)}), SESSION, OWNER

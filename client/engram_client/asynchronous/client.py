@@ -72,7 +72,7 @@ _CALL_HINTS: Final = {
     "recall": 'engram.user("ann").context(query)',
     **dict.fromkeys(
         ("forget", "delete"),
-        'engram.user("ann").session().forget(hit) for one message, or engram.user("ann").forget() for the whole user',
+        'engram.user("ann").mentions.find(subject) and then mentions.forget, or engram.user("ann").forget() for the whole user',
     ),
 }
 """Methods that newcomers expect of the client, and the calls that do that work."""

@@ -13,6 +13,7 @@ from engram_client.asynchronous.graph import SESSION_GRAPH_ROUTES, AsyncGraph
 from engram_client.asynchronous.hits import forget_other_kind
 from engram_client.asynchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
+from engram_client.asynchronous.mentions import SESSION_MENTION_ROUTES, AsyncMentions
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.call import (
@@ -107,6 +108,7 @@ class AsyncSession:
         self.knowledge = AsyncKnowledge(
             transport, SESSION_KNOWLEDGE_ROUTES, self._path_id, self._owner_fields(), self._owner_ids
         )
+        self.mentions = AsyncMentions(transport, SESSION_MENTION_ROUTES, self._path_id, self._owner_ids)
         self.graph = AsyncGraph(transport, SESSION_GRAPH_ROUTES, self._path_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
         self.notes = AsyncNotes(transport, SESSION_NOTE_ROUTES, self._path_id, self._owner_ids)
@@ -215,7 +217,9 @@ class AsyncSession:
         """
         message = message_id
         if isinstance(message, SearchResults):
-            raise InvalidError("forget takes one message, not all search results; call it once for each hit")
+            raise InvalidError(
+                "forget takes one message, not all search results; for a subject, call mentions.forget(mentions.find(subject))"
+            )
         if isinstance(message, HitView) and message.kind not in {None, "messages"}:
             return await forget_other_kind(
                 self._transport, message, self._owner_for_scope("user") or self._owner_for_scope("agent")

@@ -13,6 +13,7 @@ from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.files import AsyncFiles
 from engram_client.asynchronous.knowledge import USER_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.learning import USER_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
+from engram_client.asynchronous.mentions import USER_MENTION_ROUTES, AsyncMentions
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, refuse_bytes
@@ -53,7 +54,7 @@ from engram_client.wire import (
 
 _CALL_HINTS: Final = {
     "get_all": "user.session().messages(), user.facts() or user.notes.list()",
-    "delete": "user.session().forget(hit) for one message, or user.unpin(fact)",
+    "delete": "user.mentions.forget(user.mentions.find(subject)), user.session().forget(message) or user.unpin(fact)",
     "delete_all": "user.forget()",
     "update": "user.add(correction), or user.pin(fact, replaces=fact_id)",
 }
@@ -79,6 +80,8 @@ class AsyncUser:
         """What a model has noted about the user, in all sessions."""
         self.files = AsyncFiles(transport, {"user_id": self.user_id})
         """The user's files."""
+        self.mentions = AsyncMentions(transport, USER_MENTION_ROUTES, self.user_id, {})
+        """Lists and erases what mentions a subject, in all of the user's memory."""
 
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
@@ -144,8 +147,7 @@ class AsyncUser:
     ) -> SearchResults:
         """Return the user's messages, or other `kinds` of memory, that fit a query best, best first; none for an unknown user.
 
-        The options are those of `engram.search`. `user.session().forget(hit)` erases a hit, whichever session it is in;
-        a file is erased only as a whole, by `user.files.forget(hit.file)`.
+        The options are those of `engram.search`. Hits may be about something else: to forget a subject, use `user.mentions`.
         """
         refuse_search_options(unknown)
         params = build_search_params(
@@ -335,7 +337,8 @@ class AsyncUser:
         if args or kwargs:
             raise TypeError(
                 "user.forget() erases the whole user and takes no arguments; nothing was erased. "
-                "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)"
+                "To erase a subject call user.mentions.forget(user.mentions.find(subject)), "
+                "for one message user.session().forget(message), for a fact user.unpin(fact)"
             )
         return await self._transport.request(
             ApiCall(route=routes.DELETE_USER, read_response=_read_deleted_user, path_params=[self.user_id])

@@ -1,4 +1,4 @@
-"""The MCP server: six tools and an optional one for files, three resources and two prompts.
+"""The MCP server: seven tools and an optional one for files, three resources and two prompts.
 
 The descriptions say when to call a tool, not how it works: the usual failure is that the model does not call it. All of them are in the
 model's context with every request, so they are short.
@@ -62,6 +62,9 @@ KNOW_DESCRIPTION: Final = (
 FORGET_DESCRIPTION: Final = (
     "Erases a memory, a pinned fact or what is known for good: when the user asks for it, or it was wrong. "
     "The id file:NAME erases that whole file."
+)
+FIND_MENTIONS_DESCRIPTION: Final = (
+    "Call this, not recall, to forget a subject: lists all that names it, with one id for forget."
 )
 ADD_FILE_DESCRIPTION: Final = (
     "Call this when the user wants a file kept in memory, or it has changed: recall and load_context then find its passages. "
@@ -163,6 +166,13 @@ class _ToolHandlers:
     async def forget(self, id: Text) -> str:  # noqa: A002 - what models call it
         return await self._memory.forget(id)
 
+    async def find_mentions(
+        self,
+        subject: Annotated[Text, Field(description="One or two words")],
+        start: Annotated[int, *_bounded_number_field(1, 20_000, 1)] = 1,
+    ) -> str:
+        return await self._memory.mentions.find(subject, start)
+
 
 class _Server(MCPServer):
     """Replies to an invalid call with the valid tools or arguments, so that the model can retry."""
@@ -220,6 +230,7 @@ def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
         (tools.pin, PIN_DESCRIPTION, replaces),
         (tools.know, KNOW_DESCRIPTION, ToolAnnotations(destructive_hint=False, open_world_hint=False)),
         (tools.forget, FORGET_DESCRIPTION, erases),
+        (tools.find_mentions, FIND_MENTIONS_DESCRIPTION, reads),
     ):
         server.add_tool(
             _with_error_conversion(tool, lambda error: ToolError(str(error))),

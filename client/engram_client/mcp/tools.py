@@ -46,6 +46,7 @@ from engram_client.mcp.knowledge import (
     normalize_subject,
     rename_fields_in_error,
 )
+from engram_client.mcp.mentions import LIST_ID, MentionTools
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.owner_queries import MemoryKind, RecallMode
 from engram_client.wire import Context, EdgeView, HitView, Item, MessageView, NoteView
@@ -106,6 +107,7 @@ class MemoryTools:
         self._storage = storage
         self._recall_mode = recall
         self.files = FileTools(storage)
+        self.mentions = MentionTools(storage)
         self._remember_lock = asyncio.Lock()
         """Models call tools in parallel, also twice with the same text."""
 
@@ -232,7 +234,9 @@ class MemoryTools:
         )
 
     async def forget(self, reference: str) -> str:
-        """Erase a memory, a pinned fact, a statement, a note or a whole file."""
+        """Erase a memory, a pinned fact, a statement, a note, a whole file or a list of mentions."""
+        if listed := LIST_ID.fullmatch(reference):
+            return await self.mentions.forget(*listed.groups())
         try:
             record = await self._find_memory_or_file(reference, reference)
         except NotFoundError:

@@ -45,6 +45,7 @@ from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
 from engram_client.synchronous.hits import forget_other_kind
 from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.learning import SESSION_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
+from engram_client.synchronous.mentions import SESSION_MENTION_ROUTES, Mentions
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (
@@ -108,6 +109,7 @@ class Session:
         self.knowledge = Knowledge(
             transport, SESSION_KNOWLEDGE_ROUTES, self._path_id, self._owner_fields(), self._owner_ids
         )
+        self.mentions = Mentions(transport, SESSION_MENTION_ROUTES, self._path_id, self._owner_ids)
         self.graph = Graph(transport, SESSION_GRAPH_ROUTES, self._path_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
         self.notes = Notes(transport, SESSION_NOTE_ROUTES, self._path_id, self._owner_ids)
@@ -216,7 +218,9 @@ class Session:
         """
         message = message_id
         if isinstance(message, SearchResults):
-            raise InvalidError("forget takes one message, not all search results; call it once for each hit")
+            raise InvalidError(
+                "forget takes one message, not all search results; for a subject, call mentions.forget(mentions.find(subject))"
+            )
         if isinstance(message, HitView) and message.kind not in {None, "messages"}:
             return forget_other_kind(
                 self._transport, message, self._owner_for_scope("user") or self._owner_for_scope("agent")

@@ -31,6 +31,7 @@ from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.files import Files
 from engram_client.synchronous.knowledge import USER_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.learning import USER_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
+from engram_client.synchronous.mentions import USER_MENTION_ROUTES, Mentions
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
 from engram_client.uploads import FileSource
@@ -54,7 +55,7 @@ from engram_client.wire import (
 
 _CALL_HINTS: Final = {
     "get_all": "user.session().messages(), user.facts() or user.notes.list()",
-    "delete": "user.session().forget(hit) for one message, or user.unpin(fact)",
+    "delete": "user.mentions.forget(user.mentions.find(subject)), user.session().forget(message) or user.unpin(fact)",
     "delete_all": "user.forget()",
     "update": "user.add(correction), or user.pin(fact, replaces=fact_id)",
 }
@@ -80,6 +81,8 @@ class User:
         """What a model has noted about the user, in all sessions."""
         self.files = Files(transport, {"user_id": self.user_id})
         """The user's files."""
+        self.mentions = Mentions(transport, USER_MENTION_ROUTES, self.user_id, {})
+        """Lists and erases what mentions a subject, in all of the user's memory."""
 
     if not TYPE_CHECKING:  # type checkers would accept any attribute
 
@@ -145,8 +148,7 @@ class User:
     ) -> SearchResults:
         """Return the user's messages, or other `kinds` of memory, that fit a query best, best first; none for an unknown user.
 
-        The options are those of `engram.search`. `user.session().forget(hit)` erases a hit, whichever session it is in;
-        a file is erased only as a whole, by `user.files.forget(hit.file)`.
+        The options are those of `engram.search`. Hits may be about something else: to forget a subject, use `user.mentions`.
         """
         refuse_search_options(unknown)
         params = build_search_params(
@@ -336,7 +338,8 @@ class User:
         if args or kwargs:
             raise TypeError(
                 "user.forget() erases the whole user and takes no arguments; nothing was erased. "
-                "To erase one message call user.session().forget(hit), for a fact user.unpin(fact)"
+                "To erase a subject call user.mentions.forget(user.mentions.find(subject)), "
+                "for one message user.session().forget(message), for a fact user.unpin(fact)"
             )
         return self._transport.request(
             ApiCall(route=routes.DELETE_USER, read_response=_read_deleted_user, path_params=[self.user_id])

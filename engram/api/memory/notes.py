@@ -1,6 +1,6 @@
 """The notes of one tenant: read, corrected and forgotten."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TypedDict
 
 import msgspec
@@ -13,7 +13,7 @@ from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION, record_name
 from engram.learning.notes import CORE_RELATIONS, NO_NOTES, Note, NoteKind, NoteSet, StoredNote, parse_note_rows
 from engram.learning.state import ReadMarker, build_marker_draft, decode_marker
 from engram.projections.primary.note_queries import NoteOwner
-from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt
 
@@ -69,8 +69,13 @@ class TenantNotes(MemoryWriter):
         original = notes.find_original(stored.note_id)
         for repeat in notes.with_repeats:
             if repeat.note_id != stored.note_id and notes.find_original(repeat.note_id) is original:
-                await self._record_edit(repeat, [], [repeat.record.name])
-        return await self._record_edit(stored, [], [stored.record.name])
+                await self._record_edit(repeat.session, repeat.message, [], {repeat.record.name: None})
+        return await self._record_edit(stored.session, stored.message, [], {stored.record.name: None})
+
+    async def forget_version(self, session: SessionRow, record: RecordRow) -> None:
+        """Forget the note in a record, unless it has changed since. Its message and its repeats stay."""
+        if (message := await self.message(session, record.message_id or "")) is not None:
+            await self._record_edit(session, message, [], {record.name: record.log_index})
 
     async def _load(self, owner: NoteOwner) -> NoteSet:
         notes = await self._reads.derive_from_notes(owner, parse_note_rows) or NO_NOTES
@@ -82,7 +87,7 @@ class TenantNotes(MemoryWriter):
             source_index=stored.message.log_index, expected_index=stored.record.log_index,
             other_message_ids=stored.record.other_message_ids,
         )  # fmt: skip
-        receipt = await self._record_edit(stored, [draft], [])
+        receipt = await self._record_edit(stored.session, stored.message, [draft], {})
         if receipt.verdicts[0].outcome is Outcome.UNKNOWN:
             raise NotFoundError("note", stored.note_id)
         if receipt.verdicts[0].outcome is not Outcome.ACCEPTED:
@@ -90,18 +95,16 @@ class TenantNotes(MemoryWriter):
         return receipt
 
     async def _record_edit(
-        self, stored: StoredNote, drafts: Sequence[RecordDraft], deleted_names: Sequence[str]
+        self, session: SessionRow, message: MessageRow, drafts: Sequence[RecordDraft], deleted: Mapping[str, int | None]
     ) -> Receipt:
-        tenant, session_id = self.tenant, stored.session.session_id
-        marker_name = record_name(LEARNED_COLLECTION, stored.message.message_id)
-        row = await self._reads.record_row(stored.session.session_key, marker_name)
+        tenant, session_id = self.tenant, session.session_id
+        marker_name = record_name(LEARNED_COLLECTION, message.message_id)
+        row = await self._reads.record_row(session.session_key, marker_name)
         previous = (None if row is None else decode_marker(row.value)) or ReadMarker()
-        drafts = [*drafts, build_marker_draft(stored.message, ReadMarker(edited=True, dropped=previous.dropped), None)]
+        drafts = [*drafts, build_marker_draft(message, ReadMarker(edited=True, dropped=previous.dropped), None)]
         return await self._write(
             lambda at_ms: [
-                *commands.delete_records(
-                    tenant=tenant, session_id=session_id, names=dict.fromkeys(deleted_names), at_ms=at_ms
-                ),
+                *commands.delete_records(tenant=tenant, session_id=session_id, names=deleted, at_ms=at_ms),
                 *commands.put_records(tenant=tenant, session_id=session_id, drafts=drafts, at_ms=at_ms),
             ]
         )

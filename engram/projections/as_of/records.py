@@ -28,6 +28,11 @@ SELECT name, created_at_ms, changed_slot, (
 WHERE session_key = ?1 AND session_key > 0 AND slot >= ?2 AND begun_index <= ?3 AND collection = coalesce(?6, collection)
 {condition} LIMIT ?5
 """
+_OLD_VERSIONS: Final = """
+SELECT t.log_index FROM records r CROSS JOIN traces t
+  ON t.session_key = r.session_key AND t.subject = ?2 || name AND t.log_index >= begun_index
+WHERE r.session_key = ?1 AND r.session_key > 0
+"""
 
 
 class ReplacedRecord(NamedTuple):
@@ -71,6 +76,11 @@ def find_past_records(
             f"more than {REPLACED_MAX} documents have changed since entry {horizon}: ask for one by its key"
         )
     return PastRecords(unchanged, [ReplacedRecord(*row) for row in rows if row[-1] is not None])
+
+
+def find_old_version_indexes(connection: Connection, session_key: int) -> list[int]:
+    """Return the indexes of the log entries that have old versions of a session's records, in order."""
+    return sorted({index for (index,) in connection.execute(_OLD_VERSIONS, (session_key, record_trace_subject("")))})
 
 
 async def read_old_versions(log: ReadableLog, session_key: int, replaced: Sequence[ReplacedRecord]) -> list[RecordRow]:

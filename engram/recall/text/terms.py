@@ -102,7 +102,7 @@ _WORD = re.compile(rf"{_LETTERS}(?:'{_LETTERS})*")
 # Han and Kana say something one by one; the others' letters only in pairs.
 _IDEOGRAPHS = "\u3005-\u3007\u3041-\u30ff\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"
 _SYLLABLES = "\u0e01-\u0eff\u1000-\u109f\u1780-\u17ff\uac00-\ud7a3"
-_UNSPACED = re.compile(f"[{_IDEOGRAPHS}]+|[{_SYLLABLES}]+")
+UNSPACED = re.compile(f"[{_IDEOGRAPHS}]+|[{_SYLLABLES}]+")
 _PIECE = re.compile(f"[{_IDEOGRAPHS}]+|[{_SYLLABLES}]+|[^{_IDEOGRAPHS}{_SYLLABLES}]+")
 _IDEOGRAPH = re.compile(f"[{_IDEOGRAPHS}]")
 _ELISION = re.compile(r"(?:l|d|j|qu|c|n|m|s|t|dell|all|nell|sull|un)'(?=\w{3})")
@@ -253,7 +253,7 @@ def _split_chunk_into_words(text: str) -> list[str]:
         return _ASCII_WORD.findall(plain)
     plain = unicodedata.normalize("NFKC", plain).lower()
     text_words = _WORD.findall(plain)
-    return _split_unspaced_scripts(text_words) if _UNSPACED.search(plain) else text_words
+    return _split_unspaced_scripts(text_words) if UNSPACED.search(plain) else text_words
 
 
 def _split_unspaced_scripts(text_words: Iterable[str]) -> list[str]:
@@ -261,7 +261,7 @@ def _split_unspaced_scripts(text_words: Iterable[str]) -> list[str]:
     pieces: list[str] = []
     for word in text_words:
         for piece in _PIECE.findall(word):
-            if not _UNSPACED.match(piece) or len(piece) == 1:
+            if not UNSPACED.match(piece) or len(piece) == 1:
                 pieces.append(piece)
                 continue
             if _IDEOGRAPH.match(piece):
@@ -295,6 +295,12 @@ def strip_accents(stem: str) -> str:
 def hash_terms(text_words: Iterable[str], language: str = ENGLISH) -> list[int]:
     """Return the terms of words in order, repeats included, stop words left out. Values fit 32 bits."""
     return [term for term in map(_tables[language].__getitem__, text_words) if term >= 0]
+
+
+def find_word_terms(word: str, language: str, possible_languages: tuple[str, ...]) -> set[int]:
+    """Return all terms that `count_terms` gives a word, in a text that is taken for `language` and has the letters of the others."""
+    table = _tables[language]
+    return {_english[word], table[word], *_alternative_terms(word, possible_languages, table)} - {NO_TERM}
 
 
 def count_terms(text_words: Sequence[str], dates: Sequence[int]) -> TermCounts:

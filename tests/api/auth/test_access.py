@@ -47,6 +47,8 @@ def test_no_route_is_open_by_mistake(route: Route) -> None:
 
     if (route.method, route.path) == ("PATCH", "/learning"):
         of_memory = "tenant"
+    if route.path.endswith("/forget"):
+        of_memory = "forget"
 
     assert route.needs == NEEDS_BY_PATH_PREFIX.get(route.path.split("/")[1], of_memory)
 

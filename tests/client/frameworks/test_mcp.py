@@ -152,7 +152,15 @@ async def check_remembers(host: Client) -> None:
     tools = await host.list_tools()
     await call(host, "remember", text="The boat is called Otter.")
 
-    assert [tool.name for tool in tools.tools] == ["load_context", "recall", "remember", "pin", "know", "forget"]
+    assert [tool.name for tool in tools.tools] == [
+        "load_context",
+        "recall",
+        "remember",
+        "pin",
+        "know",
+        "forget",
+        "find_mentions",
+    ]
     assert "user: The boat is called Otter." in await call(host, "recall", query="What is the boat called?")
 
 

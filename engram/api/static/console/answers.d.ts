@@ -781,6 +781,42 @@ export interface Membership {
   remove?: number[];
 }
 
+export interface MentionList {
+  mentions: MentionView[];
+  optional: MentionView[];
+}
+
+export interface MentionQuery {
+  subject: string;
+}
+
+export interface MentionRefs {
+  refs: string[];
+}
+
+export interface MentionView {
+  ref: string | null;
+  kind: "document" | "fact" | "file" | "message" | "note" | "session" | "statement" | "summary";
+  id: string;
+  session_id: string | null;
+  namespace: string[] | null;
+  agent_id: string | null;
+  role: "assistant" | "system" | "tool" | "user" | null;
+  text: string;
+  characters: number;
+  at: string;
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  why: string;
+  erased_with: string[];
+}
+
+export interface MentionsGone {
+  erased: number;
+  already_gone: number;
+  changed: number;
+  kept: number;
+}
+
 export interface MessageDone {
   id: string;
   index: number;

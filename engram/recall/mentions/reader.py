@@ -1,0 +1,93 @@
+"""Reads everything that some sessions store, and lists what mentions a subject."""
+
+import asyncio
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from engram.events import FILE_PARTS_COLLECTION, RecordPut
+from engram.files.records import list_record_names
+from engram.projections.as_of.records import find_old_version_indexes
+from engram.projections.entries import LogEntry, ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.queries import NO_LIMIT
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import RecordRow, SessionRow
+from engram.recall.mentions.items import (
+    KIND_BY_COLLECTION,
+    Item,
+    build_mem0_item,
+    build_message_item,
+    build_ref,
+    build_session_item,
+    extract_record_text,
+)
+from engram.recall.mentions.selection import Mention, select_mentions
+from engram.recall.mentions.subject import Sentence, Subject
+
+PAGE_MESSAGES: Final = 256
+"""Messages that are read at a time, so that other queries get their turn."""
+
+
+async def find_mentions(
+    reads: PrimaryReads, log: ReadableLog, sessions: Sequence[SessionRow], subject: Subject, now_ms: int
+) -> list[Mention]:
+    """Return what mentions a subject in these sessions, in their order."""
+    items_by_session = [await _read_items(reads, session) for session in sessions]
+    items = [item for each in items_by_session for item in each]
+    await asyncio.to_thread(subject.recognize_names, (item.text for item in items if item.role == "user"))
+    old_versions: dict[Item, Sentence] = {}
+    for session, session_items in zip(sessions, items_by_session, strict=True):
+        if session.record_count:
+            by_name = {item.ref.name: item for item in session_items}
+            indexes = await reads.run_query(partial(find_old_version_indexes, session_key=session.session_key))
+            async for entry in read_entries_at(log, indexes):
+                old_versions |= await asyncio.to_thread(_match_old_versions, entry, by_name, subject)
+    return await asyncio.to_thread(select_mentions, items, subject, old_versions, now_ms)
+
+
+async def _read_items(reads: PrimaryReads, session: SessionRow) -> list[Item]:
+    key = session.session_key
+    messages: list[Item] = []
+    ordinals: list[int] = []
+    while rows := await reads.messages(key, after=ordinals[-1] if ordinals else None, limit=PAGE_MESSAGES):
+        messages += await asyncio.to_thread(list[Item], map(partial(build_message_item, session), rows))
+        ordinals += [row.ordinal for row in rows]
+    items = [build_session_item(session), *messages]
+    if session.fact_count:
+        items += [Item(build_ref(session, row), session, row.fact_id, row.text) for row in await reads.facts(key)]
+    if session.record_count:
+        records = await reads.record_rows(key, limit=NO_LIMIT)
+        items += await asyncio.to_thread(list[Item], _build_record_items(session, records, messages))
+    for row in await reads.summaries(key, limit=NO_LIMIT) if session.summary_count else ():
+        covered = messages[bisect_left(ordinals, row.first_ordinal) : bisect_right(ordinals, row.last_ordinal)]
+        items.append(Item(build_ref(session, row), session, row.summary_id, row.text, erased_with=covered))
+    return items
+
+
+def _build_record_items(session: SessionRow, rows: Sequence[RecordRow], messages: Sequence[Item]) -> Iterator[Item]:
+    messages_by_id = {message.item_id: message for message in messages}
+    parts = {row.name: row for row in rows if row.collection == FILE_PARTS_COLLECTION}
+    for row in sorted(rows, key=lambda row: row.created_at_ms):
+        if (kind := KIND_BY_COLLECTION.get(row.collection)) is None:
+            continue
+        own_rows = [parts[name] for name in list_record_names(row.key) if name in parts] if kind == "file" else [row]
+        text = "".join(extract_record_text(each.collection, each.value) for each in own_rows)
+        if kind in {"file", "document"}:
+            text = f"{row.key}\n{text}"
+        sources = [messages_by_id[each] for each in (row.message_id, *row.other_message_ids) if each in messages_by_id]
+        yield build_mem0_item(session, row) or Item(
+            build_ref(session, row), session, row.key, text, erased_with=sources
+        )
+
+
+def _match_old_versions(entry: LogEntry, items: Mapping[str, Item], subject: Subject) -> dict[Item, Sentence]:
+    """Return those of the items, given by name, that have an old version in this entry which names the subject."""
+    texts: defaultdict[Item, str] = defaultdict(str)
+    for event in decode_entry(entry).events:
+        if isinstance(event, RecordPut):
+            name = event.key.partition("/")[0] if event.collection == FILE_PARTS_COLLECTION else event.name
+            if name in items and entry.index < items[name].ref.log_index:
+                texts[items[name]] += extract_record_text(event.collection, event.value)
+    return {item: match.best for item, text in texts.items() if (match := subject.match(text)) and match.naming}

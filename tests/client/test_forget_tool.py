@@ -1,0 +1,45 @@
+"""The manual's `forget` tool, with OpenAI's SDK and a scripted model that repeats the secret wherever it can."""
+
+import json
+import re
+import runpy
+
+import httpx2
+import pytest
+from openai import OpenAI
+
+from engram_client import Engram
+from tests.client.test_mentions import call_tools
+from tests.server_process import PROJECT
+
+EXAMPLE = PROJECT / "examples" / "forget_tool.py"
+
+
+@pytest.mark.parametrize(
+    ("request_text", "subject"), [("Forget that.", "door code"), ("Forget my door code 4711.", "4711")]
+)
+def test_the_secret_is_in_no_later_context(engram: Engram, session_id: str, request_text: str, subject: str) -> None:
+    user, answer, prompts = engram.user(session_id), runpy.run_path(str(EXAMPLE))["answer"], []
+    replies = ["Nice.", "Got it, 4711.", call_tools(forget={"subject": subject}), "4711 is forgotten.", "I don't know."]
+
+    def respond(request: httpx2.Request) -> httpx2.Response:
+        prompts.append(json.loads(request.content)["messages"])
+        reply = replies.pop(0)
+        message = {"role": "assistant", "content": reply} if isinstance(reply, str) else reply
+        return httpx2.Response(200, json={"choices": [{"message": message}]})
+
+    http = httpx2.Client(transport=httpx2.MockTransport(respond))
+    with OpenAI(api_key="none", base_url="http://model.invalid", http_client=http) as model:
+        for question in ("I have a dog.", "My door code is 4711.", request_text, "What is my door code?"):
+            answer(user, model, question)
+
+    assert prompts[3][-3]["content"] == request_text
+    assert prompts[3][-1]["content"] == "Erased: 2. Possibly related, and not erased: 0."
+    assert [each["content"] for each in prompts[4]] == ["I have a dog.", "Nice.", "What is my door code?"]
+    assert user.view().counts.messages == 4
+
+
+def test_the_manual_shows_the_tool_as_it_is() -> None:
+    shown = re.search(r"```python\n(FORGET_TOOL.*?)```", (PROJECT / "docs" / "forgetting.md").read_text(), re.DOTALL)
+
+    assert shown[1] in EXAMPLE.read_text()
