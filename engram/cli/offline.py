@@ -143,7 +143,7 @@ async def open_log_after_erasure(
     async with open_log(config, read_only=False) as log:
         offline_log = OfflineLog(log, await acknowledged_index(log))
         async with open_caught_up_store(config, offline_log, progress) as store:
-            eraser = Eraser(offline_log, store, None)
+            eraser = Eraser.offline(offline_log, store)
             while await eraser.erase_log_batch():
                 pass
             yield log, offline_log, store

@@ -12,7 +12,7 @@ idempotent, so after a crash the eraser resumes from that table:
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from typing import Protocol
+from typing import Protocol, Self
 
 from engram.events import decode
 from engram.projections.entries import LogEntry, ReadableLog
@@ -57,9 +57,15 @@ class Eraser:
         log: RewritableLog,
         store: PrimaryStore,
         long_term: LongTermStore | None,
-        free_disk_space: Callable[[], Awaitable[None]] | None = None,
+        *,
+        forget_cached: Callable[[Sequence[int]], Awaitable[None]],
+        free_disk_space: Callable[[], Awaitable[None]],
     ) -> None:
-        """`free_disk_space` is called before each batch: erasing takes some disk space, and may be requested because there is none."""
+        """`free_disk_space` is called before each batch: erasing takes some disk space, and may be requested because there is none.
+
+        `forget_cached` gets the keys of sessions. It returns when no process of the node has their deleted data in a cache, or reads an old
+        state of the projections' file.
+        """
         self._log = log
         self._store = store
         self._long_term = long_term
@@ -67,13 +73,15 @@ class Eraser:
         """Log index of a deletion -> futures to resolve when the log and the projections are clean of it."""
         self._log_cleaned = asyncio.Event()
         """Set when there may be something new for the long-term store."""
-        self.wait_for_other_processes: Callable[[], Awaitable[None]] = _do_nothing
-        """Returns when no other process has deleted data in memory, or reads an old state of the projections' file."""
-        self.forget_cached_texts: Callable[[Sequence[int]], Awaitable[None]] = lambda _: _do_nothing()
-        """Drops what was deleted from the sessions with these keys from this process's indexes of files and notes."""
-        self._free_disk_space = free_disk_space or _do_nothing
+        self._forget_cached = forget_cached
+        self._free_disk_space = free_disk_space
         self.rewrite_lock = asyncio.Lock()
         """Held while entries of the log are read and rewritten: an erased text must not come back with an old copy."""
+
+    @classmethod
+    def offline(cls, log: RewritableLog, store: PrimaryStore, long_term: LongTermStore | None = None) -> Self:
+        """Return an eraser for stores that serve no requests, so that nothing is cached."""
+        return cls(log, store, long_term, forget_cached=_do_nothing, free_disk_space=_do_nothing)
 
     async def run(self) -> None:
         """Erase until cancelled, first what an earlier run left.
@@ -146,8 +154,7 @@ class Eraser:
         if message_entry_indexes:
             await self._store.blank_leftover_contents(message_entry_indexes)
         await self._store.blank_erased_items(erasures)
-        await self.forget_cached_texts([erasure.session_key for erasure in erasures])
-        await self.wait_for_other_processes()
+        await self._forget_cached([erasure.session_key for erasure in erasures])
         while not await self._store.scrub_deleted_data():
             _logger.warning("a long read keeps deleted pages on disk; trying again")
         await self._store.complete_erasures(erasures, log_only=True)
@@ -242,8 +249,8 @@ class Eraser:
             del self._waiters[index]
 
 
-async def _do_nothing() -> None:
-    """Return at once: there are no other processes, or there is nothing to do."""
+async def _do_nothing(*_: object) -> None:
+    """Return at once."""
 
 
 def _add_traces(pending: _ErasuresByEntry, erasure: Erasure, traces: Sequence[EntryTrace]) -> _ErasuresByEntry:

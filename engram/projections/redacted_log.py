@@ -81,7 +81,7 @@ class LogRedactor:
         async for batch in log.entries(0):
             await store.apply([self._blank_if_unaffected(entry) for entry in batch])
             advance(len(batch))
-        eraser = Eraser(log, store, None)
+        eraser = Eraser.offline(log, store)
         while await eraser.erase_log_batch():
             pass
 

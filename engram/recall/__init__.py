@@ -6,6 +6,7 @@
 * `ranking` scores the rows of the indexes. A wider scope is ranked as the union of its sessions, with their statistics summed.
 * `search` ties these together and reads the messages of the hits. In a scope of more than 200 000 messages only some sessions are searched
   (`scope_pruning`). `documents` searches JSON documents with the same index and ranking code.
+* `caches` has the size limit and the rule for deletions that all caches share. A new cache is listed in `Searcher.caches`.
 * `context` builds a prompt context from a search and the session's own state.
 * `mentions` lists everything that names a subject, so that it can be erased.
 * `as_of` runs the same searches and contexts at an earlier log index, and `diff` compares two log indexes.

@@ -1,6 +1,6 @@
 """Builds the indexes of search keys away from the event loop, and keeps the latest one of each owner."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -15,11 +15,11 @@ from engram.learning.notes import Note
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.record_vectors import EmbeddedRecord
 from engram.projections.primary.rows import EmbeddingSpace, RecordRow
+from engram.recall.caches import RecallCache
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.vectors import Floats
 from engram.recall.ranking.search_keys import KEY_BYTES, KeyIndex, MessageKeys
-from engram.util.lru import LRU
 
 CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is the limit for the indexes of keys."""
@@ -27,13 +27,14 @@ CACHE_SHARE: Final = 8
 
 class _Entry(NamedTuple):
     source: ReferenceType[MessageKeys]
+    """Weak, so that no text outlives its deletion here."""
     builtin: KeyIndex
     with_model: KeyIndex
     """The same until the node's embedder has embedded all notes."""
 
 
-class KeyIndexCache:
-    """Only the event loop may use it; an index never changes, so any thread may read that."""
+class KeyIndexCache(RecallCache[tuple[str, str], _Entry]):
+    """By tenant and owner. An index never changes, so any thread may read that."""
 
     def __init__(
         self, reads: PrimaryReads, thread: IndexThread, embedder: LazyBuiltinEmbedder, cache_bytes_max: int
@@ -41,27 +42,16 @@ class KeyIndexCache:
         self._reads = reads
         self._thread = thread
         self._embedder = embedder
-        self._indexes: LRU[tuple[str, str], _Entry] = LRU(cache_bytes_max // CACHE_SHARE)
-        """By tenant and owner. The reference is weak, so that no text outlives its deletion here."""
-        self._drop_count = 0
-
-    def forget(self, session_keys: Collection[int]) -> None:
-        """Drop the indexes that have keys of these sessions."""
-        self._drop_count += 1
-        self._indexes.drop_where(lambda cached: cached.builtin.has_any_session(session_keys))
-
-    def clear(self) -> None:
-        """Drop all indexes."""
-        self._drop_count += 1
-        self._indexes.clear()
+        super().__init__(cache_bytes_max)
 
     async def load(self, tenant: str, keys: MessageKeys, space: EmbeddingSpace | None) -> KeyIndex:
         """Return the index of `keys`, with the stored vectors of `space` if all their notes have them.
 
         The built-in model embeds only the keys that the owner's previous index lacks.
         """
-        drop_count = self._drop_count
-        entry = cached = self._indexes.get((tenant, keys.owner))
+        key = tenant, keys.owner
+        build = self._begin_build(key)
+        entry = cached = self.get(key)
         if entry is None or entry.source() is not keys:
             index = await self._thread.run([], KeyIndex, keys, await self._embedder.load(), entry and entry.builtin)
             entry = _Entry(ref(keys), index, index)
@@ -70,10 +60,17 @@ class KeyIndexCache:
             vectors = None if notes is None else await self._thread.run([], _combine_vectors, keys, notes)
             if vectors is not None:
                 entry = entry._replace(with_model=entry.builtin.with_model_vectors(space, vectors))
-        if entry is not cached and drop_count == self._drop_count:  # else it may have what was deleted meanwhile
+        if entry is not cached:
             model_bytes = sum(each.nbytes for each in entry.with_model.model_vectors.values())
-            self._indexes.put((tenant, keys.owner), entry, KEY_BYTES * len(keys.by_message) + model_bytes, owner=tenant)
+            self._keep(key, build, entry, KEY_BYTES * len(keys.by_message) + model_bytes, tenant)
         return entry.with_model if space in entry.with_model.model_vectors else entry.builtin
+
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return cache_bytes_max // CACHE_SHARE
+
+    def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[str, str]]:
+        cached = self._values.find_keys(lambda entry: entry.builtin.has_any_session(session_keys))
+        return [*cached, *self._builds]  # it is not known which sessions a build has
 
 
 def format_note_keys(record: RecordRow) -> str:

@@ -65,10 +65,9 @@ class LRU(Generic[Key, Value]):
             if not self._size_by_owner[owner]:
                 del self._size_by_owner[owner]
 
-    def drop_where(self, should_drop: Callable[[Value], bool]) -> None:
-        """Drop the values for which `should_drop` returns True."""
-        for key in [key for key, (value, _, _) in self._entries.items() if should_drop(value)]:
-            self.drop(key)
+    def find_keys(self, matches: Callable[[Value], bool]) -> list[Key]:
+        """Return the keys of the values that match."""
+        return [key for key, (value, _, _) in self._entries.items() if matches(value)]
 
     def _evict_to_fit(self) -> None:
         while self.size > self._size_max and len(self._entries) > 1:

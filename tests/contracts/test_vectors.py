@@ -29,7 +29,7 @@ class Written:
     def __init__(self, primary: PrimaryStore, long_term: LanceFeed | None = None) -> None:
         self.primary = primary
         self._log = MemoryLog()
-        self._eraser = Eraser(self._log, primary, long_term)
+        self._eraser = Eraser.offline(self._log, primary, long_term)
 
     async def write(self, *events: Event) -> None:
         await self.primary.apply([self._log.append(*events)])

@@ -38,7 +38,7 @@ async def make_dumper(history: History, folder: Path) -> AsyncIterator[tuple[Log
     entries: Sequence[Entry] = to_entries(history)
     log, store = Log(entries), await open_store(folder)
     await store.apply(entries)
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
     try:
         yield LogDumper(log, store, eraser, lambda: HEAD), eraser
     finally:

@@ -48,7 +48,7 @@ class BusyLog(MemoryLog):
         self._steps = list(steps)
         self._part = part
         self._store = store
-        self._eraser = Eraser(self, store, None)
+        self._eraser = Eraser.offline(self, store)
 
     @property
     def applied_index(self) -> int:

@@ -58,7 +58,7 @@ async def erased(store: PrimaryStore, history: History) -> MemoryLog:
     """Return the log of `history` after everything in it was erased that had to be."""
     log = MemoryLog(to_entries(history))
     await apply(store, log.committed)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
     return log
 
@@ -84,7 +84,7 @@ async def test_large_deletion_is_blanked_in_parts_with_little_disk_space(store: 
     at_the_fold = await asyncio.to_thread(wal_bytes, store)
 
     findings = await check_file(store)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert (await store.counts()).messages == 1
@@ -265,12 +265,12 @@ async def test_an_erasure_cut_short_is_finished_after_a_restart(tmp_path: Path, 
     store = await open_store(tmp_path)
     await store.apply(log.committed)
     with pytest.raises(StorageError):
-        await Eraser(log, store, None).erase_log_batch()
+        await Eraser.offline(log, store).erase_log_batch()
     await store.close()
 
     survivor, whole = await open_store(tmp_path), MemoryLog(log.committed)
     assert not await survivor.is_log_clean(3)
-    await Eraser(whole, survivor, None).erase_log_batch()
+    await Eraser.offline(whole, survivor).erase_log_batch()
 
     assert remaining_events(whole)[:2] == [["SessionCreated", "MessageDeleted", "MessageAppended"], ["FactUnpinned"]]
     assert remaining_events(whole)[4] == []
@@ -299,7 +299,7 @@ async def test_a_deletion_is_answered_without_the_long_term_store(store: Primary
         MemoryLog(to_entries([appended("m1"), deleted("m1"), session_deleted(), session_deleted("never there")])),
         RecordingLongTermStore(),
     )
-    eraser = Eraser(log, store, long_term)
+    eraser = Eraser.offline(log, store, long_term)
     await store.apply(log.committed)
 
     async with running(eraser):
@@ -318,11 +318,11 @@ async def test_long_term_erasure_is_requested_until_it_is_done(store: PrimarySto
         RecordingLongTermStore(),
     )
     await store.apply(log.committed)
-    async with running(Eraser(log, store, stuck)):
+    async with running(Eraser.offline(log, store, stuck)):
         await stuck.was_called.wait()
 
     good.may_forget.set()
-    eraser = Eraser(log, store, good)
+    eraser = Eraser.offline(log, store, good)
     await eraser.erase_long_term_batch()
 
     assert good.erasures == [("s", "default", "m1", 2, None), ("s", "default", None, 3, None)]
@@ -331,7 +331,7 @@ async def test_long_term_erasure_is_requested_until_it_is_done(store: PrimarySto
 
 async def test_an_erasure_wakes_a_sleeping_eraser(store: PrimaryStore) -> None:
     log = MemoryLog(to_entries([appended("m1")]))
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
     await store.apply(log.committed)
 
     async with running(eraser):
@@ -345,7 +345,7 @@ async def test_an_erasure_wakes_a_sleeping_eraser(store: PrimaryStore) -> None:
 async def test_session_known_only_to_the_long_term_store_is_erased_there(store: PrimaryStore) -> None:
     log, long_term = MemoryLog(), RecordingLongTermStore()
 
-    async with running(Eraser(log, store, long_term)):
+    async with running(Eraser.offline(log, store, long_term)):
         await store.pending_erasures(limit=1, log_is_clean=True)  # the eraser has asked before, and sleeps
         await store.apply([log.append(session_deleted("never there"))])
         await long_term.was_called.wait()
@@ -357,7 +357,7 @@ async def test_nothing_is_erased_before_the_log_knows_that_it_is_committed(store
     entries = to_entries([appended("m1"), session_deleted()])
     await store.apply(entries)
     log = MemoryLog()  # as right after a start
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
 
     async with running(eraser):
         assert not await store.is_log_clean(2)
@@ -406,7 +406,7 @@ async def test_no_byte_of_a_deleted_text_stays_in_the_files(tmp_path: Path, seed
     before = bytes_of(tmp_path)
 
     await apply(store, log.committed[len(entries) :], batch=3)
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
     async with running(eraser):
         await eraser.wait_erased(len(log.committed))
         after = bytes_of(tmp_path)
@@ -432,7 +432,7 @@ async def test_no_byte_of_a_deleted_message_stays_in_the_files(tmp_path: Path) -
         for n in doomed[start : start + 50]:
             await store.apply([log.append(deleted(f"m{n}"))])
         deleted_numbers.update(doomed[start : start + 50])
-        await Eraser(log, store, None).erase_log_batch()
+        await Eraser.offline(log, store).erase_log_batch()
         leaked |= deleted_numbers.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
     await store.close()
 
@@ -461,7 +461,7 @@ async def test_no_byte_of_an_unpinned_fact_stays_in_the_files(tmp_path: Path) ->
         await apply(store, entries, batch=rng.choice([1, 7, 100]))
         unpinned_numbers.update(going)
         seen += bytes_of(tmp_path)
-        while await Eraser(log, store, None).erase_log_batch():
+        while await Eraser.offline(log, store).erase_log_batch():
             pass
         leaked |= unpinned_numbers.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
     left_in_log = re.findall(rb"MARK(\d{3})", b"".join(entry.data for entry in log.committed))
@@ -502,7 +502,7 @@ async def test_a_fact_of_a_session_that_ends_with_it_is_erased_whatever_the_batc
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=batch)
 
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert b"MARK" not in bytes_of(tmp_path)
@@ -523,7 +523,7 @@ async def test_vectors_of_a_deleted_session_are_erased_whichever_entry_gave_them
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=1)
 
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     query = "SELECT count(*), sum(length(vector)) FROM vectors"
@@ -552,7 +552,7 @@ async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
 
     left_by_fold = await store.run_query(rows)
     seen = await store.digest()
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert left_by_fold[0] >= sessions["large"] + 1

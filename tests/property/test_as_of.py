@@ -277,7 +277,7 @@ def test_what_was_forgotten_is_gone_from_the_past_too_before_and_after_the_log_i
             for events in history:
                 await node.store.apply([log.append(*events)])
             before = [await read_as_of(node, log, index) for index in range(1, len(history) + 1)]
-            eraser = Eraser(log, node.store, None)
+            eraser = Eraser.offline(log, node.store)
             while await eraser.erase_log_batch():
                 pass
             after = [await read_as_of(node, log, index) for index in range(1, len(history) + 1)]

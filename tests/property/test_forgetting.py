@@ -33,7 +33,7 @@ async def fully_erased_log(entries: Sequence[Entry], up_to: int) -> list[Entry]:
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
         await apply(store, entries[:up_to])
-        eraser = Eraser(log, store, None)
+        eraser = Eraser.offline(log, store)
         while await eraser.erase_log_batch():
             pass
         await store.close()

@@ -202,7 +202,7 @@ async def fold_and_erase(entries: Sequence[Entry], every: int) -> tuple[MemoryLo
     log = MemoryLog(entries)
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
-        eraser = Eraser(log, store, None)
+        eraser = Eraser.offline(log, store)
         for start in range(0, len(entries), every):
             await store.apply(entries[start : start + every])
             while await eraser.erase_log_batch():
@@ -289,7 +289,7 @@ def test_an_erased_history_has_nothing_left_to_erase(entries: list[Entry]) -> No
                 log = MemoryLog(logs[-1].committed)
                 store = await open_store(Path(folder))
                 await store.apply(log.committed)
-                while await Eraser(log, store, None).erase_log_batch():
+                while await Eraser.offline(log, store).erase_log_batch():
                     pass
                 await store.close()
                 logs.append(log)
@@ -323,7 +323,7 @@ async def test_nothing_is_erased_after_a_start_before_the_log_knows_that_it_is_c
     log = SlowLog(to_entries([appended("m1", "secret-a"), deleted("m1")]))
     store = await open_store(tmp_path)
     await store.apply(log.committed)
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
     async with asyncio.TaskGroup() as group:
         task = group.create_task(eraser.run())
         await log.used.wait()

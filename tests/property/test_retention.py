@@ -154,7 +154,7 @@ def test_what_is_reduced_by_a_store_that_folded_the_reduced_history_is_what_the_
 
 
 async def erase_all(log: MemoryLog, store: PrimaryStore) -> None:
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
 

@@ -60,7 +60,7 @@ def test_tenant_usage_matches_a_recount_after_crashes_and_replays(
         store, runs = await open_store(folder), 1
         for start in range(0, len(entries), every):
             await store.apply(log.committed[start : start + every])
-            while await Eraser(log, store, None).erase_log_batch():
+            while await Eraser.offline(log, store).erase_log_batch():
                 pass
             if data.draw(st.booleans(), "the process is killed"):
                 files, runs = folder.parent / f"run-{runs}", runs + 1

@@ -29,7 +29,7 @@ async def test_only_what_has_expired_is_deleted_and_erased(tmp_path: Path) -> No
         await writer.record([event])
 
     assert await RecordExpiryWorker(store, writer, clock).delete_expired() == 1
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert sorted(await names(store)) == ["again", "kept", "young"]

@@ -60,7 +60,7 @@ async def test_a_session_is_forgotten_when_its_last_message_or_fact_is_old(
         await writer.record([event])
 
     assert await make_worker(store, writer).forget_idle_sessions() == 3
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert await remaining_sessions(store) == ["written to", "pinned to", "new and empty", namespace, home]

@@ -119,7 +119,7 @@ class Rig:
         self.clock = Clock()
         self.naps = Naps()
         self.counted = Counter()
-        self.eraser = Eraser(log, store, None)
+        self.eraser = Eraser.offline(log, store)
         self.retention = RetentionWorker(
             log,
             store,

@@ -129,7 +129,7 @@ async def test_next_leader_continues_the_removal(tmp_path: Path) -> None:
     writer = Writer(store, log)
     events: list[Event] = [acme(appended(text="secret", message_id="m1", session_id=f"s{n}")) for n in range(70)]
     await outcomes(writer, SET, *events, appended("m1", "kept"), DELETED)
-    eraser = Eraser(log, store, None)
+    eraser = Eraser.offline(log, store)
 
     async def erase(_: float) -> None:
         if not await eraser.erase_log_batch():
@@ -141,7 +141,7 @@ async def test_next_leader_continues_the_removal(tmp_path: Path) -> None:
             await TenantRemovalWorker(store, writer, sleep=erase).run()
         await store.close()
         store = writer.store = await open_store(tmp_path)
-        eraser = Eraser(log, store, None)
+        eraser = Eraser.offline(log, store)
 
     assert set(store.keyring.usage) == {"default"}
     assert not any(b"secret" in entry.data for entry in log.committed)

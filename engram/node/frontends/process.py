@@ -242,7 +242,7 @@ class _Frontend:
     async def _reopen_store(self) -> None:
         await self._reads.switch_reader(await open_reader(Path(self._config.path)))
         await self._authenticator.reload_keys()
-        self._searcher.drop_caches()
+        self._searcher.caches.clear()
 
     async def _report_key_usage(self) -> Never:
         while True:
@@ -262,7 +262,5 @@ class _Frontend:
 
     async def _forget_sessions(self, session_keys: Sequence[int]) -> None:
         """Return when neither the caches nor SQLite's page cache hold deleted data."""
-        if session_keys:
-            self._tokens.clear_cached_texts()
-        await self._searcher.forget(session_keys)
+        await self._searcher.caches.forget(session_keys)
         await self._reads.drop_caches()

@@ -1,11 +1,10 @@
 """Finds documents: by a question, or those that changed last, in any number of namespaces."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, NamedTuple
-from weakref import WeakValueDictionary
 
 import msgspec
 
@@ -13,6 +12,7 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
+from engram.recall.caches import SessionCache
 from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, matches_condition
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.documents.questions_last import QUESTIONS_MAX, ScoredText, order_questions_last
@@ -23,7 +23,6 @@ from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_query
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.text.questions import QUESTION_CHARACTERS_MAX, QuestionDetector
 from engram.session_ids import parse_namespace_labels
-from engram.util.lru import LRU
 
 DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
@@ -106,7 +105,7 @@ class DocumentSearchResult(NamedTuple):
     """Not searched, because there are too many documents."""
 
 
-class DocumentSearcher:
+class DocumentSearcher(SessionCache[DocumentIndex]):
     """Keeps an index of each namespace that was searched. Vectors are those of the built-in model, whatever messages have."""
 
     def __init__(
@@ -115,42 +114,17 @@ class DocumentSearcher:
         self._reads = reads
         self._embedder = embedder
         self._thread = thread
-        self.indexes: LRU[int, DocumentIndex] = LRU(cache_bytes_max // CACHE_SHARE)
-        """By session key."""
-        self._update_locks: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
-        """By session key, while an index is changed or waited for."""
-        self._deleted_during_load: set[int] = set()
-        """Namespaces that had a deletion while their index was loaded."""
-        self._drop_count = 0
+        super().__init__(cache_bytes_max)
 
-    def drop_indexes(self) -> None:
-        """Forget all indexes."""
-        self._drop_count += 1
-        self.indexes.clear()
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return cache_bytes_max // CACHE_SHARE
 
-    async def forget(self, session_keys: Iterable[int]) -> None:
-        """Return when no cached index holds a document of these sessions that was deleted by now."""
-        for session_key in session_keys:
-            if self.indexes.get(session_key) is not None:
-                async with self._update_locks.setdefault(session_key, asyncio.Lock()):
-                    await self._remove_stale_documents(session_key)
-            elif session_key in self._update_locks:
-                self._deleted_during_load.add(session_key)
-
-    async def _remove_stale_documents(self, session_key: int) -> None:
-        """Remove deleted and replaced documents from a cached index. The next search adds the new versions."""
-        index = self.indexes.get(session_key)
-        if index is None:
-            return
-        index.applied_index = 0
-        changes = await self._reads.record_changes(
-            session_key, after=index.last_slot, previous_names=index.versions.keys()
-        )
-        await self._thread.run(
-            [session_key], index.forget, {*changes.deleted_names, *(row.name for row in changes.added)}
-        )
-        if not index.versions:
-            self.indexes.drop(session_key)
+    async def _remove_deleted(self, key: int, value: DocumentIndex) -> bool:
+        """Remove deleted and replaced documents. The next search adds the new versions."""
+        value.applied_index = 0
+        changes = await self._reads.record_changes(key, after=value.last_slot, previous_names=value.versions.keys())
+        await self._thread.run([key], value.forget, {*changes.deleted_names, *(row.name for row in changes.added)})
+        return bool(value.versions)
 
     async def search(
         self, scope: Sequence[SessionRow], request: DocumentSearchRequest, past: PastReads | None = None
@@ -238,22 +212,21 @@ class DocumentSearcher:
     async def _get_current_index(self, session: SessionRow) -> DocumentIndex:
         """Return the index of a namespace, at least as recent as the session row."""
         key = session.session_key
-        index = self.indexes.get(key)
+        index = self.get(key)
         if index is not None and index.applied_index >= session.updated_index:
             return index
-        async with self._update_locks.setdefault(key, asyncio.Lock()):
-            drop_count = self._drop_count
-            index = self.indexes.get(key) or DocumentIndex(parse_namespace_labels(session.session_id) or ())
-            await self._catch_up(key, index)
-            while key in self._deleted_during_load:
+        async with self._lock(key):
+            clear_count = self.clear_count
+            index = self.get(key) or DocumentIndex(parse_namespace_labels(session.session_id) or ())
+            while True:  # after a deletion, catching up costs less than the next search would for a new index
+                build = self._begin_build(key)
                 await self._catch_up(key, index)
-            index.applied_index = max(index.applied_index, session.updated_index)
-            if drop_count == self._drop_count:
-                self.indexes.put(key, index, index.size_bytes, owner=session.tenant)
-        return index
+                index.applied_index = max(index.applied_index, session.updated_index)
+                is_useless = clear_count != self.clear_count or not index.versions
+                if is_useless or self._keep(key, build, index, index.size_bytes, session.tenant):
+                    return index
 
     async def _catch_up(self, session_key: int, index: DocumentIndex) -> None:
-        self._deleted_during_load.discard(session_key)
         changes = await self._reads.record_changes(
             session_key, after=index.last_slot, previous_names=index.versions.keys()
         )

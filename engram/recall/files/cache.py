@@ -1,12 +1,11 @@
 """Keeps the indexes of files up to date, in memory only. Only the event loop may use it."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
-from weakref import WeakValueDictionary
 
 from engram.events import FILES_COLLECTION
 from engram.inference.tokens import TokenCounter
@@ -14,10 +13,10 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import EmbeddingSpace, RecordChanges, SessionRow
+from engram.recall.caches import Build, SessionCache
 from engram.recall.files.index import FileIndex, IndexTools, apply_changes, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
-from engram.util.lru import LRU
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
 """Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""
@@ -37,9 +36,10 @@ class _Update(NamedTuple):
 
     result: asyncio.Future[FileIndex]
     applied_index: int
+    build: Build
 
 
-class FileIndexCache:
+class FileIndexCache(SessionCache[FileIndex]):
     """The indexes of the owners whose files were written or searched lately."""
 
     def __init__(
@@ -49,11 +49,9 @@ class FileIndexCache:
         self._tokens = tokens
         self._reads = reads
         self._embedder = embedder
-        self._indexes: LRU[int, FileIndex] = LRU(max(cache_bytes_max, CACHE_BYTES_MIN))
-        """By session key, like the next two."""
+        super().__init__(cache_bytes_max)
         self._updates: dict[int, _Update] = {}
-        self._locks: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
-        """Held while changes are read."""
+        """By session key."""
         self._threads = ThreadPoolExecutor(BUILDER_THREADS, thread_name_prefix="engram-files")
         self._is_closed = False
 
@@ -62,26 +60,18 @@ class FileIndexCache:
         self._is_closed = True
         self._threads.shutdown(wait=False, cancel_futures=True)
 
-    def clear(self) -> None:
-        """Drop all indexes."""
-        self._indexes.clear()
-        self._updates.clear()
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return max(cache_bytes_max, CACHE_BYTES_MIN)
 
-    async def forget(self, session_keys: Iterable[int]) -> None:
-        """Return when no cached index has a file of these sessions that was deleted or replaced by now."""
-        for key in set(session_keys):
-            async with self._locks.setdefault(key, asyncio.Lock()):
-                self._updates.pop(key, None)
-                index = self._indexes.get(key)
-                if index is None:
-                    continue
-                changes = await self._read_changes(key, index)
-                if stale := index.slots.keys() & {*changes.deleted_names, *(row.name for row in changes.added)}:
-                    index = await asyncio.to_thread(remove_files, index, stale)
-                    if index.slots and self._indexes.get(key) is not None:
-                        self._indexes.put(key, index, index.size_bytes)
-                    else:
-                        self._indexes.drop(key)
+    async def _remove_deleted(self, key: int, value: FileIndex) -> bool:
+        """Remove deleted and replaced files."""
+        build = self._begin_build(key)
+        changes = await self._read_changes(key, value)
+        stale = value.slots.keys() & {*changes.deleted_names, *(row.name for row in changes.added)}
+        if not stale:
+            return True
+        index = await asyncio.to_thread(remove_files, value, stale)
+        return bool(index.slots) and self._keep(key, build, index, index.size_bytes)
 
     async def load(
         self,
@@ -121,18 +111,16 @@ class FileIndexCache:
             rows = None if heads is None else await asyncio.to_thread(build_model_rows, block, space, heads)
             if rows is None:
                 break
-            is_cached = (
-                self._indexes.get(key) is index
-            )  # else it is of the past, or may have what was deleted meanwhile
+            is_cached = self.get(key) is index  # else it is of the past, or may have what was deleted meanwhile
             blocks = list(index.blocks)
             blocks[position] = block._replace(model_rows=rows)
             index = index._replace(blocks=blocks)
             if is_cached:
-                self._indexes.put(key, index, index.size_bytes, owner=session.tenant)
+                self._values.put(key, index, index.size_bytes, owner=session.tenant)
         return index
 
     def _get_if_current(self, session: SessionRow, past: PastReads | None) -> FileIndex | None:
-        index = self._indexes.get(session.session_key)
+        index = self.get(session.session_key)
         if index is None or index.applied_index < session.updated_index:
             return None
         return index if past is None or index.applied_index <= past.horizon else None
@@ -155,24 +143,25 @@ class FileIndexCache:
     async def _start_update(self, session: SessionRow) -> _Update:
         """Return the update of a session's index that is running, or a new one."""
         key = session.session_key
-        async with self._locks.setdefault(key, asyncio.Lock()):
-            if key not in self._updates:
+        async with self._lock(key):
+            if key not in self._updates or not self._is_valid(key, self._updates[key].build):
+                build = self._begin_build(key)
                 tools = await self._load_tools()
-                index = self._indexes.get(key) or FileIndex()
+                index = self.get(key) or FileIndex()
                 changes = await self._read_changes(key, index)
                 changed_indexes = (row.log_index for row in changes.added[-1:])
                 index = index._replace(applied_index=max(index.applied_index, session.updated_index, *changed_indexes))
-                update = self._updates[key] = _Update(self._build(index, changes, tools), index.applied_index)
+                update = self._updates[key] = _Update(self._build(index, changes, tools), index.applied_index, build)
                 update.result.add_done_callback(partial(self._finish_update, session))
             return self._updates[key]
 
     def _finish_update(self, session: SessionRow, result: asyncio.Future[FileIndex]) -> None:
         update = self._updates.get(session.session_key)
-        if update is None or update.result is not result:  # it may have what was deleted meanwhile
+        if update is None or update.result is not result:
             return
         del self._updates[session.session_key]
         if not result.cancelled() and result.exception() is None:
-            self._indexes.put(session.session_key, result.result(), result.result().size_bytes, owner=session.tenant)
+            self._keep(session.session_key, update.build, result.result(), result.result().size_bytes, session.tenant)
 
     async def _read_changes(self, session_key: int, index: FileIndex) -> RecordChanges:
         last_slot = max(index.slots.values(), default=0)

@@ -8,8 +8,7 @@ that other searches can run in between.
 
 import asyncio
 import logging
-from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -23,11 +22,11 @@ from engram.disk.database import Connection
 from engram.projections.primary.queries import snapshot
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
+from engram.recall.caches import SessionCache
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.removal import retain_rows
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import SessionIndex
-from engram.util.lru import LRU
 
 PAGE_ROWS = 512
 """Messages that are read at once when the index lacks many."""
@@ -51,9 +50,6 @@ REMOVALS_MAX = 8
 """After this many removals without a search in between, an index is dropped at the next deletion: a client that deletes messages one
 by one would wait for each removal, and together they could take longer than building the index once.
 """
-
-FORGET_TIMEOUT_S = 2.0
-"""Cached indexes from which deleted messages cannot be removed within this time are dropped: the deleting request is waiting."""
 
 PERSIST_ROWS_MIN = 32
 """If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one."""
@@ -102,7 +98,6 @@ class _IndexLoad:
     """An index that is being brought up to date."""
 
     def __init__(self, pause_policy: PausePolicy | None) -> None:
-        self.lock = asyncio.Lock()
         self._pause_policy = pause_policy
         self._is_awaited = asyncio.Event()
 
@@ -123,21 +118,14 @@ class _IndexLoad:
                     await self._is_awaited.wait()
 
 
-class IndexCache(IndexThread):
-    """The recall indexes of all sessions."""
+class IndexCache(SessionCache[CachedIndex], IndexThread):
+    """The recall indexes of all sessions. One that is dropped is opened again from its blob, or built from its messages."""
 
     def __init__(self, reads: PrimaryReads, *, cache_bytes_max: int) -> None:
-        super().__init__()
+        SessionCache.__init__(self, cache_bytes_max)
+        IndexThread.__init__(self)
         self._reads = reads
-        self._cache: LRU[int, CachedIndex] = LRU(cache_bytes_max)
-        """By session key. What is dropped is opened again from its blob, or built from its messages."""
         self._loading: WeakValueDictionary[int, _IndexLoad] = WeakValueDictionary()
-        self.drop_count = 0
-        """How often all indexes were dropped, because the read models were replaced."""
-        self._forget_count = 0
-        self._sessions_with_deletions: set[int] = set()
-        """Keys of sessions whose cached indexes may hold deleted messages."""
-        self._forget_lock = asyncio.Lock()
         self.persist: PersistCallback | None = None
         """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than the cache holds."""
         self._count_requests: Callable[[], int] = lambda: 0
@@ -145,38 +133,6 @@ class IndexCache(IndexThread):
     def yield_to_requests(self, count_requests: Callable[[], int]) -> None:
         """Pause between two slices of an index if a request arrived meanwhile; `count_requests` returns the number of requests so far."""
         self._count_requests = count_requests
-
-    @property
-    def size_bytes(self) -> int:
-        """Memory that cached indexes held when they were last brought up to date."""
-        return self._cache.size
-
-    def set_size_limit(self, cache_bytes_max: int) -> None:
-        """Set the size limit of the cache."""
-        self._cache.resize(cache_bytes_max)
-
-    def drop_all(self) -> None:
-        """Drop every index, because the read models were rebuilt."""
-        self._cache.clear()
-        self.drop_count += 1
-
-    async def forget(self, session_keys: Iterable[int]) -> None:
-        """Return when no cached index holds a message that was deleted by now, from these sessions or in an earlier call.
-
-        Indexes that are being loaded now are not cached.
-        """
-        self._forget_count += 1
-        self._sessions_with_deletions.update(session_keys)
-        async with self._forget_lock:
-            pending, self._sessions_with_deletions = deque(sorted(self._sessions_with_deletions)), set()
-            try:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(FORGET_TIMEOUT_S):
-                        while pending:
-                            await self._remove_deleted_or_drop(pending[0])
-                            pending.popleft()
-            finally:
-                self._drop_sessions(pending)
 
     async def get_current(self, session: SessionRow, pause_policy: PausePolicy | None = None) -> CachedIndex:
         """Return the index of a session, at least as recent as the session row.
@@ -192,29 +148,15 @@ class IndexCache(IndexThread):
         loading = self._loading.setdefault(session.session_key, _IndexLoad(pause_policy))
         if pause_policy is None:
             loading.stop_pausing()
-        async with loading.lock:
+        async with self._lock(session.session_key):
             return self._get_cached_if_current(session) or await self._load(session, loading)
 
     def _get_cached_if_current(self, session: SessionRow) -> CachedIndex | None:
-        cached = self._cache.get(session.session_key)
+        cached = self._values.get(session.session_key)
         return cached if cached is not None and cached.cursors.is_current_for(session) else None
 
-    def _drop_sessions(self, session_keys: Iterable[int]) -> None:
-        """Drop indexes with deleted messages; one of them may be in use by a search that would cache it again."""
-        for session_key in session_keys:
-            self._forget_count += 1
-            self._cache.drop(session_key)
-
-    async def _remove_deleted_or_drop(self, session_key: int) -> None:
-        loading = self._loading.setdefault(session_key, _IndexLoad(None))
-        if self._cache.get(session_key) is not None:  # else it may take long to load, and is not cached afterwards
-            async with loading.lock:
-                cached = self._cache.get(session_key)
-                if cached is not None and cached.removal_count < REMOVALS_MAX:
-                    cached.removal_count += 1
-                    await self._remove_deleted_messages(session_key, cached)
-                else:
-                    self._cache.drop(session_key)
+    async def _remove_deleted(self, key: int, value: CachedIndex) -> bool:
+        return value.removal_count < REMOVALS_MAX and await self._remove_deleted_messages(key, value)
 
     async def _remove_deleted_messages(self, session_key: int, cached: CachedIndex) -> bool:
         """Remove deleted messages from a cached index. If that is impossible, or leaves it empty, drop it and return False."""
@@ -223,17 +165,18 @@ class IndexCache(IndexThread):
         remaining = await self._reads.run_query(query, is_small=is_small)
         if remaining is None:
             return True
+        cached.removal_count += 1
         run = self.run_inline_if_idle if is_small else self.run
         reduced_index = await run([session_key], retain_rows, cached.index, remaining.ordinals)
         if not reduced_index:
-            self._cache.drop(session_key)
+            self._values.drop(session_key)
             return False
         cached.index, cached.cursors = reduced_index, cached.cursors._replace(deletions=remaining.deletions)
         return True
 
     async def _load(self, session: SessionRow, loading: _IndexLoad) -> CachedIndex:
-        invalidations = self.drop_count, self._forget_count
-        cached = self._cache.get(session.session_key)
+        build = self._begin_build(session.session_key)
+        cached = self._values.get(session.session_key)
         if cached is not None and cached.cursors.deletions < session.deletions:
             cached = cached if await self._remove_deleted_messages(session.session_key, cached) else None
         opened_ordinal: int | None = None
@@ -244,8 +187,7 @@ class IndexCache(IndexThread):
         if opened_ordinal is not None and cached.cursors.next_ordinal - opened_ordinal >= PERSIST_ROWS_MIN:
             await self._queue_for_persistence(session.session_key, cached, loading)
         size_bytes = await self.run_inline_if_idle([session.session_key], _size_bytes, cached.index)
-        if invalidations == (self.drop_count, self._forget_count):
-            self._cache.put(session.session_key, cached, size_bytes, owner=session.tenant)
+        self._keep(session.session_key, build, cached, size_bytes, session.tenant)
         return cached
 
     async def _queue_for_persistence(self, session_key: int, cached: CachedIndex, loading: _IndexLoad) -> None:

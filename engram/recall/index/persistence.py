@@ -56,7 +56,7 @@ class IndexPersister:
         self._pause_factor = pause_factor
         self._persisted_ordinals: dict[tuple[int, int], int] = {}
         """Next ordinals in the blobs of long sessions not yet due, by key and deletions: saves reading the blobs every round."""
-        self._drop_count = indexes.drop_count
+        self._clear_count = indexes.clear_count
         self._last_write = blobs.applied_index, clock.monotonic_s()
         """The last entry that was seen, and when it was new."""
         self._queue: deque[tuple[int, RecallBlob]] = deque()
@@ -95,9 +95,9 @@ class IndexPersister:
     async def persist_due_sessions(self) -> int:
         """Store the index of every session that is due now; return how many."""
         persisted_count = 0
-        if self._drop_count != self._indexes.drop_count:  # the blobs are gone as well
+        if self._clear_count != self._indexes.clear_count:  # the blobs are gone as well
             self._persisted_ordinals.clear()
-            self._drop_count = self._indexes.drop_count
+            self._clear_count = self._indexes.clear_count
         for session in await self._blobs.unsealed_sessions(ROWS_MIN, SESSIONS_MAX):
             if await self._is_due(session):
                 await self._persist_session(session)

@@ -1,19 +1,20 @@
 """The recall indexes of lines. They are kept in memory only, and found by their content, so none is ever out of date."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import product
 from typing import Final, NamedTuple, get_args
 
 import numpy as np
 
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import RecallDelta, SessionRow
+from engram.recall.caches import RecallCache
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder, embed_rows
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.session import SessionIndex
 from engram.recall.line_rows import seal_line_index, view_as_message
 from engram.recall.ranking.filters import MessageLabels
 from engram.recall.search_types import Line, LineKind, SessionLines
-from engram.util.lru import LRU
 
 BLOCK_LINES: Final = 256
 """Lines of one index. A new line then rebuilds only the last block, and other searches get their turn between two blocks."""
@@ -46,48 +47,39 @@ class LineBlock(NamedTuple):
         )
 
 
-class LineIndexCache:
-    """Builds and keeps the indexes of lines. Only the event loop may use it; an index never changes, so any thread may read that."""
+class LineIndexCache(RecallCache[tuple[int, LineKind], Mapping[int, SessionIndex]]):
+    """By session key and kind: the indexes of the latest search, by the hash of their lines. Any thread may read an index."""
 
     def __init__(self, thread: IndexThread, embedder: LazyBuiltinEmbedder, cache_bytes_max: int) -> None:
         self._thread = thread
         self._embedder = embedder
-        self._indexes: LRU[tuple[int, LineKind], Mapping[int, SessionIndex]] = LRU(cache_bytes_max // CACHE_SHARE)
-        """By session key and kind: the indexes of the latest search, by the hash of their lines."""
-        self._drop_count = 0
-        """An index that was being built while others were dropped may have what was deleted, so it is not kept."""
-
-    def forget(self, session_keys: Iterable[int]) -> None:
-        """Drop the indexes of these sessions."""
-        self._drop_count += 1
-        for session_key in session_keys:
-            for kind in get_args(LineKind):
-                self._indexes.drop((session_key, kind))
-
-    def clear(self) -> None:
-        """Drop all indexes."""
-        self._drop_count += 1
-        self._indexes.clear()
+        super().__init__(cache_bytes_max)
 
     async def load_blocks(self, groups: Sequence[SessionLines]) -> list[LineBlock]:
         """Return the lines with their indexes; no group may be empty."""
         blocks: list[LineBlock] = []
-        drop_count = self._drop_count
-        for session, lines, rows, _ in groups:
+        builds = [self._begin_build((session.session_key, lines[0].kind)) for session, lines, _, _ in groups]
+        for (session, lines, rows, _), build in zip(groups, builds, strict=True):
             if rows is not None:
                 blocks.append(LineBlock(session, lines, rows))
                 continue
             key = (session.session_key, lines[0].kind)
-            cached = self._indexes.get(key) or {}
+            cached = self.get(key) or {}
             indexes: dict[int, SessionIndex] = {}
             for start in range(0, len(lines), BLOCK_LINES):
                 block = lines[start : start + BLOCK_LINES]
                 content = hash(tuple((line.line_id, line.text, line.when_ms) for line in block))
                 indexes[content] = cached[content] if content in cached else await self._build(session, block)
                 blocks.append(LineBlock(session, block, indexes[content]))
-            if indexes.keys() != cached.keys() and drop_count == self._drop_count:
-                self._indexes.put(key, indexes, sum(each.size_bytes for each in indexes.values()), owner=session.tenant)
+            if indexes.keys() != cached.keys():
+                self._keep(key, build, indexes, sum(each.size_bytes for each in indexes.values()), session.tenant)
         return blocks
+
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return cache_bytes_max // CACHE_SHARE
+
+    def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[int, LineKind]]:
+        return product(session_keys, get_args(LineKind))
 
     async def _build(self, session: SessionRow, lines: Sequence[Line]) -> SessionIndex:
         return await self._thread.run([], _build_index, session.session_key, lines, await self._embedder.load())

@@ -4,7 +4,7 @@ Labels never change, so what was read stays valid until the message is deleted. 
 recently used session first. Only the event loop may use it.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple, get_args
 
 import numpy as np
@@ -12,8 +12,8 @@ import numpy as np
 from engram.events import MetadataValue, Role
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
+from engram.recall.caches import SessionCache
 from engram.recall.ranking.filters import MessageLabels
-from engram.util.lru import LRU
 
 LABELS_BYTES_MAX: Final = 16 * 1024 * 1024
 """About 60 000 messages with two keys each. Reading them again takes some 5 us a message."""
@@ -40,36 +40,27 @@ class _CachedLabels(NamedTuple):
     size_bytes: int
 
 
-class LabelCache:
+class LabelCache(SessionCache[_CachedLabels]):
     """Labels by session key."""
 
     def __init__(self, reads: PrimaryReads, *, bytes_max: int = LABELS_BYTES_MAX) -> None:
         self._reads = reads
-        self._cache: LRU[int, _CachedLabels] = LRU(bytes_max)
-
-    @property
-    def size_bytes(self) -> int:
-        """Memory that the labels hold, roughly."""
-        return self._cache.size
+        self._bytes_max = bytes_max
+        super().__init__(bytes_max)
 
     async def get_labels(self, session: SessionRow) -> MessageLabels:
         """Return the labels of all messages that the session row covers, and possibly of later ones."""
-        cached = self._cache.get(session.session_key)
+        cached = self.get(session.session_key)
         if cached is None or cached.deletions < session.deletions:
             cached = _CachedLabels(EMPTY_LABELS, 0, session.deletions, SESSION_BYTES)
         if cached.next_ordinal < session.next_ordinal:
+            build = self._begin_build(session.session_key)
             cached = await self._read_new_labels(cached, session)
-            self._cache.put(session.session_key, cached, cached.size_bytes)
+            self._keep(session.session_key, build, cached, cached.size_bytes)
         return cached.labels
 
-    def forget(self, session_keys: Iterable[int]) -> None:
-        """Drop the labels of these sessions."""
-        for session_key in session_keys:
-            self._cache.drop(session_key)
-
-    def clear(self) -> None:
-        """Drop all of them."""
-        self._cache.clear()
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:  # noqa: ARG002 - it is the same in each process
+        return self._bytes_max
 
     async def _read_new_labels(self, cached: _CachedLabels, session: SessionRow) -> _CachedLabels:
         added: list[LabelRow] = []

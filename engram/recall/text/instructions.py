@@ -219,6 +219,11 @@ CACHE_ENTRIES_MAX: Final = 1024
 _parse_cache: dict[tuple[int, int], Sequence[_ParsedSentence]] = {}
 
 
+def clear_parsed_sentences() -> None:
+    """Empty the cache of parsed sentences, because a message was deleted."""
+    _parse_cache.clear()
+
+
 def _parse_instructions_and_revocations(text: str) -> Sequence[_ParsedSentence]:
     key = len(text), hash(text)
     parsed = _parse_cache.get(key)

@@ -370,7 +370,7 @@ async def test_a_context_is_degraded_until_the_index_is_built(
     node: Node, http: ClientSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await put(http, "lease.md", LEASE)
-    node.searcher.drop_caches()
+    node.searcher.caches.clear()
 
     with monkeypatch.context() as patch:
         patch.setattr(search, "CONTEXT_WAIT_S", 0)

@@ -289,7 +289,7 @@ async def running_eraser(harness: DocumentHarness) -> AsyncIterator[Eraser]:
     )  # fmt: skip
     running = asyncio.get_running_loop().create_task(feed.run())
     try:
-        yield Eraser(harness.log, harness.store, feed)
+        yield Eraser.offline(harness.log, harness.store, feed)
     finally:
         running.cancel()
         await asyncio.wait([running])

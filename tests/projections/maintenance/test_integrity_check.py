@@ -45,7 +45,7 @@ async def store(tmp_path: Path) -> AsyncIterator[PrimaryStore]:
     opened = await open_store(tmp_path)
     log = MemoryLog(to_entries(HISTORY))
     await apply(opened, log.committed, batch=10)
-    await Eraser(log, opened, None).erase_log_batch()
+    await Eraser.offline(log, opened).erase_log_batch()
     yield opened
     await opened.close()
 

@@ -3,7 +3,7 @@
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
@@ -96,7 +96,7 @@ async def test_other_entries_are_written_at_once_with_those_before(store: Primar
 async def test_a_file_that_frontends_read_has_every_acknowledged_entry(store: PrimaryStore) -> None:
     await store.apply(TWO_MESSAGES[:1])
 
-    await store.share_file()
+    await store.share_file(lambda *_: None, nullcontext)
     assert await count_in_file(store) == 1
     await store.apply(TWO_MESSAGES[1:])
     assert await count_in_file(store) == 2

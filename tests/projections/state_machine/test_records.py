@@ -94,7 +94,7 @@ async def test_a_user_who_comes_back_is_a_new_one(tmp_path: Path) -> None:
     log.append(forgotten("ann"))
     log.append(created("s1", user_id="ann"))
     await apply(store, log.committed)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
     sessions = await store.sessions(tenant="default", limit=9, user_id="ann")
     await store.close()

@@ -181,7 +181,7 @@ async def test_replaced_summary_is_hidden_and_erased_with_its_first_deleted_mess
 
     log = MemoryLog(to_entries([*SPOKEN, old, BETTER, deleted("m1")]))
     await apply(store, log.committed[8:], batch=batch)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
     assert not any(b"marker" in entry.data or b"a better one" in entry.data for entry in log.committed)
 
@@ -192,7 +192,7 @@ async def test_the_text_of_a_forgotten_summary_is_in_no_file(store: PrimaryStore
     await apply(store, log.committed, batch=4)
     assert b"marker" in store.path.read_bytes() + store.path.with_name(store.path.name + "-wal").read_bytes()
 
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert not any(b"marker" in entry.data for entry in log.committed)
@@ -212,7 +212,7 @@ async def test_a_refused_summary_is_erased_at_once(store: PrimaryStore, refused:
     """Else it would count one day: when the summary that it gave way to is forgotten, and the log folded again."""
     log = MemoryLog(to_entries([*SPOKEN, summarized("m1", "m2", source_index=2), refused]))
     await apply(store, log.committed)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
 
     assert b"marker" not in log.committed[-1].data

@@ -64,7 +64,7 @@ async def test_keys_of_a_forgotten_user_end_and_no_longer_name_the_user(tmp_path
     history = [key("k1", user_id="ann"), key("k2", user_id="ben"), key("k3"), created(user_id="ann"), end]
     log = MemoryLog(to_entries(history))
     store = await folded(tmp_path, log, "full", batch)
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
     refolded = await folded(tmp_path, log, "erased", batch)
 
@@ -87,7 +87,7 @@ async def test_a_deletion_does_not_name_the_user_that_its_writer_was_restricted_
     ]
     log = MemoryLog(to_entries(history))
     store = await folded(tmp_path, log, "full")
-    while await Eraser(log, store, None).erase_log_batch():
+    while await Eraser.offline(log, store).erase_log_batch():
         pass
     refolded = await folded(tmp_path, log, "erased")
 
@@ -107,7 +107,7 @@ async def test_tombstones_are_the_same_after_the_entries_of_the_sessions_are_era
     event = replace(FORGOTTEN, graves=[hash_tombstone_subject(s1)])
     log = MemoryLog(to_entries([created("s1", user_id="ann"), event]))
     store = await folded(tmp_path, log, "full")
-    await Eraser(log, store, None).erase_log_batch()
+    await Eraser.offline(log, store).erase_log_batch()
     refolded = await folded(tmp_path, log, "erased")
 
     for each in (store, refolded):

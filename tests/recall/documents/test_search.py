@@ -107,7 +107,7 @@ async def test_what_was_deleted_is_in_no_index_afterwards(tmp_path: Path) -> Non
         await apply(store, to_entries(HISTORY))
         await search_keys(store, searcher, "train")
         [notes] = [row for row in await store.sessions(tenant="default", limit=9) if row.session_id == NOTES]
-        index = searcher.indexes.get(notes.session_key)
+        index = searcher.get(notes.session_key)
         assert index is not None
         await apply(store, to_entries([*HISTORY, delete_event("a"), delete_event("b"), put_event("b", "at home")])[3:])
         await searcher.forget([notes.session_key])
@@ -157,7 +157,7 @@ async def test_a_document_deleted_while_its_index_loads_is_not_cached(tmp_path: 
                 await apply(store, [entry])
                 await searcher.forget([notes.session_key])
 
-        index = searcher.indexes.get(notes.session_key)
+        index = searcher.get(notes.session_key)
         assert index is not None
         assert len(index.versions) == 580
 
@@ -224,7 +224,7 @@ def test_an_index_that_followed_every_change_answers_as_one_built_afresh(history
                 scope = await store.sessions(tenant="default", limit=9)
                 request = DocumentSearchRequest("tea in a train", 5, 9)
                 followed = await searcher.search(scope, request)
-                searcher.drop_indexes()
+                searcher.clear()
                 assert followed == await searcher.search(scope, request)
 
     asyncio.run(check())

@@ -9,7 +9,7 @@ import pytest
 
 from engram.disk.database import Connection
 from engram.projections.primary.rows import RecallBlob, RecallDelta
-from engram.recall.index import cache
+from engram.recall import caches
 from engram.recall.index.cache import (
     PAGE_ROWS,
     REMOVALS_MAX,
@@ -150,7 +150,7 @@ async def test_an_index_is_dropped_when_removal_times_out(monkeypatch: pytest.Mo
             await asyncio.Event().wait()
             return await super().run_query(question, is_small=is_small)
 
-    monkeypatch.setattr(cache, "FORGET_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(caches, "FORGET_TIMEOUT_S", 0.01)
     reads = Away()
     reads.add_message("the lake")
     async with open_index_cache(reads) as indexes:
@@ -176,7 +176,7 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
                 await may_end.wait()
             return await super().recall_delta(session_key, next_ordinal=next_ordinal, vectors_index=vectors_index)
 
-    monkeypatch.setattr(cache, "FORGET_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(caches, "FORGET_TIMEOUT_S", 0.01)
     reads = Slow()
     async with open_index_cache(reads) as indexes, asyncio.TaskGroup() as group:
         for session_key in (1, 2):

@@ -140,7 +140,7 @@ async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> Non
     assert await sealer.persist_due_sessions() == 0
 
     reads.held[1].blob = None
-    indexes.drop_all()
+    indexes.clear()
 
     assert await sealer.persist_due_sessions() == 1
     indexes.close()

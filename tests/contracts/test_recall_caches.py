@@ -1,0 +1,131 @@
+"""The contract of every cache of recall. A cache that is added to the searcher fails here until `LOADERS` can fill it."""
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from engram.commands import put_records
+from engram.events import MessageAppended, RecordPut, SessionDeleted
+from engram.files.records import FileContent, build_file_drafts
+from engram.recall.caches import RecallCache
+from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
+from engram.recall.files import cache as file_cache
+from engram.recall.files.cache import FileIndexCache
+from engram.recall.index.cache import IndexCache
+from engram.recall.key_cache import KeyIndexCache
+from engram.recall.lines.index import LineIndexCache
+from engram.recall.ranking.metadata_cache import LabelCache
+from engram.recall.ranking.search_keys import MessageKeys, SearchKey
+from engram.recall.search_types import Line, SessionLines
+from tests.api.node import running_node
+from tests.deadlines import DEADLINE_S
+
+TEXT = "The secret garden is behind the mill."
+
+LOADERS = {
+    IndexCache: lambda cache, session: cache.get_current(session),
+    LabelCache: lambda cache, session: cache.get_labels(session),
+    DocumentSearcher: lambda cache, session: cache.search([session], DocumentSearchRequest("garden", 5, 1)),
+    FileIndexCache: lambda cache, session: cache.load([session], DEADLINE_S),
+    LineIndexCache: lambda cache, session: cache.load_blocks(
+        [SessionLines(session, [Line(kind="facts", line_id="f", text=TEXT, when_ms=1, log_index=1)])]
+    ),
+    KeyIndexCache: lambda cache, session: cache.load(
+        session.tenant, MessageKeys(session.session_id, {(session.session_key, 0): [SearchKey("n", TEXT)]}), None
+    ),
+}
+
+
+@pytest.fixture
+async def node(tmp_path):
+    async with running_node(tmp_path) as node:
+        yield node
+
+
+@pytest.fixture(params=LOADERS, ids=lambda kind: kind.__name__)
+def cache(request, node):
+    [cache] = [each for each in node.searcher.caches.members if type(each) is request.param]
+    return cache
+
+
+async def write_session(node, cache, session_id: str):
+    if isinstance(cache, FileIndexCache):
+        drafts = build_file_drafts("a.md", FileContent(text=TEXT, format="text", size_bytes=1, sha256="0" * 64))
+        events = put_records(tenant="default", session_id=session_id, drafts=drafts, at_ms=1)
+    else:
+        events = [
+            MessageAppended(session_id=session_id, at_ms=1, message_id="m", role="user", text=TEXT, tokens=8),
+            RecordPut(session_id=session_id, at_ms=1, key="k", value=f'{{"text":"{TEXT}"}}'),
+        ]
+    await node.services().recorder.record(events)
+    return await node.store.session(session_id, "default")
+
+
+async def fill(node, cache, session_id: str) -> int:
+    before = cache.size_bytes
+    await LOADERS[type(cache)](cache, await write_session(node, cache, session_id))
+    assert cache.size_bytes > before
+    return cache.size_bytes
+
+
+async def erase(node, session_id: str) -> None:
+    receipt = await node.services().recorder.record([SessionDeleted(session_id=session_id, at_ms=2)])
+    await node.eraser.wait_erased(receipt.log_index)
+
+
+async def test_every_cache_of_the_searcher_is_registered_and_tested(node) -> None:
+    caches = {type(each) for each in vars(node.searcher).values() if isinstance(each, RecallCache)}
+
+    assert caches == set(map(type, node.searcher.caches.members)) == LOADERS.keys()
+
+
+async def test_an_erasure_removes_its_session_and_no_other(node, cache) -> None:
+    size_of_other = await fill(node, cache, "other")
+    await fill(node, cache, "s")
+
+    await erase(node, "s")
+
+    assert cache.size_bytes == size_of_other
+
+
+@pytest.mark.parametrize("is_rebuild", [False, True])
+async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, monkeypatch, is_rebuild) -> None:
+    session, has_data, may_go_on = await write_session(node, cache, "s"), asyncio.Event(), asyncio.Event()
+
+    async def hold_first_result(call, *arguments, **options):
+        result = await call(*arguments, **options)
+        if not has_data.is_set():
+            has_data.set()
+            await may_go_on.wait()
+        return result
+
+    for name in ("recall_delta", "message_labels", "record_changes"):
+        monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
+    if isinstance(cache, LineIndexCache | KeyIndexCache):  # they are given their data
+        monkeypatch.setattr(node.searcher.indexes, "run", partial(hold_first_result, node.searcher.indexes.run))
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(LOADERS[type(cache)](cache, session))
+        await has_data.wait()
+        node.searcher.caches.clear() if is_rebuild else await erase(node, "s")
+        may_go_on.set()
+
+    assert cache.size_bytes == 0
+
+
+async def test_a_rebuild_empties_it(node, cache) -> None:
+    await fill(node, cache, "s")
+
+    node.searcher.caches.clear()
+
+    assert cache.size_bytes == 0
+
+
+async def test_it_shrinks_with_the_limit_unless_its_size_is_fixed(node, cache, monkeypatch) -> None:
+    monkeypatch.setattr(file_cache, "CACHE_BYTES_MIN", 0)
+    await fill(node, cache, "a")
+    size = await fill(node, cache, "b")
+
+    node.searcher.caches.resize(0)
+
+    assert (cache.size_bytes == size) == isinstance(cache, LabelCache)
