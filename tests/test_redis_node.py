@@ -166,3 +166,28 @@ async def test_a_server_behind_tls_is_used_and_its_certificate_checked(tmp_path:
         with ServerProcess(tmp_path / "careful", find_free_port(), {"REDIS_URL": url}) as node:
             await wait_for(node, "certificate", ready=False)
         assert "engram:1:default:s1:messages" in redis.contents(1)
+
+
+async def test_a_stop_fails_while_redis_has_deleted_text_and_the_next_run_erases_it(
+    node: ServerProcess, redis: RedisServer
+) -> None:
+    await add_message(node, "sarcoidosis")
+    await wait_for(node, "current", ready=True)
+    redis.stop()
+    await request_in_thread(f"{node.url}/sessions/s1", "DELETE")
+
+    assert node.stop() == 1
+    assert "Redis may still have deleted data" in node.log
+    assert redis.files_with("sarcoidosis")
+
+    redis.start()
+    node.start()
+    assert node.stop() == 0
+
+    async def is_erased() -> bool:  # the server finishes its rewrite by itself
+        return not redis.files_with("sarcoidosis")
+
+    await wait_until(is_erased, "the files of Redis are rewritten", within_s=WITHIN_S)
+    redis.kill()
+    node.start()
+    assert node.stop() == 0, "nothing is pending any more"

@@ -1,48 +1,23 @@
 """Access to the log and the read models in the data folder of a stopped node."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, StorageError
-from engram.log.consensus.types import ConfState, Entry
+from engram.log.consensus.types import ConfState
 from engram.log.disk.restore import discard_unfinished
 from engram.log.disk.sqlite import SqliteLog
+from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_log as open_log_of
-from engram.projections.entries import read_in_batches
 from engram.projections.eraser import Eraser
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.primary.db_file import open_reader
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
-
-
-class OfflineLog:
-    """A log up to an index, with the same methods to read it as in a running node."""
-
-    def __init__(self, log: SqliteLog, up_to: int) -> None:
-        self._log = log
-        self.applied_index = up_to
-
-    @property
-    def rewrite_count(self) -> int:
-        """How often rows were rewritten."""
-        return self._log.rewrite_count
-
-    async def read(self, after: int, limit: int) -> Sequence[Entry]:
-        """Return up to `limit` entries above `after`."""
-        return await self._log.read(after, self.applied_index, limit) if after < self.applied_index else ()
-
-    def entries(self, after: int) -> AsyncIterator[Sequence[Entry]]:
-        """Yield the entries above `after`, and end."""
-        return read_in_batches(self.read, after)
-
-    async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
-        """Replace payloads, by log index."""
-        await self._log.rewrite(payloads)
 
 
 @asynccontextmanager

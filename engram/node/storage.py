@@ -11,6 +11,7 @@ import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -96,6 +97,8 @@ class NodeStorage:
     space_guard: FreeSpaceGuard
     tls: NodeTls | None
     """The certificate for connections between nodes; None: they use no TLS."""
+    stop_log: Callable[[], Awaitable[None]]
+    """Returns when the log takes no more entries, and those that it has committed are applied. May be repeated."""
 
     def create_redis_projection(self, config: Config, *, clock: Clock, observer: Metrics) -> RedisProjection | None:
         """Return the Redis projection; None where the settings name no server.
@@ -220,7 +223,9 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
             tasks.create_task(replica.run(), name="replica")
             if adapter is None:
                 await replica.wait_ready()
-            tasks.create_task(projector.run(), name="projector")
+            stop_log = partial(
+                _stop_log, space_guard, replica, adapter, tasks.create_task(projector.run(), name="projector")
+            )
             yield NodeStorage(
                 log=log,
                 replica=replica,
@@ -231,11 +236,22 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
                 cluster=None if adapter is None else _create_cluster(config, log, replica, adapter, clock),
                 space_guard=space_guard,
                 tls=tls,
+                stop_log=stop_log,
             )
-            space_guard.is_stopping = True
-            await replica.stop()  # the projector gets the rest of the log and ends by itself
-            if adapter is not None:
-                await adapter.transport.stop()
+            await stop_log()
+
+
+async def _stop_log(
+    space_guard: FreeSpaceGuard,
+    replica: Replica,
+    adapter: "TransportAdapter | None",
+    projector_task: asyncio.Task[None],
+) -> None:
+    space_guard.is_stopping = True
+    await replica.stop()
+    if adapter is not None:
+        await adapter.transport.stop()
+    await asyncio.wait([projector_task])  # it gets the rest of the log, and ends by itself
 
 
 def open_configured_redis(config: Config) -> RedisStore | None:

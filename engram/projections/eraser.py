@@ -6,7 +6,7 @@ idempotent, so after a crash the eraser resumes from that table:
 1. Log entries that contain the data are rewritten, and long texts blanked in the projections' file: in parts, since the disk may be full.
 2. The texts of facts, which identified those entries, are dropped. The projections' file and its write-ahead log are
    scrubbed. Then the deletion is acknowledged.
-3. The long-term store forgets it. It may be slow or unavailable; nothing else waits for it.
+3. The long-term store forgets it. It may be slow or unavailable; only a stop waits for it (`node/final_erasure.py`).
 """
 
 import asyncio
@@ -47,6 +47,12 @@ class RewritableLog(ReadableLog, Protocol):
 
     async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
         """Replace payloads of committed entries, by log index, so that the old bytes are gone from disk."""
+
+
+async def wait_until_rewritable(log: RewritableLog, store: PrimaryStore) -> None:
+    """Wait until the log has learnt, after a start, that all applied entries are committed; it may be rewritten only then."""
+    if store.applied_index:
+        await anext(log.entries(store.applied_index - 1), None)
 
 
 class Eraser:
@@ -90,7 +96,7 @@ class Eraser:
             CorruptionError: An entry that must be rewritten cannot be read.
             StorageError: The disk failed.
         """
-        await self._wait_for_applied_to_commit()
+        await wait_until_rewritable(self._log, self._store)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._run_log_erasure_loop())
             tasks.create_task(self._run_long_term_erasure_loop())
@@ -125,12 +131,6 @@ class Eraser:
                 await self._erase_from_log(erasures)
                 self._log_cleaned.set()
         return len(erasures)
-
-    async def _wait_for_applied_to_commit(self) -> None:
-        """Wait until the log has learnt, after a start, that all applied entries are committed; it may be rewritten only then."""
-        applied_index = self._store.applied_index
-        if applied_index:
-            await anext(self._log.entries(applied_index - 1), None)
 
     async def _erase_from_log(self, erasures: Sequence[Erasure]) -> None:
         await self._free_disk_space()
@@ -171,7 +171,7 @@ class Eraser:
             if size_bytes >= REWRITE_BYTES_MAX:
                 await self._log.rewrite(payloads)
                 payloads, size_bytes = {}, 0
-        if payloads:
+        if erasures_by_entry:  # also without changes: a crash may have come before the log dropped its old copies
             await self._log.rewrite(payloads)
 
     async def _redact_entry(self, log_index: int, erasures: Mapping[Erasure, bool]) -> bytes | None:

@@ -370,7 +370,7 @@ RECORD_HISTORY_DAYS = Setting(
     30,
     parsers.integer_parser(0, 36_500),
     group=Group.MEMORY,
-    description="For how many days earlier versions of documents are kept. 0 keeps them for ever.",
+    description="For how many days a version of a document, note or file is kept after it was replaced. 0 keeps them for ever.",
 )
 FILE_FORMATS = Setting[FileFormats](
     "ENGRAM_FILE_FORMATS",

@@ -6,7 +6,8 @@ They keep no durable queue: pending work is a query over the projections, so it 
   `learning` has a chat model write notes about users. They pause by `outage_backoff` while a model's server or the log is unavailable;
   `batch_retries` finds how much a chat model can take.
 * Also on the leader, `expired_records`, `idle_sessions` and `tenant_removal` delete data.
-* On every node, `retention` reduces old history and `verification` checks the read models daily.
+* On every node, `retention` reduces old history, `expired_versions` removes replaced values, and
+  `verification` checks the read models daily.
 
 The newest vectors in the log determine the embedder in use: a request to change it returns after the leader has recorded the first
 batch. The address of a server and its key stay out of the log.

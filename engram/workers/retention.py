@@ -2,8 +2,6 @@
 
 A pass first finds the horizon: the last entry such that it and all before it are older than HISTORY_DAYS. Then it reduces the log
 up to there. It stores no progress: entries that are reduced already stay as they are, and an interrupted pass starts again.
-
-Old versions of documents have a horizon of their own (RECORD_HISTORY_DAYS): a second one of these reduces nothing else.
 """
 
 import asyncio
@@ -11,13 +9,12 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from engram.events import RecordPut
 from engram.log.replica import Replica
 from engram.observability.metrics import Metrics
 from engram.projections.entries import decode_entry
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import DecodedEntry
-from engram.projections.state_machine.retention import prune_entries, prune_old_record_values
+from engram.projections.state_machine.retention import prune_entries
 from engram.util.clock import DAY_MS, Clock
 
 PASS_INTERVAL_S = 6 * 3600.0
@@ -55,13 +52,8 @@ class RetentionWorker:
         metrics: Metrics,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         is_dry_run: bool = False,
-        only_records: bool = False,
     ) -> None:
-        """`rewrite_lock` is held while entries are rewritten from their former payloads; a dry run only counts.
-
-        `only_records`: only old versions of documents are reduced, and nothing is read as long as there are no documents.
-        """
-        self._only_records = only_records
+        """`rewrite_lock` is held while entries are rewritten from their former payloads; a dry run only counts."""
         self._log = log
         self._store = store
         self._clock = clock
@@ -82,15 +74,12 @@ class RetentionWorker:
         """
         done_index = 0
         while True:
-            if await self._is_needed() and await self.find_horizon() > done_index:
+            if await self.find_horizon() > done_index:
                 reduced = await self.reduce_history()
                 done_index = reduced.horizon_index
                 if reduced.entries:
                     _logger.info("history was reduced", extra=reduced._asdict())
             await self._sleep(PASS_INTERVAL_S)
-
-    async def _is_needed(self) -> bool:
-        return not self._only_records or (await self._store.counts()).records > 0
 
     async def find_horizon(self) -> int:
         """Return the index up to which all entries are history, folded, and older than HISTORY_DAYS."""
@@ -131,10 +120,7 @@ class RetentionWorker:
         if not raw_entries:
             return horizon_index, ReductionResult(horizon_index)
         entries = [decode_entry(entry) for entry in raw_entries]
-        if self._only_records:
-            entries = [entry for entry in entries if any(isinstance(event, RecordPut) for event in entry.events)]
-        reduce = prune_old_record_values if self._only_records else prune_entries
-        changed = reduce(entries, await self._store.current_effects(entries), horizon_index) if entries else {}
+        changed = prune_entries(entries, await self._store.current_effects(entries), horizon_index)
         if changed and not self._is_dry_run:
             await self._log.rewrite(changed)
         saved = sum(len(entry.data) - len(changed[entry.index]) for entry in raw_entries if entry.index in changed)

@@ -5,6 +5,9 @@ import tarfile
 from pathlib import Path
 from typing import Any, Final
 
+KEEP_VERSIONS = {"ENGRAM_RECORD_HISTORY_DAYS": "0"}
+"""The recorded data gets older every day, and its replaced versions must not expire."""
+
 HERE: Final = Path(__file__).parent
 
 RELEASES: Final = ("95d9928", "81004bc", "8d94084", "0660b8c7")

@@ -10,7 +10,7 @@ import pytest
 
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
-from tests.golden.releases import RELEASES, Stored, list_releases_since
+from tests.golden.releases import KEEP_VERSIONS, RELEASES, Stored, list_releases_since
 from tests.golden.story import SEARCHES
 from tests.server_process import ServerProcess, find_free_port
 
@@ -79,7 +79,7 @@ def differences(old: Any, new: Any, where: str) -> Iterator[str]:
 async def test_node_on_released_files_gives_the_same_responses(stored: Stored, tmp_path: Path) -> None:
     stored.unpack("standalone.tar.xz", tmp_path)
     mismatches: list[str] = []
-    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             for path, expected in stored.responses["reads"].items():
                 async with http.get(path) as response:
@@ -110,7 +110,7 @@ async def test_node_on_released_files_gives_the_same_responses(stored: Stored, t
 async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_path: Path) -> None:
     stored.unpack("cluster.tar.xz", tmp_path)
     member = {"NODE_ID": "1", "RAFT_ADDR": f"127.0.0.1:{find_free_port()}"}
-    with ServerProcess(tmp_path, find_free_port(), member) as server:
+    with ServerProcess(tmp_path, find_free_port(), member | KEEP_VERSIONS) as server:
         async with aiohttp.ClientSession(server.url) as http:
             for session_id, text in (("before", "Alone."), ("after", "A cluster.")):
                 async with http.get(f"/sessions/{session_id}/messages") as response:
@@ -126,7 +126,7 @@ async def test_released_keys_keep_their_access(commit: str, tmp_path: Path) -> N
     stored.unpack("keyed.tar.xz", tmp_path)
     keys = json.loads((stored.folder / "keys.json").read_text(encoding="utf-8"))
     visible: dict[str, object] = {}
-    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             for name, key in {**keys, "none": ""}.items():
                 async with http.get("/sessions", headers={"X-API-Key": key} if key else {}) as response:

@@ -13,7 +13,7 @@ import pytest
 
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
-from tests.golden.releases import Stored, list_releases_since
+from tests.golden.releases import KEEP_VERSIONS, Stored, list_releases_since
 from tests.golden.story import StoryClient
 from tests.server_process import ServerProcess, find_free_port
 
@@ -35,7 +35,9 @@ def get_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[s
             if commit not in servers:
                 folder = tmp_path_factory.mktemp(commit)
                 Stored(commit).unpack("standalone.tar.xz", folder)
-                servers[commit] = stack.enter_context(ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}))
+                servers[commit] = stack.enter_context(
+                    ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS})
+                )
             return servers[commit]
 
         yield get

@@ -12,7 +12,6 @@ from engram.events import (
     Event,
     MessageDeleted,
     MessageEmbedded,
-    RecordPut,
     SessionCreated,
     WorkAbandoned,
     decode,
@@ -111,9 +110,7 @@ async def store(tmp_path: Path) -> AsyncIterator[PrimaryStore]:
 class Rig:
     """A store with a log, and what keeps its history short."""
 
-    def __init__(
-        self, store: PrimaryStore, log: HistoryLog, *, is_rehearsal: bool = False, only_records: bool = False
-    ) -> None:
+    def __init__(self, store: PrimaryStore, log: HistoryLog, *, is_rehearsal: bool = False) -> None:
         self.store = store
         self.log = log
         self.clock = Clock()
@@ -129,7 +126,6 @@ class Rig:
             metrics=self.counted,
             sleep=self.naps,
             is_dry_run=is_rehearsal,
-            only_records=only_records,
         )
 
     async def reduce(self) -> ReductionResult:
@@ -182,47 +178,6 @@ async def test_retention_keeps_current_state_and_drops_old_edits(store: PrimaryS
     assert [left[index] for index in (0, 3, 9, 10, 12)] == [before[index] for index in (0, 3, 9, 10, 12)]
     assert reduced.entries == old.counted.entries == 8
     assert reduced.bytes_saved == old.counted.bytes_saved > 0
-
-
-def put(key: str, value: str, at_ms: int = 1, expected_index: int | None = None) -> RecordPut:
-    return RecordPut(session_id="s", at_ms=at_ms, key=key, value=value, expected_index=expected_index)
-
-
-async def test_old_versions_of_documents_lose_their_values_and_nothing_else_goes(store: PrimaryStore) -> None:
-    log = HistoryLog(
-        [
-            *EDITED,
-            put("a", "1"),
-            put("b", "1"),
-            put("a", "2", expected_index=14),
-            put("b", "2", at_ms=HISTORY_DAYS * DAY_MS),
-        ]
-    )
-    await apply(store, log.committed)
-    old = Rig(store, log, only_records=True)
-    before, digest = old.left(), await store.digest()
-
-    reduced = await old.reduce()
-
-    assert old.left() == [*before[:13], [put("a", "")], *before[14:]]
-    assert (reduced.horizon_index, reduced.entries) == (16, 1)
-    folder = store.path.parent / "again"
-    folder.mkdir()
-    rebuilt = await open_store(folder)
-    await apply(rebuilt, log.committed)
-    assert await rebuilt.digest() == digest
-    await rebuilt.close()
-
-
-async def test_without_documents_nothing_is_read(store: PrimaryStore) -> None:
-    log = HistoryLog(EDITED)
-    await apply(store, log.committed)
-    old = Rig(store, log, only_records=True)
-    log.read = None  # type: ignore[method-assign,assignment]  # it would fail
-
-    with pytest.raises(TimeoutError):  # and no other error
-        async with asyncio.timeout(0.05):
-            await old.retention.run()
 
 
 async def test_a_second_pass_finds_nothing_to_do(store: PrimaryStore) -> None:

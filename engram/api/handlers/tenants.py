@@ -58,6 +58,12 @@ class TenantView(Struct, kw_only=True):
     keys: Annotated[Count, Meta(description="the number of its valid keys")]
     limits: Annotated[Quotas, Meta(description="its quotas")]
     deleted: Annotated[bool, Meta(description="it is closed, and its remaining data is being deleted")]
+    old_version_bytes: Annotated[
+        Count,
+        Meta(
+            description="the size of replaced documents, notes and files that this node still keeps; no quota counts it"
+        ),
+    ] = 0
 
 
 class TenantStoredView(TenantView, kw_only=True):
@@ -120,6 +126,7 @@ def _view_tenant(with_usage: TenantWithUsage) -> TenantView:
         made_at=None if tenant.tenant == TENANT_DEFAULT else format_time(tenant.made_at_ms),
         **with_usage.usage._asdict(),
         keys=with_usage.keys,
+        old_version_bytes=with_usage.old_version_bytes,
         limits=Quotas(**asdict(tenant.limits)),
         deleted=bool(tenant.deleted_index),
     )

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.events import KEYS_LEVEL, LIMITS_LEVEL, TENANT_DEFAULT, TenantDeleted, TenantLimits, TenantSet
+from engram.projections.primary import old_versions
 from engram.projections.primary.keyring import NO_USAGE, find_tenants_with_data, find_usage
 from engram.projections.state_machine.key_state import Tenant, TenantUsage
 from engram.projections.state_machine.state import Outcome
@@ -23,6 +24,7 @@ class TenantWithUsage(NamedTuple):
     usage: TenantUsage
     keys: int
     """The number of its valid keys."""
+    old_version_bytes: int
 
 
 class TenantManager(ReplicatedWriter):
@@ -101,8 +103,15 @@ class TenantManager(ReplicatedWriter):
         if unfinished:
             unfinished = await reads.run_query(partial(find_tenants_with_data, tenants=sorted(unfinished)))
         existing = [tenant for tenant in tenants if not tenant.deleted_index or tenant.tenant in unfinished]
-        usage = await reads.run_query(partial(find_usage, tenants=[tenant.tenant for tenant in existing]))
+        names = [tenant.tenant for tenant in existing]
+        usage = await reads.run_query(partial(find_usage, tenants=names))
+        old_bytes = await reads.run_query(partial(old_versions.sum_bytes, tenants=names))
         keys = Counter(
             key.tenant for key in self._services.authenticator.keyring.keys.values() if key.is_valid_at(now_ms)
         )
-        return [TenantWithUsage(tenant, usage.get(tenant.tenant, NO_USAGE), keys[tenant.tenant]) for tenant in existing]
+        return [
+            TenantWithUsage(
+                tenant, usage.get(tenant.tenant, NO_USAGE), keys[tenant.tenant], old_bytes.get(tenant.tenant, 0)
+            )
+            for tenant in existing
+        ]

@@ -15,13 +15,14 @@ import msgspec
 from msgspec.structs import replace
 
 from engram.cli.commands import rebuild
-from engram.cli.offline import OfflineLog, open_log_after_erasure
+from engram.cli.offline import open_log_after_erasure
 from engram.cli.progress import ProgressReporter
 from engram.disk.files import remove, remove_all, write_durably
 from engram.disk.folders import list_lance_tables
 from engram.events import Event, encode
 from engram.import_export.importers.conversation import ForeignConversation
 from engram.import_export.importers.session_resolver import derive_session_id
+from engram.node.offline_log import OfflineLog
 from engram.projections.entries import decode_entry
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.primary.store import PrimaryStore

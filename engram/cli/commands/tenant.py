@@ -73,13 +73,14 @@ def _format_limits(tenant: TenantView) -> str:
 
 
 async def _print_tenant_table(cluster: NodeClient, out: TextIO) -> None:
-    table = Table("tenant", "sessions", "messages", "bytes", "keys", "may have", box=box.SIMPLE_HEAD)
+    table = Table("tenant", "sessions", "messages", "bytes", "keys", "may have", "old versions", box=box.SIMPLE_HEAD)
     query = {"limit": "200"}
     while True:
         page = await cluster.request_json("GET", "/tenants", TenantList, query=query)
         for tenant in page.tenants:
             numbers = (f"{each:,}" for each in (tenant.sessions, tenant.messages, tenant.bytes, tenant.keys))
-            table.add_row(tenant.name, *numbers, "is being deleted" if tenant.deleted else _format_limits(tenant))
+            limits = "is being deleted" if tenant.deleted else _format_limits(tenant)
+            table.add_row(tenant.name, *numbers, limits, f"{tenant.old_version_bytes:,} bytes")
         if page.next_cursor is None:
             break
         query["cursor"] = page.next_cursor

@@ -11,10 +11,11 @@ from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Final
 
-from engram.cli.offline import OfflineLog, committed_prefix, open_log, sqlite_files
+from engram.cli.offline import committed_prefix, open_log, sqlite_files
 from engram.cli.progress import ProgressReporter
 from engram.errors import CorruptionError
 from engram.log.disk.sqlite import SqliteLog
+from engram.node.offline_log import OfflineLog
 from engram.node.storage import open_configured_redis, stored_vector_space
 from engram.projections.lance.store import LanceError
 from engram.projections.lance.table_name import create_lance_store

@@ -5,7 +5,6 @@ import errno
 import fcntl
 import logging
 import os
-import shutil
 import socket
 from collections.abc import Sequence
 from functools import partial
@@ -19,6 +18,7 @@ from engram.projections.feeds.rpc_methods import FeedEntry, FeedsConfig, FeedsSt
 from engram.projections.lance.document_rows import SearchDataBuilder
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.rows import LanceErasure
+from engram.projections.lance.table_files import remove_temporary_folders
 from engram.projections.lance.table_name import create_lance_store
 from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.maintenance.periodic_digests import Digests, PeriodicDigester
@@ -36,9 +36,6 @@ REPORT_S: Final = 0.2
 
 LOCK_RETRY_S: Final = 0.05
 """How often the lock of the data folder is retried while another process holds it."""
-
-TEMPORARY_FOLDERS: Final = ".tmp??????"
-"""The names of Lance's temporary folders. While it builds an index, they have the codes of vectors."""
 
 _log = logging.getLogger(__name__)
 
@@ -93,7 +90,7 @@ class _FeedsProcess:
     async def run(self) -> None:
         """Feed LanceDB and take digests, until cancelled."""
         await _lock_data_folder(Path(self._plan.data_dir))
-        await asyncio.to_thread(_remove_temporary_folders, Path(self._plan.data_dir))
+        await asyncio.to_thread(remove_temporary_folders, Path(self._plan.data_dir))
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._store.poll_applied_index())
             tasks.create_task(self._feed.run())
@@ -184,11 +181,6 @@ class _MetricsForwarder:
 
     def _forward(self, name: str, *values: float | str) -> None:
         self._channel.notify(rpc_methods.MEASUREMENT, (name, list(values)))
-
-
-def _remove_temporary_folders(data_dir: Path) -> None:
-    for folder in data_dir.glob(TEMPORARY_FOLDERS):
-        shutil.rmtree(folder, ignore_errors=True)
 
 
 async def _lock_data_folder(folder: Path) -> None:

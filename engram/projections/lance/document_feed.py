@@ -5,7 +5,7 @@ unchanged for `STABLE_AFTER_MS`, and polls are spaced according to their cost. A
 Otherwise the table would keep its old value forever, although old versions are retained only for a limited time.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import takewhile
 from typing import Final
 
@@ -66,6 +66,10 @@ class DocumentFeed:
     async def forget(self, erasures: Sequence[LanceErasure]) -> None:
         """Remove deleted documents from the table and from all of its files."""
         await self._table.forget(erasures)
+
+    async def find_sessions(self, tenant: str, up_to: int) -> Mapping[str, int]:
+        """Return what `DocumentTable.find_sessions` does."""
+        return await self._table.find_sessions(tenant, up_to)
 
     async def optimize(self) -> None:
         """Merge small files, split large ones, and drop old versions."""

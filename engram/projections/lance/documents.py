@@ -5,12 +5,12 @@ from all files also when they are replaced, so a deletion need not ask what olde
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from engram.projections.lance import document_rows
 from engram.projections.lance.document_rows import SearchDataBuilder, StoredDocument
-from engram.projections.lance.rows import STORE_ID_KEY, LanceErasure, TableLocation, find_erased_rows
+from engram.projections.lance.rows import STORE_ID_KEY, LanceErasure, TableLocation, find_erased_rows, quote_sql_string
 from engram.projections.lance.store import LanceStore
 from engram.projections.lance.table import LanceTable
 from engram.projections.primary.rows import DocumentRow, EmbeddingSpace
@@ -65,6 +65,13 @@ class DocumentTable:
         """Remove the rows of `erasures` from the table and from all of its files. Repeating it is cheap."""
         if self._table is not None:
             await self._lance.run_with_location(lambda _: self._forget(erasures))
+
+    async def find_sessions(self, tenant: str, up_to: int) -> Mapping[str, int]:
+        """Return a tenant's namespaces that have rows up to a log index, each with its lowest one; scans all rows."""
+        where = f"tenant = {quote_sql_string(tenant)} AND version <= {up_to}"
+        return await self._lance.run_with_location(
+            lambda _: {} if self._table is None else self._table.find_sessions("version", where)
+        )
 
     async def optimize(self) -> None:
         """Merge small files, split large ones, and drop old versions."""

@@ -109,6 +109,11 @@ class LanceStore:
         """Remove the rows of `erasures` from the table and from all of its files. Repeating it is cheap."""
         await self._run_in_thread(self._forget, erasures)
 
+    async def find_sessions(self, tenant: str, up_to: int) -> Mapping[str, int]:
+        """Return a tenant's sessions that have rows up to a log index, each with its lowest one; scans all rows."""
+        where = f"tenant = {lance_rows.quote_sql_string(tenant)} AND log_index <= {up_to}"
+        return await self._run_in_thread(lambda: self._table.find_sessions("log_index", where))
+
     async def optimize(self) -> None:
         """Merge small files, split large ones, and drop old versions."""
         await self._run_in_thread(self._optimize)

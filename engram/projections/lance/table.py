@@ -169,6 +169,16 @@ class LanceTable:
         """Return the ids of the rows that match a filter. They are valid until the table is changed."""
         return self.select((), where, fragment_ids)["_rowid"].to_pylist()  # type: ignore[no-any-return]
 
+    def find_sessions(self, index_column: str, where: str) -> dict[str, int]:
+        """Return the session ids of the rows that match a filter, each with its lowest log index."""
+        lowest: dict[str, int] = {}
+        for batch in self._scan(
+            None, columns=["session_id", index_column], filter=where, batch_size=SCAN_ROWS
+        ).to_batches():
+            for session_id, index in zip(batch["session_id"].to_pylist(), batch[index_column].to_pylist(), strict=True):
+                lowest[session_id] = min(index, lowest.get(session_id, index))
+        return lowest
+
     def find_maxima(self, column: str, fragment_ids: Collection[int]) -> dict[int, int]:
         """Return the highest value of a column of integers in each of some fragments."""
         maxima: dict[int, int] = {}

@@ -77,6 +77,8 @@ class RedisFeed:
         self._must_clear = False
         """Whether the key space is emptied before everything is compared."""
         self._scrubber = RedisFileScrubber(store, clock)
+        self._erased_index = 0
+        """What was deleted up to this log index has left the server, and its files if it rewrites them."""
         self._is_serving = False
         self._outage = OutageLogger()
         self._is_full = False
@@ -173,6 +175,30 @@ class RedisFeed:
         finally:
             await self._flush_and_close()
 
+    async def finish_erasures(self, log_index: int, timeout_s: float) -> None:
+        """After `run` has ended: remove what was deleted up to `log_index` from the server, and have it rewrite its files.
+
+        If it is not known which sessions that concerns, all are removed. The next start writes them again.
+
+        Raises:
+            RedisFailedError: The server failed, or did not get that far within `timeout_s`.
+        """
+        if log_index <= self._erased_index:
+            return
+        self._scrubber = RedisFileScrubber(self._store, self._clock)  # one that does not pause after an earlier rewrite
+        self._scrubber.request_rewrite()
+        try:
+            async with asyncio.timeout(timeout_s):
+                if not self._is_serving or self._written_up_to_index() < log_index:
+                    await clear_key_space(self._store)
+                while not (await self._rewrite_files() or self._scrubber.is_refused):  # noqa: ASYNC110 - it polls the server
+                    await asyncio.sleep(self._scrubber.idle_s(timeout_s))
+        except TimeoutError:
+            if not self._scrubber.is_under_way:
+                raise RedisUnreachableError(f"it took more than {timeout_s:g} s") from None
+        finally:
+            await self._store.close()
+
     async def _resume(self) -> None:
         """Read the state of the server, and continue from it if it is the one that was written last."""
         self._operation = "open"
@@ -241,6 +267,8 @@ class RedisFeed:
         if self._is_serving:
             self._retry_s = self._options.retry_s
             self._outage.end()
+            if self._scrubber.is_refused or not self._expected_state().unscrubbed:
+                self._erased_index = self._written_up_to_index()
         await self._pause(self._clock.monotonic_s() - started_s)
 
     async def _check_server_state(self) -> None:

@@ -129,6 +129,11 @@ class RedisFileScrubber:
         return self._finish()
 
     @property
+    def is_under_way(self) -> bool:
+        """Whether the server has begun to write files without the removed data. It finishes that by itself."""
+        return self._started_s is not None and not self._is_stale
+
+    @property
     def is_refused(self) -> bool:
         """Whether the server did not do it when it was asked last."""
         return self._refusals > 0

@@ -23,7 +23,15 @@ from engram.projections.state_machine.rules import (
     StagedEntry,
     replacement_fields,
 )
-from engram.projections.state_machine.state import BatchState, Outcome, SessionState, Verdict, slot_log_index
+from engram.projections.state_machine.state import (
+    BatchState,
+    Outcome,
+    ReplacedVersion,
+    SessionState,
+    Verdict,
+    slot_log_index,
+)
+from engram.session_ids import parse_namespace_labels
 
 
 class RecordState(NamedTuple):
@@ -131,6 +139,9 @@ class _RecordPutRules(EventRules[RecordPut]):
             )
             return Verdict(Outcome.UNKNOWN, 0)
         previous = _remove_current_version(batch, session, event.name)
+        if previous is not None:
+            trace = session.key, record_trace_subject(event.name), slot_log_index(previous.slot)
+            batch.replaced_versions.append(ReplacedVersion(*trace, event.at_ms, previous.size_bytes))
         first_version = (
             (batch.log_index, event.at_ms) if previous is None else (previous.begun_index, previous.created_at_ms)
         )
@@ -194,6 +205,9 @@ class _RecordDeletedRules(DeletionRules[RecordDeleted]):
         batch.mark_updated(session, event)
         batch.add_tombstone(event, record_trace_subject(event.name))
         if _remove_current_version(batch, session, event.name) is None:
+            if parse_namespace_labels(event.session_id) is not None:
+                # After a rebuild from an erased log, the long-term store may still have the document.
+                batch.request_erasure(event, ErasureKind.RECORD, event.name, None)
             return Verdict(Outcome.UNKNOWN, 0)
         if event.expected_index is not None:
             batch.add_trace(session, record_trace_subject(event.name))  # so that the eraser removes the condition

@@ -58,23 +58,6 @@ def prune_entries(entries: Sequence[DecodedEntry], effects: CurrentEffects, hori
     return changed
 
 
-def prune_old_record_values(
-    entries: Sequence[DecodedEntry], effects: CurrentEffects, horizon_index: int
-) -> dict[int, bytes]:
-    """Return new payloads for the entries that contain replaced record values, with only those values removed."""
-    changed: dict[int, bytes] = {}
-    for entry in entries:
-        session = effects.sessions.get((entry.events[0].tenant, entry.events[0].session_id)) if entry.events else None
-        if session is not None and session.key <= entry.log_index:
-            remaining = [
-                _drop_replaced_record_value(event, session, entry.log_index, effects, horizon_index)
-                for event in entry.events
-            ]
-            if remaining != list(entry.events):
-                changed[entry.log_index] = encode(remaining)
-    return changed
-
-
 def _prune_events(entry: DecodedEntry, effects: CurrentEffects, horizon_index: int) -> list[Event]:
     events = list(entry.events)
     session = effects.sessions.get((events[0].tenant, events[0].session_id)) if events else None

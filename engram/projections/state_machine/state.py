@@ -280,6 +280,16 @@ class Tombstone(NamedTuple):
     """A clock was ahead before: `at_ms` is right, even if an earlier deletion has a later time."""
 
 
+class ReplacedVersion(NamedTuple):
+    """A version of a record whose value only the log has from now on. The first three fields are its trace."""
+
+    session_key: int
+    subject: str
+    log_index: int
+    replaced_at_ms: int
+    value_bytes: int
+
+
 class SessionDeletion(NamedTuple):
     """An entry that deletes a session of a user."""
 
@@ -303,6 +313,7 @@ class BatchState:
         """Sessions that the current entry changed: one, unless a session was deleted and created again."""
         self.traces: list[tuple[int, str, int]] = []
         """(session key, subject, log index) of entries with data of the subject that the eraser cannot find otherwise."""
+        self.replaced_versions: list[ReplacedVersion] = []
         self.erasures: list[Erasure] = []
         self.tombstones: list[Tombstone] = []
         """The deletion times of sessions and items, in order."""

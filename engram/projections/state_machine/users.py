@@ -54,6 +54,9 @@ class _UserForgottenRules(EventRules[UserForgotten]):
             )
             if session.loaded_counters is not None:
                 batch.deleted_sessions.append(session)
+        if len(event.graves) > len(sessions):
+            # After a rebuild from an erased log, the long-term store may still have sessions whose ids nothing else has.
+            batch.request_erasure(event, ErasureKind.SESSION, "", None)
         session_subjects = [TombstoneSubject(session.tenant, session.session_id) for session in sessions]
         subjects: list[TombstoneSubject | int] = [user_tombstone_subject(event), *session_subjects, *event.graves]
         batch.tombstones += [Tombstone(subject, event.at_ms, event.clock_back) for subject in subjects]

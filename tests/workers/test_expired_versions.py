@@ -1,0 +1,89 @@
+"""Replaced versions expire by their age alone, and count in the usage until then."""
+
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from engram.events import RecordDeleted, RecordPut, SessionDeleted, decode, record_name
+from engram.observability.metrics import Metrics
+from engram.projections.eraser import Eraser
+from engram.projections.primary import old_versions
+from engram.util.clock import DAY_MS
+from engram.workers.expired_versions import VersionExpiryWorker
+from tests.projections.histories import appended, apply, deleted, open_store
+from tests.workers.test_retention import Clock, HistoryLog
+
+
+def put(key: str, value: str, day: int = 0, **fields) -> RecordPut:
+    return RecordPut(session_id="s", at_ms=1 + day * DAY_MS, key=key, value=value, **fields)
+
+
+@pytest.fixture
+async def store(tmp_path: Path):
+    opened = await open_store(tmp_path)
+    yield opened
+    await opened.close()
+
+
+async def fold(store, history) -> HistoryLog:
+    log = HistoryLog(history, base_index=0)
+    await apply(store, log.committed)
+    return log
+
+
+async def expire(store, log: HistoryLog, day: int) -> list[str]:
+    worker = VersionExpiryWorker(store, Clock(day), Metrics(version="test"), days=30)
+    while await worker.expire_batch(log):
+        pass
+    return [event.value for entry in log.committed for event in decode(entry.data)]
+
+
+async def read_usage(store) -> int:
+    return (await store.run_query(partial(old_versions.sum_bytes, tenants=["default"]))).get("default", 0)
+
+
+async def test_a_version_ages_from_its_replacement_whatever_stands_before_it(store, tmp_path: Path) -> None:
+    history = [
+        put("new", "n", 30),
+        [put("a", "a1"), put("b", "b1")],
+        put("a", "a2", expected_index=2),
+        put("b", "b2", 20),
+    ]
+    log = await fold(store, history)
+    assert await read_usage(store) == 4
+
+    assert await expire(store, log, 30) == ["n", "a1", "b1", "a2", "b2"]
+    assert await expire(store, log, 31) == ["n", "", "b1", "a2", "b2"]
+    assert await read_usage(store) == 2
+
+    (tmp_path / "rebuilt").mkdir()
+    rebuilt = await open_store(tmp_path / "rebuilt")
+    await apply(rebuilt, log.committed)
+    assert (await rebuilt.digest(), await read_usage(rebuilt)) == (await store.digest(), 2)
+    await rebuilt.close()
+
+
+async def test_a_clock_that_was_ahead_does_not_keep_a_version(store) -> None:
+    log = await fold(store, [put("a", "a1"), put("a", "a2", 9000), put("b", "b1", 5, clock_back=True)])
+
+    assert await expire(store, log, 34) == ["a1", "a2", "b1"]
+    assert await expire(store, log, 36) == ["", "a2", "b1"]
+
+
+@pytest.mark.parametrize(
+    "deletion",
+    [
+        deleted("m"),
+        RecordDeleted(session_id="s", at_ms=1, name=record_name("", "a")),
+        SessionDeleted(session_id="s", at_ms=1),
+    ],
+)
+async def test_erased_versions_do_not_count(store, deletion) -> None:
+    log = await fold(store, [appended("m"), *(put("a", value, message_id="m", source_index=1) for value in "12")])
+    assert await read_usage(store) == 1
+
+    await apply(store, [log.append(deletion)])
+    await Eraser.offline(log, store).erase_log_batch()
+
+    assert await read_usage(store) == 0
