@@ -5,6 +5,7 @@ EngramError
         InvalidError              a value is malformed or out of range
         NotFoundError             the session, message or fact is unknown
         ConflictError             the id is taken, or something is in progress or in use already
+            DeletedMeanwhileError what the write is about was deleted while it was under way
         ForeignIndexError         a read waits for a log index of another cluster
         TooLargeError             over a limit
         UnreadableFileError       a file is damaged, has a password or no text, or exceeds the parser's limits
@@ -85,6 +86,13 @@ class ConflictError(RequestError):
     def __init__(self, detail: str, *, code: str) -> None:
         super().__init__(detail)
         self.code = code
+
+
+class DeletedMeanwhileError(ConflictError):
+    """What a write is about was deleted while it was under way. Nothing was written."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, code="deleted_meanwhile")
 
 
 class ForeignIndexError(RequestError):

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from engram.errors import HandingOverError, NoLeaderError, NotLeaderError, OverloadedError, TimedOutError
 from engram.events import Event, FactPinned, decode
 from engram.log.request_batching import LogPosition
+from engram.projections.deletion_fence import DeletionFence
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Recorder
 from tests.deadlines import DEADLINE_S
@@ -103,7 +104,9 @@ def recorder(
     verdicts: FixedVerdicts | StalledProjector,
     clock: StoppedClock | None = None,
 ) -> Recorder:
-    return Recorder(log, verdicts, clock or StoppedClock(1000), last_at_ms=lambda: 0, timeout_s=0.01)
+    return Recorder(
+        log, verdicts, clock or StoppedClock(1000), fence=DeletionFence(), last_at_ms=lambda: 0, timeout_s=0.01
+    )
 
 
 async def test_write_is_one_entry_and_returns_its_index_and_verdicts() -> None:
@@ -164,7 +167,12 @@ def stamps(*clock_ms: int, folded_ms: Sequence[int] = ()) -> list[int]:
     """Return the timestamps issued at the clock times `clock_ms`; `folded_ms` has the log's latest time at each of them."""
     clock, folded = StoppedClock(0), [0]
     stamping = Recorder(
-        OneNodeLog(), FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S
+        OneNodeLog(),
+        FixedVerdicts([ACCEPTED]),
+        clock,
+        fence=DeletionFence(),
+        last_at_ms=lambda: folded[0],
+        timeout_s=DEADLINE_S,
     )
     timestamps = []
     for clock.time_ms, folded[0] in zip_longest(clock_ms, folded_ms, fillvalue=0):
@@ -194,7 +202,9 @@ def test_a_clock_that_was_never_set_is_not_believed() -> None:
 
 async def test_events_are_flagged_when_the_log_is_ahead_of_the_clock(caplog: pytest.LogCaptureFixture) -> None:
     log, clock, folded = OneNodeLog(), StoppedClock(NOW_MS), [NOW_MS + 60_000]
-    recording = Recorder(log, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S)
+    recording = Recorder(
+        log, FixedVerdicts([ACCEPTED]), clock, fence=DeletionFence(), last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S
+    )
 
     await recording.record([EVENT])
     await recording.record([EVENT])

@@ -2468,6 +2468,8 @@ export interface TenantView {
   limits: Quotas;
   /** It is closed, and its remaining data is being deleted. */
   deleted: boolean;
+  /** The size of replaced documents, notes and files that this node still keeps; no quota counts it. */
+  old_version_bytes?: number;
 }
 
 /** The quotas of a tenant; null: no limit. */
@@ -2502,6 +2504,8 @@ export interface TenantStoredView {
   limits: Quotas;
   /** It is closed, and its remaining data is being deleted. */
   deleted: boolean;
+  /** The size of replaced documents, notes and files that this node still keeps; no quota counts it. */
+  old_version_bytes?: number;
   /** The fields of the request that the node does not know. */
   ignored_fields?: Array<string>;
 }

@@ -2636,6 +2636,8 @@ class TenantView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Its quotas."""
     deleted: bool
     """It is closed, and its remaining data is being deleted."""
+    old_version_bytes: int = 0
+    """The size of replaced documents, notes and files that this node still keeps; no quota counts it."""
 
 
 class Quotas(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -2672,6 +2674,8 @@ class TenantStoredView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Its quotas."""
     deleted: bool
     """It is closed, and its remaining data is being deleted."""
+    old_version_bytes: int = 0
+    """The size of replaced documents, notes and files that this node still keeps; no quota counts it."""
     ignored_fields: list[str] = []
     """The fields of the request that the node does not know."""
 

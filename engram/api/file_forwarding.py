@@ -20,6 +20,6 @@ async def forward_file(context: RequestContext, cluster: "Cluster", target: str)
     async with read_upload(context) as (data, digest):
         content = await extract_content(context, context.path_params[0], data, digest)
         body = await asyncio.to_thread(msgspec.json.encode, content)
-        headers = build_forwarded_headers(context.request.headers, context.request_id)
+        headers = build_forwarded_headers(context)
         headers = [*(each for each in headers if each[0].lower() != "content-type"), ("Content-Type", EXTRACTED_TYPE)]
         return await send_to_leader(cluster, ForwardedRequest("PUT", target, headers, body))

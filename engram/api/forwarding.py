@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING
 
 import aiohttp
 import msgspec
-from aiohttp import web
 
 from engram.api.http.bodies import read_body_bytes
+from engram.api.http.request_age import AGE_HEADER
 from engram.api.http.responses import REQUEST_ID_HEADER, RelayedReply
+from engram.api.request_context import RequestContext
 from engram.errors import TimedOutError
 
 if TYPE_CHECKING:  # a standalone node does not load gRPC
@@ -30,6 +31,7 @@ UNCHUNKED_BYTES_MAX = 512 * 1024
 
 _HOP_BY_HOP_HEADERS = frozenset(
     {
+        AGE_HEADER.lower(),
         "connection",
         "content-length",
         "date",
@@ -71,18 +73,16 @@ _request_decoder = msgspec.msgpack.Decoder(ForwardedRequest)
 _response_decoder = msgspec.msgpack.Decoder(ForwardedResponse)
 
 
-async def forward_request(
-    cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str, deadline_s: float
-) -> RelayedReply:
-    """Return what the leader answers to `request`, whose path and query are `target`.
+async def forward_request(context: RequestContext, cluster: "Cluster", target: str) -> RelayedReply:
+    """Return what the leader answers to a request, whose path and query are `target`.
 
     Raises:
         NoLeaderError: No leader accepts it; nothing was written.
         TimedOutError: It did not answer.
     """
-    headers = build_forwarded_headers(request.headers, request_id)
+    body = await read_body_bytes(context.request, context.node.body_deadline_s)
     return await send_to_leader(
-        cluster, ForwardedRequest(request.method, target, headers, await read_body_bytes(request, deadline_s))
+        cluster, ForwardedRequest(context.request.method, target, build_forwarded_headers(context), body)
     )
 
 
@@ -121,9 +121,14 @@ class ForwardedRequestHandler:
             return _encoder.encode(ForwardedResponse())
 
 
-def build_forwarded_headers(headers: Mapping[str, str], request_id: str) -> Headers:
-    """Return the headers of a forwarded request, with the one that marks it as forwarded."""
-    return [*_end_to_end_headers(headers), (FORWARDED_HEADER, "1"), (REQUEST_ID_HEADER, request_id)]
+def build_forwarded_headers(context: RequestContext) -> Headers:
+    """Return the headers of a request that is forwarded now, with its age and the one that marks it as forwarded."""
+    return [
+        *_end_to_end_headers(context.request.headers),
+        (FORWARDED_HEADER, "1"),
+        (REQUEST_ID_HEADER, context.request_id),
+        (AGE_HEADER, str(max(0, context.node.clock.now_ms() - context.began_ms))),
+    ]
 
 
 def _end_to_end_headers(headers: Mapping[str, str]) -> Headers:

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qsl, urlencode
 
 import msgspec
-from aiohttp import web
 
 from engram import __version__
 from engram.api.forwarding import ForwardedRequest, build_forwarded_headers, send_to_leader
 from engram.api.handlers.imports import Imported, stream_body, to_import_error
 from engram.api.http.responses import RelayedReply
 from engram.api.http.router import split_target
+from engram.api.request_context import RequestContext
 from engram.errors import CorruptionError, ImportStoppedError, NoLeaderError, TimedOutError
 from engram.import_export.export_format import ExportHeader, ExportReader, ExportWriter
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
@@ -27,9 +27,7 @@ _FIRST_LINE_PARAMETER: Final = "first_line"
 _result_decoder = msgspec.json.Decoder(Imported)
 
 
-async def forward_import(
-    cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str, now_ms: int
-) -> RelayedReply:
+async def forward_import(context: RequestContext, cluster: "Cluster", target: str) -> RelayedReply:
     """Return what the leader answers to an import: to all parts together, or to the first that it refuses.
 
     Raises:
@@ -37,16 +35,16 @@ async def forward_import(
         ImportStoppedError: The leader was lost, or did not answer, during the import. What it imported before stays.
         InvalidError: The body is damaged. What stands before that is imported.
     """
-    forwarder = _ImportForwarder(cluster, request, target, request_id)
+    forwarder = _ImportForwarder(context, cluster, target)
     # An empty part first, so that a query or a key that the leader refuses is reported before megabytes are read.
     if (
         error_response := await forwarder.send_part(ExportPart(forwarder.first_line, 0, _build_empty_export()))
     ) is not None:
         return error_response
     reader = ExportReader(first_line=forwarder.first_line)
-    splitter = ExportSplitter(reader, now_ms, forwarder.first_line)
+    splitter = ExportSplitter(reader, context.node.clock.now_ms(), forwarder.first_line)
     try:
-        async with aclosing(stream_body(request)) as pieces:
+        async with aclosing(stream_body(context.request)) as pieces:
             async for data in pieces:
                 for part in splitter.feed(data):
                     if (error_response := await forwarder.send_part(part)) is not None:
@@ -65,11 +63,11 @@ async def forward_import(
 class _ImportForwarder:
     """Sends the parts of an import to the leader, and adds up their results."""
 
-    def __init__(self, cluster: "Cluster", request: web.BaseRequest, target: str, request_id: str) -> None:
+    def __init__(self, context: RequestContext, cluster: "Cluster", target: str) -> None:
         self._cluster = cluster
         self._path, query = split_target(target)
         self._query = dict(parse_qsl(query, keep_blank_values=True))
-        self._headers = build_forwarded_headers(request.headers, request_id)
+        self._context = context
         self._results: list[Imported] = []
         self._last_response = RelayedReply(_OK_STATUS, "OK", {}, b"")
         first_line_text = self._query.get(_FIRST_LINE_PARAMETER, "")
@@ -80,7 +78,7 @@ class _ImportForwarder:
     async def send_part(self, part: ExportPart) -> RelayedReply | None:
         """Import a part; return the response if it is an error."""
         query = urlencode({**self._query, _FIRST_LINE_PARAMETER: str(part.first_line)})
-        request = ForwardedRequest("POST", f"{self._path}?{query}", self._headers, part.data)
+        request = ForwardedRequest("POST", f"{self._path}?{query}", build_forwarded_headers(self._context), part.data)
         self._last_response = await send_to_leader(self._cluster, request)
         if self._last_response.status != _OK_STATUS:
             return self._last_response

@@ -61,7 +61,7 @@ async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: "
     Raises:
         RedirectError, NoLeaderError, NotClusteredError: What `redirect_to_leader` returns.
     """
-    node, request = context.node, context.request
+    request = context.request
     if FORWARDED_HEADER in request.headers:
         raise NoLeaderError("another node forwarded the request to this one, which is not the leader")
     error = redirect_to_leader(cluster, request.raw_path)
@@ -75,7 +75,7 @@ async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: "
         if route.handler is put_file:
             return await forward_file(context, cluster, target)
         if route.request_type is not None:
-            return await forward_import(cluster, request, target, context.request_id, node.clock.now_ms())
-        return await forward_request(cluster, request, target, context.request_id, node.body_deadline_s)
+            return await forward_import(context, cluster, target)
+        return await forward_request(context, cluster, target)
     except NoLeaderError:  # the leader may run an older version
         raise error from None

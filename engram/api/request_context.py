@@ -17,6 +17,7 @@ from engram.api.fair_queue import SlotPool, UploadSlot
 from engram.api.handler_services import HandlerServices
 from engram.api.http.bodies import BODY_BYTES_MAX, check_media_type, decode_json, read_body_bytes, read_json_bytes
 from engram.api.http.parameters import Query_co
+from engram.api.http.request_age import parse_age_ms
 from engram.api.memory.keys import KeyManager
 from engram.api.memory.tenant_memory import TenantMemory
 from engram.api.memory.tenants import TenantManager
@@ -43,6 +44,7 @@ class RequestContext:
         "_upload_slot",
         "access",
         "as_of_index",
+        "began_ms",
         "expected_owner",
         "memory",
         "node",
@@ -76,6 +78,8 @@ class RequestContext:
         self.principal = principal
         self.raw_query = raw_query
         self.access = OPEN_ACCESS
+        self.began_ms = services.clock.now_ms() - parse_age_ms(request.headers)
+        """When the work of the request began, by this node's clock."""
         self.read_index = services.reads.applied_index
         """The log index that the response reports; taken before the read, so that the read saw at least this."""
         self.as_of_index: int | None = None
@@ -97,7 +101,7 @@ class RequestContext:
         self.access = authenticator.authorize(self.principal, self.request.headers, needs)
         if needs not in NODE_LEVEL_RIGHTS:
             self.node.metrics.tenant_requests_total.labels(authenticator.tenant_label(self.access.tenant)).inc()
-        self.memory = TenantMemory(self._services, self.access)
+        self.memory = TenantMemory(self._services, self.access, None, self.began_ms)
 
     def try_acquire_slot(self, size_bytes: int = 0) -> bool:
         """Take a slot in the fair queue for a text of that size; return whether one was free. `release_slots` frees it."""

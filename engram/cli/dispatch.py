@@ -115,6 +115,7 @@ def _configure_credentials(arguments: argparse.Namespace, config: Config) -> Non
         )
     from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
+    node_client.mark_command_start()
     node_client.set_credentials(key, getattr(arguments, "tenant", None))
 
 

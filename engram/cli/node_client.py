@@ -18,7 +18,9 @@ from yarl import URL
 
 from engram.api.auth.authenticator import KEY_HEADER, TENANT_HEADER
 from engram.api.http.common_schemas import Problem
+from engram.api.http.request_age import AGE_HEADER
 from engram.errors import ConfigError, EngramError, NoLeaderError
+from engram.util.clock import SystemClock
 
 CONNECT_TIMEOUT_S = 5.0
 CA_FILE_VARIABLE = "ENGRAM_CA_FILE"
@@ -49,6 +51,7 @@ ResponseT = TypeVar("ResponseT")
 
 
 _headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # noqa: B039 - nobody changes it
+_started_s: ContextVar[float | None] = ContextVar("started_s", default=None)
 
 
 class RemoteError(EngramError):
@@ -124,6 +127,11 @@ def set_credentials(key: str | None, tenant: str | None) -> None:
     """
     headers = {KEY_HEADER: key, TENANT_HEADER: tenant}
     _headers.set({name: value for name, value in headers.items() if value})
+
+
+def mark_command_start() -> None:
+    """Let every write of this command count as begun now, so that none brings back what is deleted while the command runs."""
+    _started_s.set(SystemClock().monotonic_s())
 
 
 def current_api_key() -> str | None:
@@ -228,12 +236,15 @@ class NodeClient:
         """Return the status, the body and the `Location` of the response."""
         if self._session.closed:  # another thread still asks after Ctrl-C
             raise RemoteError("the command was stopped")
+        headers = {} if body is None else {"Content-Type": body.content_type}
+        if (started_s := _started_s.get()) is not None:
+            headers[AGE_HEADER] = str(int(1000 * (SystemClock().monotonic_s() - started_s)))
         try:
             async with self._session.request(
                 method,
                 URL(f"{URL(url)}{path}", encoded=True).with_query(query),
                 data=body and body.data,
-                headers=body and {"Content-Type": body.content_type},
+                headers=headers,
                 allow_redirects=False,
             ) as response:
                 self.has_answered = True

@@ -23,6 +23,7 @@ from engram.ingest import TextPreparer
 from engram.log.request_batching import LogPosition
 from engram.node.storage import create_origin_guard, make_embedder
 from engram.observability.metrics import Metrics
+from engram.projections.deletion_fence import DeletionFence
 from engram.projections.entries import ReadableLog
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Verdict
@@ -138,7 +139,7 @@ def _build_services(
     stub = _ReadOnlyNodeStub(store.applied_index, reason)
     count = config.short_term_count
     return NodeServices(
-        recorder=Recorder(stub, stub, clock, last_at_ms=lambda: 0, timeout_s=1.0),
+        recorder=Recorder(stub, stub, clock, fence=DeletionFence(), last_at_ms=lambda: 0, timeout_s=1.0),
         log=log,
         reads=store,
         core_memory=store,

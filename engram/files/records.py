@@ -20,6 +20,9 @@ PART_BYTES: Final = 128_000
 PARTS_MAX: Final = 25
 """Parts of the longest text."""
 
+EMPTY_PART: Final = '{"text":""}'
+"""The value of a part that only an earlier version needed."""
+
 
 class FileOwner(NamedTuple):
     """The user or the agent that has files."""
@@ -148,7 +151,7 @@ def _build_drafts(name: str, head: FileHead, parts: list[str], previous: StoredF
         RecordDraft(name, msgspec.json.encode(head).decode(), FILES_COLLECTION, (), expected_index=expected_index),
         *(
             RecordDraft(key, value.decode(), FILE_PARTS_COLLECTION, ())
-            for key, value in zip(_list_part_keys(name, len(values)), values, strict=True)
+            for key, value in zip(list_part_keys(name, len(values)), values, strict=True)
         ),
     ]
 
@@ -158,7 +161,7 @@ def list_record_names(name: str, part_count: int = PARTS_MAX) -> list[str]:
 
     A deletion names them all, so that it also covers a longer version in a store that it is imported into.
     """
-    parts = (record_name(FILE_PARTS_COLLECTION, key) for key in _list_part_keys(name, part_count))
+    parts = (record_name(FILE_PARTS_COLLECTION, key) for key in list_part_keys(name, part_count))
     return [record_name(FILES_COLLECTION, name), *parts]
 
 
@@ -194,7 +197,7 @@ def split_pages(text: str) -> list[str]:
     return text.removesuffix(PAGE_END).split(PAGE_END) if PAGE_END in text else []
 
 
-def _list_part_keys(name: str, count: int) -> list[str]:
+def list_part_keys(name: str, count: int) -> list[str]:
     """Return the keys of a file's parts. A name can be as long as a key, so they have its hash."""
     head_name = record_name(FILES_COLLECTION, name)
     return [f"{head_name}/{number}" for number in range(count)]

@@ -19,6 +19,7 @@ from engram.commands import MessageVectors
 from engram.disk.database import Connection
 from engram.errors import (
     ConflictError,
+    DeletedMeanwhileError,
     EngramError,
     FatalError,
     ImportStoppedError,
@@ -35,6 +36,7 @@ from engram.events import (
     MessageEmbedded,
     UserForgotten,
 )
+from engram.import_export.file_plan import build_absent_parts
 from engram.import_export.import_plan import (
     DeletionPolicy,
     EntryPlan,
@@ -118,7 +120,9 @@ class RefusedLine(NamedTuple):
 class ImportCounts:
     """The results of the lines so far."""
 
-    def __init__(self) -> None:
+    def __init__(self, began_ms: int) -> None:
+        self.began_ms = began_ms
+        """When the import began. What is deleted here since stays deleted, whatever the lines and the options are."""
         self.entries = 0
         self.statuses: Counter[ImportStatus] = Counter()
         """Number of events by status, without those of refused lines."""
@@ -237,13 +241,14 @@ class OnlineImporter:
         waited_s, wait_s = 0.0, OVERLOAD_FIRST_DELAY_S
         while pending:
             planned, plan_error = await self._plan_lines(
-                pending, counts.tombstones, deletions=deletions, skips_conflicts=skips_conflicts
+                pending, counts, deletions=deletions, skips_conflicts=skips_conflicts
             )
             done, error = await self._record_planned(
                 planned, counts, by, skips_conflicts=skips_conflicts, marks_messages=marks_messages
             )
             pending = pending[done:]
-            if isinstance(error, OverloadedError) and waited_s < OVERLOAD_WAIT_MAX_S:
+            # After a deletion that the plan has missed, the next plan leaves out what it has deleted.
+            if isinstance(error, OverloadedError | DeletedMeanwhileError) and waited_s < OVERLOAD_WAIT_MAX_S:
                 await asyncio.sleep(wait_s)
                 waited_s, wait_s = waited_s + wait_s, min(1.0, 2 * wait_s)
             elif error is not None:
@@ -254,24 +259,23 @@ class OnlineImporter:
     async def _plan_lines(
         self,
         lines: Sequence[ImportLine],
-        session_tombstones: dict[TombstoneSubject, int],
+        counts: ImportCounts,
         *,
         deletions: DeletionPolicy,
         skips_conflicts: bool,
     ) -> tuple[list[_PlannedLine], EngramError | None]:
         """Return the plans for the first of `lines`, and the error in the line after them, if there is one.
 
-        The sessions whose users were forgotten here are added to `session_tombstones`.
+        The sessions whose users were forgotten here are added to `counts.tombstones`.
         """
-        entries = [
-            DecodedEntry(0, events) for line in lines for events in (line.events, _events_in_former_session(line))
-        ]
+        entries = [DecodedEntry(0, events) for line in lines for events in _list_compared_events(line)]
         now_ms = self._clock.now_ms()
-        users = [] if deletions == "undo" else [user for line in lines for _, user in find_session_owners(line.events)]
+        users = [user for line in lines for _, user in find_session_owners(line.events)]
         batch, stored_tombstones, learning_rows = await self._reads.run_query(
             partial(_load_stored_state, entries=entries, users=users, now_ms=now_ms)
         )
         deleted_at_ms = dict(stored_tombstones)
+        since_begin = {subject: at_ms for subject, at_ms in deleted_at_ms.items() if at_ms > counts.began_ms}
         index = self._reads.applied_index
         planned: list[_PlannedLine] = []
         for line in lines:
@@ -282,12 +286,13 @@ class OnlineImporter:
                 self._check_line(line)
             except RequestError as error:
                 return planned, _add_line_to_error(error, line.number)
-            forgotten = {} if line.is_foreign else find_forgotten_sessions(line.events, deleted_at_ms)
-            session_tombstones |= forgotten
+            restores_users = line.is_foreign or deletions == "undo"
+            forgotten = find_forgotten_sessions(line.events, since_begin if restores_users else deleted_at_ms)
+            counts.tombstones |= forgotten
             deleted_at_ms |= {
-                subject: max(at_ms, deleted_at_ms.get(subject, 0)) for subject, at_ms in session_tombstones.items()
+                subject: max(at_ms, deleted_at_ms.get(subject, 0)) for subject, at_ms in counts.tombstones.items()
             }
-            plan = self._plan_line(batch, deleted_at_ms, learning_rows, line, deletions)
+            plan = self._plan_line(batch, deleted_at_ms, learning_rows, line, deletions, counts.began_ms)
             if session is None and (new_sessions := forgotten.keys() - stored_tombstones.keys()):
                 plan = prepend_tombstones(plan, {subject: forgotten[subject] for subject in new_sessions})
             index += 1
@@ -305,6 +310,7 @@ class OnlineImporter:
         learning_rows: Mapping[int, RecordRow],
         line: ImportLine,
         deletions: DeletionPolicy,
+        began_ms: int,
     ) -> EntryPlan:
         former_events = _events_in_former_session(line)
         if isinstance(line.events[0], UserForgotten):
@@ -319,7 +325,9 @@ class OnlineImporter:
                 return plan
         learning = LearningTarget(learning_rows, line.export_id)
         return plan_entry(
-            TargetState(batch.find_session(line.events[0]), deleted_at_ms, self._space, line.is_foreign, learning),
+            TargetState(
+                batch.find_session(line.events[0]), deleted_at_ms, self._space, line.is_foreign, learning, began_ms
+            ),
             line.events,
             deletions,
         )
@@ -344,7 +352,9 @@ class OnlineImporter:
         ]
         if marks_messages:
             entries = [[*events, *build_import_markers(events)] for events in entries]
-        recorded = await self._recorder.record_in_order([attribute_to_key(events, by) for events in entries])
+        recorded = await self._recorder.record_in_order(
+            [attribute_to_key(events, by) for events in entries], counts.began_ms
+        )
         receipts = dict(zip((plan.line.number for plan in to_record), recorded.receipts, strict=False))
         written = dict(zip((plan.line.number for plan in to_record), entries, strict=True))
         for done, plan in enumerate(planned):
@@ -415,6 +425,10 @@ def _events_in_former_session(line: ImportLine) -> Sequence[Event]:
     if not line.formerly:
         return ()
     return [msgspec.structs.replace(event, session_id=line.formerly) for event in line.events]
+
+
+def _list_compared_events(line: ImportLine) -> Sequence[Sequence[Event]]:
+    return [line.events, _events_in_former_session(line), build_absent_parts(line.events)]
 
 
 def _messages_without_vectors(events: Sequence[Event]) -> list[MessageAppended]:

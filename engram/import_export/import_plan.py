@@ -32,6 +32,7 @@ from engram.events import (
     optional_user_digest,
     user_digest,
 )
+from engram.import_export.file_plan import empty_surplus_parts, find_deciding_event, find_heads_of_parts
 from engram.import_export.learning_plan import LearningTarget, compare_readings, plan_state
 from engram.limits import CLOCK_AHEAD_MS_MAX, check_session_id
 from engram.projections.primary.rows import EmbeddingSpace
@@ -94,6 +95,8 @@ class TargetState(NamedTuple):
     match_by_id: bool = False
     """Whether a message with a known id counts as the same, whatever its text is."""
     learning: LearningTarget = LearningTarget()
+    began_ms: int | None = None
+    """When the import began: `undo` is not meant for a later deletion."""
 
 
 def plan_entry(target: TargetState, events: Sequence[Event], deletions: DeletionPolicy) -> EntryPlan:
@@ -110,9 +113,10 @@ def _plan_memory_entry(target: TargetState, events: Sequence[Event], deletions: 
     new_events: list[Event] = []
     statuses: list[ImportStatus] = []
     incoming: dict[str, MessageAppended] = {}
-    has_begun = False
+    has_begun, heads = False, find_heads_of_parts(events)
     for event in events:
-        status = _classify_event(target, event, deletions, compare_readings(target.learning, session, event, events))
+        reading = compare_readings(target.learning, session, event, events)
+        status = _classify_event(target, find_deciding_event(event, heads), deletions, reading)
         has_begun = has_begun or (session is None and status is ImportStatus.NEW and creates_session(event))
         if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
             status = ImportStatus.NEW  # it keeps the position of a deleted message
@@ -127,7 +131,7 @@ def _plan_memory_entry(target: TargetState, events: Sequence[Event], deletions: 
         statuses.append(status)
         if status is ImportStatus.NEW:
             new_events.append(event)
-    return EntryPlan(new_events, statuses)
+    return EntryPlan([*new_events, *empty_surplus_parts(session, new_events)], statuses)
 
 
 def plan_if_already_imported(
@@ -171,7 +175,9 @@ def _classify_event(
     if item := rules.tombstone_name(event):
         item_ms = target.tombstones.get(TombstoneSubject(event.tenant, event.session_id, item), NEVER_DELETED)
     outcome = rules.import_outcome(session, event, item_ms) if reading is None else reading
-    if outcome is Outcome.ACCEPTED and deletions != "undo" and event.at_ms < max(session_ms, item_ms):
+    deleted_ms = max(session_ms, item_ms)
+    is_undone = deletions == "undo" and (target.began_ms is None or deleted_ms <= target.began_ms)
+    if outcome is Outcome.ACCEPTED and not is_undone and event.at_ms < deleted_ms:
         return ImportStatus.FORGOTTEN
     return _STATUS_BY_OUTCOME[outcome]
 

@@ -305,6 +305,7 @@ def _create_recorder(
         replica,
         projector,
         clock,
+        fence=store.deletion_fence,
         last_at_ms=lambda: store.last_at_ms,
         timeout_s=config.write_timeout_s,
         check_free_space=lambda size: (

@@ -25,8 +25,8 @@ class _TracedRecorder:
         self._recorder = recorder
         self.next_timestamp_ms = recorder.next_timestamp_ms
 
-    async def record(self, events: Sequence[Event]) -> Receipt:
-        return await time_stage("commit", self._recorder.record(events))
+    async def record(self, events: Sequence[Event], began_ms: int | None = None) -> Receipt:
+        return await time_stage("commit", self._recorder.record(events, began_ms))
 
 
 class _TracedErasureWaiter:

@@ -21,6 +21,7 @@ from engram.disk.free_space import (
 )
 from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
+from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 from tests.deadlines import DEADLINE_S, wait_until
@@ -115,6 +116,7 @@ async def test_deletions_are_recorded_while_other_writes_are_refused() -> None:
         log,
         FixedVerdicts([ACCEPTED]),
         StoppedClock(1),
+        fence=DeletionFence(),
         last_at_ms=lambda: 0,
         timeout_s=DEADLINE_S,
         check_free_space=refuse,

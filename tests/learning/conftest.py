@@ -13,6 +13,7 @@ from engram.api.server import HttpServer
 from engram.ids import IdGenerator
 from engram.inference.remote.chat import RemoteChat
 from engram.inference.remote.lazy_client import LazyOpenAIClient
+from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.quotas import TenantQuotas
 from engram.recorder import Recorder
 from engram.util.clock import SystemClock
@@ -106,7 +107,14 @@ def start(node, model, clock, monkeypatch):
         services = node.services()
         quotas = TenantQuotas(node.store, lambda: True)
         recorder = Recorder(
-            node.log, node.projector, clock, last_at_ms=lambda: 0, timeout_s=DEADLINE_S, quotas=quotas, usage=node.usage
+            node.log,
+            node.projector,
+            clock,
+            fence=DeletionFence(),
+            last_at_ms=lambda: 0,
+            timeout_s=DEADLINE_S,
+            quotas=quotas,
+            usage=node.usage,
         )
         connection = LazyOpenAIClient(base_url=model.url, api_key=None, clock=clock)
         metered = MeteredModel(

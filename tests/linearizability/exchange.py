@@ -164,7 +164,7 @@ def _classify_result(request: Request, send_result: _SendResult) -> tuple[Outcom
     response = send_result.response
     if response is None:
         return Outcome.UNKNOWN if send_result.was_sent else Outcome.FAILED, None, send_result.note
-    if response.status in {307, 503}:  # nothing was written
+    if response.status in {307, 503} or b'"deleted_meanwhile"' in response.body:  # nothing was written
         return Outcome.FAILED, None, format_response(response)
     reply = _parse_reply(request, response)
     if reply is None:

@@ -24,7 +24,7 @@ from engram.events import (
 from engram.import_export.export_format import ExportReader
 from engram.import_export.import_online import ImportCounts, ImportLine
 from engram.import_export.import_plan import DeletionPolicy, ImportStatus
-from tests.api.node import Letters, Node, Words, running_node
+from tests.api.node import NOW_MS, Letters, Node, Words, running_node
 from tests.projections.contents import read_contents
 from tests.projections.histories import (
     appended,
@@ -108,7 +108,7 @@ async def exported(node: Node) -> bytes:
 async def import_export(
     node: Node, content: bytes, *, deletions: DeletionPolicy = "apply", skips_conflicts: bool = False
 ) -> ImportCounts:
-    intake, tally = node.services().importer, ImportCounts()
+    intake, tally = node.services().importer, ImportCounts(NOW_MS)
     assert intake is not None
     lines = [ImportLine(number, entry.events) for number, entry in enumerate(ExportReader().feed(content), start=2)]
     await intake.import_lines(

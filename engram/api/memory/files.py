@@ -1,6 +1,7 @@
 """The files of one tenant's users and agents."""
 
 import asyncio
+import unicodedata
 from collections.abc import Sequence
 from functools import partial
 from itertools import islice
@@ -157,6 +158,7 @@ class TenantFiles(MemoryWriter):
     async def forget(self, owner: FileOwner, name: str) -> Receipt | None:
         """Forget a file with all its versions and spellings. The first verdict is that on the file; None: the owner never had any."""
         self.check_access(owner, writes=True)
+        self._refuse_earlier_uploads(owner, name)
         if await self._read_session(owner) is None:
             return None
         spellings = [*(file.name for file in await self._read_spellings(owner, name)), name]
@@ -170,6 +172,17 @@ class TenantFiles(MemoryWriter):
     @property
     def _may_read(self) -> bool:
         return self._access.has_right("read")
+
+    def _refuse_earlier_uploads(self, owner: FileOwner, name: str) -> None:
+        """The log's entry does not do that for an owner's first file, nor for a spelling that is not stored yet."""
+        assert self._services.deletion_fence is not None, "this process handles deletions"
+        spellings = (name, unicodedata.normalize("NFC", name), unicodedata.normalize("NFD", name))
+        names = dict.fromkeys(record_name(FILES_COLLECTION, spelling) for spelling in spellings)
+        self._services.deletion_fence.add(
+            commands.delete_records(
+                tenant=self.tenant, session_id=owner.session_id, names=names, at_ms=self._services.clock.now_ms()
+            )
+        )
 
     async def _read_session(self, owner: FileOwner) -> SessionRow | None:
         self.check_access(owner, writes=False)

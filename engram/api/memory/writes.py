@@ -35,7 +35,7 @@ class MemoryWriter(MemoryReader):
 
     async def _record(self, events: Sequence[Event]) -> Receipt:
         receipt = await self._services.recorder.record(
-            attribute_to_key(events, self._access.key_id, self._access.narrowed_reach)
+            attribute_to_key(events, self._access.key_id, self._access.narrowed_reach), self._began_ms
         )
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             if self._services.authenticator.keyring.is_deleted(self.tenant):

@@ -72,9 +72,9 @@ class RecorderStub:
         """Return the time for new events. The main process changes it where its log has a later one."""
         return self._clock.now_ms()
 
-    async def record(self, events: Sequence[Event]) -> Receipt:
+    async def record(self, events: Sequence[Event], began_ms: int | None = None) -> Receipt:
         """Record `events`, all of one session, as one atomic entry; see `Recorder.record`."""
-        return await self._channel.call(RECORD, encode(events))
+        return await self._channel.call(RECORD, (encode(events), began_ms))
 
 
 class AppliedIndexStub:

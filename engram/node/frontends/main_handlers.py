@@ -45,15 +45,18 @@ class MainHandlers:
             rpc_methods.REDIRECT.bind_handler(self._redirect_to_leader),
         ]
 
-    def _record_events(self, data: bytes) -> DeferredResponse[Receipt] | Coroutine[Any, Any, Receipt]:
+    def _record_events(
+        self, request: tuple[bytes, int | None]
+    ) -> DeferredResponse[Receipt] | Coroutine[Any, Any, Receipt]:
+        data, began_ms = request
         events = self._decode_and_restamp(data)
         cluster = self._services.cluster
-        if cluster is None and (pending := self._recorder.try_record_nowait(events)) is not None:
+        if cluster is None and (pending := self._recorder.try_record_nowait(events, began_ms)) is not None:
             log_index, verdicts = pending
             return DeferredResponse(verdicts, partial(Receipt, log_index))
         if cluster is not None and not cluster.is_leader:
             raise NotLeaderError(cluster.status().leader_id)
-        return self._recorder.record(events)
+        return self._recorder.record(events, began_ms)
 
     async def _embed_query(self, request: tuple[str, str, dict[str, str]]) -> RemoteEmbeddings:
         """Ask the embedders when it is the tenant's turn, as for a search in the main process: all processes share one limit."""

@@ -98,8 +98,8 @@ DRAIN: Final = RpcMethod("drain", NoneType, NoneType)
 STOP: Final = RpcMethod("stop", NoneType, NoneType)
 """Finish what is under way. Answered when all connections are closed."""
 
-RECORD: Final = RpcMethod("record", bytes, Receipt)
-"""The events of one entry, encoded."""
+RECORD: Final = RpcMethod("record", tuple[bytes, int | None], Receipt)
+"""The events of one entry, encoded, and when their request began."""
 WAIT_APPLIED: Final = RpcMethod("wait", tuple[int, float], NoneType)
 """The index of an entry, and for how many seconds; answered when it is applied."""
 CATCH_UP: Final = RpcMethod("catch up", NoneType, NoneType)

@@ -6,6 +6,7 @@ import pytest
 from engram.api.auth import authenticator
 from engram.api.auth.authenticator import Authenticator
 from engram.events import KEYS_LEVEL, LIMITS_LEVEL, METRICS_BACKUP_RIGHTS_LEVEL
+from engram.projections.deletion_fence import DeletionFence
 from engram.recorder import Recorder
 from engram.workers.tenant_removal import TenantRemovalWorker
 from tests.api.auth.keyed import KeyedClient
@@ -15,7 +16,9 @@ from tests.deadlines import DEADLINE_S
 
 
 def removal(node: Node) -> TenantRemovalWorker:
-    recorder = Recorder(node.log, node.projector, StoppedClock(), last_at_ms=lambda: 0, timeout_s=DEADLINE_S)
+    recorder = Recorder(
+        node.log, node.projector, StoppedClock(), fence=DeletionFence(), last_at_ms=lambda: 0, timeout_s=DEADLINE_S
+    )
     return TenantRemovalWorker(node.store, recorder)
 
 

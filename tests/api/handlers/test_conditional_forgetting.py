@@ -24,7 +24,7 @@ class InterleavingRecorder:
         self._entries_left = entry_number
         self._session_id = session_id
 
-    async def record(self, events: Sequence[Event]) -> Receipt:
+    async def record(self, events: Sequence[Event], began_ms: int | None = None) -> Receipt:
         self._entries_left -= 1
         if self._entries_left == 0:
             created = SessionCreated(session_id=self._session_id, at_ms=NOW_MS, user_id="ann")
@@ -32,7 +32,7 @@ class InterleavingRecorder:
                 session_id=self._session_id, at_ms=NOW_MS, message_id="late", role="user", text="late", tokens=1
             )
             await self._recorder.record([created, message])
-        return await self._recorder.record(events)
+        return await self._recorder.record(events, began_ms)
 
 
 @pytest.mark.parametrize("session_id", ["old", "new"])

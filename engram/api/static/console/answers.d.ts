@@ -1328,6 +1328,7 @@ export interface TenantStoredView {
   keys: number;
   limits: Quotas;
   deleted: boolean;
+  old_version_bytes?: number;
   ignored_fields?: string[];
 }
 
@@ -1340,6 +1341,7 @@ export interface TenantView {
   keys: number;
   limits: Quotas;
   deleted: boolean;
+  old_version_bytes?: number;
 }
 
 export interface TokenUsageView {
