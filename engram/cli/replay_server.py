@@ -21,7 +21,8 @@ from engram.inference.factory import AnyEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import TextPreparer
 from engram.log.request_batching import LogPosition
-from engram.node.storage import create_origin_guard, make_embedder
+from engram.node.auth_setup import create_origin_guard
+from engram.node.embedder_setup import make_embedder
 from engram.observability.metrics import Metrics
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.entries import ReadableLog

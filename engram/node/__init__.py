@@ -1,7 +1,8 @@
 """A running node: opens the data folder, connects all parts, and starts and stops them in order.
 
-* `server` is the composition root. `storage` opens the log and the projections, for a node or an offline command, and creates the models
-  that the settings name.
+* `server` is the composition root. `storage` opens the log and the projections, for a node or an offline command.
+* `final_erasure` is the last step of a stop. Like offline commands, it reaches the log through `offline_log`.
+* `embedder_setup` and `chat_model_setup` create the models that the settings name.
 * `auth_setup`, `certificates` and `tracing` set up authentication, TLS and traces from the settings.
 * `frontends` runs extra HTTP processes. The node's main process stays the only writer.
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.

@@ -6,26 +6,32 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
-from typing import Final, get_args
+from typing import TYPE_CHECKING, Final, get_args
 
 import msgspec
 
 from engram.api.audit import AUDIT_FOLDER, AuditLog
 from engram.api.auth.authenticator import Authenticator
 from engram.api.auth.claims import IssuerPolicy
+from engram.api.auth.hosts import local_host_names, split_authority
 from engram.api.auth.oidc import OidcIssuer
+from engram.api.auth.origin_guard import LOOPBACK_HOSTS as LOOPBACK_HOST_NAMES
+from engram.api.auth.origin_guard import OriginGuard, parse_host_and_port
 from engram.api.auth.tokens import load_jws
 from engram.api.handler_services import DependencyStatus
 from engram.api.handlers import readiness
 from engram.errors import ConfigError, EngramError
 from engram.events import KeysUsed, Right
-from engram.node.storage import NodeStorage, create_origin_guard
+from engram.node.storage import NodeStorage
 from engram.settings import auth
 from engram.settings.cluster import LOOPBACK_HOSTS
 from engram.settings.config import Config
 from engram.settings.parsers import KEY_CHARACTERS_MIN
 from engram.util.clock import Clock
 from engram.workers.tenant_removal import TenantRemovalWorker
+
+if TYPE_CHECKING:  # a standalone node needs no gRPC
+    from engram.log.cluster import Cluster
 
 KEY_USAGE_INTERVAL_S: Final = 60.0
 """Interval for recording which keys were used. Each key is recorded once a day, or once by each node that it asks."""
@@ -201,3 +207,21 @@ class AuthSetup:
         for tenant, key_ids in used.items():
             at_ms = self._recorder.next_timestamp_ms()
             await self._recorder.record([KeysUsed(session_id="", tenant=tenant, at_ms=at_ms, key_ids=sorted(key_ids))])
+
+
+def create_origin_guard(config: Config, cluster: "Cluster | None" = None) -> OriginGuard:
+    """Return the guard that checks requests, made from the settings and the members of the cluster."""
+    addresses = [config.http_address, config.raft_address, *config.http_peers.values(), *config.peers.values()]
+    server = None if config.openai_base_url is None else parse_host_and_port(config.openai_base_url)
+    return OriginGuard(
+        {
+            config.bind_host.lower(),
+            *config.hosts,
+            *(split_authority(address)[0] for address in addresses),
+            *local_host_names(),
+        },
+        config.cors_origins,
+        lambda: () if cluster is None else [member.http_address for member in cluster.status().members],
+        [*LOOPBACK_HOST_NAMES, *config.embedder_hosts, *([] if server is None else ["{}:{}".format(*server)])],
+        is_tls_only=config.bind_host in LOOPBACK_HOSTS,
+    )

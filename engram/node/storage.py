@@ -1,4 +1,4 @@
-"""The opened data folder, for a node or a command: the log, its projections, the recorder, the embedder.
+"""The opened data folder, for a node or a command: the log, its projections, and the recorder.
 
 A standalone node is a cluster of one that no other node can join. With NODE_ID set it also has a transport to other nodes, and
 waits until it belongs to a cluster.
@@ -16,25 +16,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engram import __version__
-from engram.api.auth.hosts import local_host_names, split_authority
-from engram.api.auth.origin_guard import LOOPBACK_HOSTS as LOOPBACK_HOST_NAMES
-from engram.api.auth.origin_guard import OriginGuard, parse_host_and_port
 from engram.disk.folders import check_lance_folder
 from engram.disk.folders import create_data_folders as prepare_folders
 from engram.disk.free_space import FreeSpaceGuard, free_disk_space
 from engram.errors import ConfigError, NotReadyError
 from engram.events import EVENT_LEVEL
-from engram.ids import IdGenerator
 from engram.import_export.backup_format import BackupHeader
-from engram.inference import builtin_embedder, factory
-from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
-from engram.inference.factory import AnyEmbedder, EmbedderSpec, InferenceServer
-from engram.inference.remote.chat import RemoteChat
-from engram.inference.remote.lazy_client import LazyOpenAIClient
-from engram.inference.remote.prefixes import PrefixedModel
-from engram.inference.remote.summarizer import OpenAISummarizer
-from engram.inference.summarizer import MockSummarizer, Summarizer
-from engram.learning.prompt import ANSWER_TOKENS_MAX
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.options import ReplicaOptions
@@ -47,23 +34,15 @@ from engram.observability.metrics import Metrics
 from engram.observability.usage import UsageHistory
 from engram.projections.maintenance.scratch_folders import remove_abandoned_folders
 from engram.projections.primary.quotas import TenantQuotas
-from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.projection import RedisProjection, open_redis
 from engram.recall.context.inputs import LOOK_BACK_MESSAGES
-from engram.recall.ranking.query_vectors import Embedder
 from engram.recorder import Recorder
-from engram.settings.cluster import LOOPBACK_HOSTS
-from engram.settings.config import PRETRAINED_EMBEDDERS, Config, LearningSettings
+from engram.settings.config import Config
 from engram.tls.nodes import NodeTls
 from engram.util.clock import Clock
-from engram.workers.consolidation import ConsolidationLimits, ConsolidationWorker
-from engram.workers.embedding.factory import EmbedderOverride
-from engram.workers.extractive_summarizer import create_extractive_summarizer
-from engram.workers.learning.metered_model import MeteredModel
-from engram.workers.learning.worker import LearningLimits, LearningWorker
 
 if TYPE_CHECKING:  # a standalone node needs no gRPC, and most commands no metrics
     from engram.log.cluster import Cluster
@@ -117,56 +96,6 @@ class NodeStorage:
             observer=observer,
             new_id=lambda: str(uuid.uuid4()),
         )
-
-    def create_consolidation_worker(
-        self,
-        config: Config,
-        *,
-        count_tokens: Callable[[str], Awaitable[int]],
-        clock: Clock,
-        metrics: "Metrics",
-    ) -> ConsolidationWorker | None:
-        """Return the worker that summarizes; None where summaries are off."""
-        if (summarizer := make_summarizer(config, clock)) is None:
-            return None
-        return ConsolidationWorker(
-            self.store,
-            self.recorder,
-            summarizer,
-            ConsolidationLimits(
-                threshold=config.summaries.threshold,
-                window=config.summaries.window,
-                concurrency_max=config.summaries.concurrency_max,
-                claim_max=config.summaries.claim_max,
-            ),
-            count_tokens=count_tokens,
-            new_id=lambda: str(uuid.uuid4()),
-            clock=clock,
-            rng=random.SystemRandom(),
-            metrics=metrics,
-            usage=self.usage,
-        )
-
-    def create_learning_worker(self, config: Config, *, clock: Clock, metrics: "Metrics") -> LearningWorker | None:
-        """Return the worker that has a chat model write notes; None where there is no model."""
-        settings, cluster = config.learning, self.cluster
-        if settings is None:
-            return None
-        model = MeteredModel(
-            make_learning_chat(config, settings, clock),
-            self.store,
-            self.recorder,
-            tokens_per_day=settings.tokens_per_day,
-            find_outdated_members=lambda level: () if cluster is None else cluster.find_members_below_level(level),
-            clock=clock,
-            metrics=metrics,
-            usage=self.usage,
-        )
-        limits = LearningLimits(settings.delay_s, settings.concurrency_max, settings.checks_model)
-        return LearningWorker(
-            model, self.store, self.recorder, limits,
-            new_id=IdGenerator(clock).generate, clock=clock, rng=random.SystemRandom(), metrics=metrics,
-        )  # fmt: skip
 
     def build_backup_header(self, clock: Clock) -> BackupHeader:
         """Return the header of a backup or an export: version, time, and ids of the log."""
@@ -349,185 +278,6 @@ def _create_cluster(
         replica, log, adapter, peers=config.peers, http_peers=config.http_peers, clock=clock,
         replaces_lost_disks=config.replaces_lost_disks,
     )  # fmt: skip
-
-
-def make_embedder(config: Config, clock: Clock, stored: EmbeddingSpace | None = None) -> AnyEmbedder:
-    """Return the embedder that the settings name; with the prefixes of the `stored` vectors, if only those differ.
-
-    Raises:
-        ConfigError: Its model cannot be loaded.
-    """
-    spec = (
-        factory.spec_from_stored_vectors(*stored)
-        if stored is not None and stored in equivalent_vector_spaces(config)
-        else _configured_embedder_spec(config)
-    )
-    return factory.create_embedder(
-        spec, configured_inference_server(config), clock, pretrained=configured_pretrained_model(config)
-    )
-
-
-def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
-    """Return the summarizer that the settings name; None: `off`."""
-    match config.summaries.summarizer:
-        case "extractive":
-            return create_extractive_summarizer()
-        case "mock":
-            return MockSummarizer()
-        case "openai":
-            return OpenAISummarizer(
-                model=config.summaries.model,
-                base_url=config.summaries.base_url,
-                api_key=config.summaries.api_key,
-                is_foreign=config.summaries.base_url != config.openai_base_url,
-                clock=clock,
-            )
-        case "off":
-            return None
-
-
-def make_learning_chat(config: Config, settings: LearningSettings, clock: Clock) -> RemoteChat:
-    """Return the chat model that writes notes and answers."""
-    is_foreign = settings.base_url != config.openai_base_url
-    connection = LazyOpenAIClient(
-        base_url=settings.base_url, api_key=settings.api_key, clock=clock, is_foreign=is_foreign
-    )
-    return RemoteChat(connection, model=settings.model, service_name="the model", tokens_max=ANSWER_TOKENS_MAX)
-
-
-def configured_inference_server(config: Config) -> InferenceServer:
-    """Return the OpenAI-compatible server that the settings name."""
-    return InferenceServer(config.openai_base_url, config.openai_api_key, config.embedding_chunk_bytes)
-
-
-def configured_pretrained_model(config: Config) -> PrefixedModel | None:
-    """Return the pretrained model that the settings name. Their prefixes are its own, unless a server's model is in use."""
-    if config.embedder_model is None:
-        return None
-    if config.embedder == "openai":
-        return PrefixedModel(config.embedder_model)
-    return PrefixedModel(config.embedder_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
-
-
-def equivalent_vector_spaces(config: Config) -> set[EmbeddingSpace]:
-    """Return the spaces of the pretrained model of the settings: earlier versions chose other prefixes, and their vectors stay in use.
-
-    Raises:
-        ConfigError: The model cannot be loaded.
-    """
-    pretrained = configured_pretrained_model(config)
-    if pretrained is None or config.embedder not in PRETRAINED_EMBEDDERS:
-        return set()
-    dimension = configured_vector_space(config).dimension
-    return {EmbeddingSpace(name, dimension) for name in factory.list_vector_model_names(pretrained)}
-
-
-def create_origin_guard(config: Config, cluster: "Cluster | None" = None) -> OriginGuard:
-    """Return the guard that checks requests, made from the settings and the members of the cluster."""
-    addresses = [config.http_address, config.raft_address, *config.http_peers.values(), *config.peers.values()]
-    server = None if config.openai_base_url is None else parse_host_and_port(config.openai_base_url)
-    return OriginGuard(
-        {
-            config.bind_host.lower(),
-            *config.hosts,
-            *(split_authority(address)[0] for address in addresses),
-            *local_host_names(),
-        },
-        config.cors_origins,
-        lambda: () if cluster is None else [member.http_address for member in cluster.status().members],
-        [*LOOPBACK_HOST_NAMES, *config.embedder_hosts, *([] if server is None else ["{}:{}".format(*server)])],
-        is_tls_only=config.bind_host in LOOPBACK_HOSTS,
-    )
-
-
-def configured_vector_space(config: Config) -> EmbeddingSpace:
-    """Return the vector space of the embedder in the settings. A pretrained model is loaded for that.
-
-    Raises:
-        ConfigError: The model cannot be loaded.
-    """
-    spec = _configured_embedder_spec(config)
-    return EmbeddingSpace(spec.model, spec.dimension)
-
-
-def _configured_embedder_spec(config: Config) -> EmbedderSpec:
-    model = PrefixedModel(
-        config.embedding_model, config.embedding_query_prefix or "", config.embedding_text_prefix or ""
-    )
-    return factory.spec_from_settings(
-        config.embedder, model.name, config.embedding_dimension, configured_pretrained_model(config)
-    )
-
-
-async def stored_vector_space(config: Config, store: PrimaryStore) -> EmbeddingSpace:
-    """Return the space of the newest vectors; without any, that of the settings."""
-    newest = await store.embedding_space()
-    return await asyncio.to_thread(configured_vector_space, config) if newest is None else newest
-
-
-async def vectors_match_settings(config: Config, store: PrimaryStore) -> bool:
-    """Return whether the newest vectors, if any, are in the configured vector space."""
-    settings = await asyncio.to_thread(configured_vector_space, config)
-    return await stored_vector_space(config, store) in {
-        settings,
-        *await asyncio.to_thread(equivalent_vector_spaces, config),
-    }
-
-
-async def create_startup_embedder(
-    config: Config,
-    store: PrimaryStore,
-    make: Callable[[EmbeddingSpace], Awaitable[Embedder]],
-    override: EmbedderOverride | None,
-) -> Embedder:
-    """Return the embedder to start with: that of the newest vectors, if `engram reembed` switched the running node to it.
-
-    `override` names the embedder that this node was switched to. In a cluster the log is enough: another node may have recorded the switch.
-
-    Raises:
-        ConfigError: The stored vectors are not from the configured embedder, and there was no such switch; or the settings lack what
-            that embedder needs.
-    """
-    settings = await asyncio.to_thread(configured_vector_space, config)
-    newest = await store.embedding_space()
-    override_space = None if override is None else EmbeddingSpace(override.model, override.dimension)
-    space = newest or override_space or settings
-    if space != settings and space in await asyncio.to_thread(equivalent_vector_spaces, config):
-        _log.warning(
-            "the stored vectors were made with other prefixes than the model has now, and keep them until `engram reembed`",
-            extra={"model": space.model, "settings": settings.model},
-        )
-        return await make(space)
-    if newest is not None and override_space != space and config.node_id is None:
-        _check_same_space(newest, settings)
-    if space != settings:
-        _log.warning(
-            "memory was moved to another embedder than the settings name, and stays with it",
-            extra={"model": space.model, "dimension": space.dimension, "settings": settings.model},
-        )
-    return await make(space)
-
-
-async def check_embedding_space(store: PrimaryStore, embedder: LocalEmbedder | RemoteEmbedder) -> None:
-    """Refuse vectors that cannot be compared with the ones that are stored.
-
-    Raises:
-        ConfigError: The store holds vectors of another model or dimension.
-    """
-    space = await store.embedding_space()
-    if space is not None:
-        _check_same_space(space, EmbeddingSpace(embedder.model, embedder.dimension))
-
-
-def _check_same_space(stored: EmbeddingSpace, configured: EmbeddingSpace) -> None:
-    if stored != configured:
-        is_builtin = stored == EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
-        raise ConfigError(
-            f"the stored vectors are of model {stored.model} with {stored.dimension} dimensions, but the settings name "
-            f"{configured.model} with {configured.dimension}: run `engram reembed` with these settings, or set the old ones "
-            "and move the running node by `engram reembed --url`"
-            + ('. To keep the stored vectors, set EMBEDDER="builtin"' if is_builtin else "")
-        )
 
 
 async def _prepare_data_folder(config: Config) -> FreeSpaceGuard:

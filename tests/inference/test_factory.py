@@ -13,7 +13,7 @@ from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME, get_sentence_model
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.inference.remote.prefixes import PrefixedModel
-from engram.node.storage import configured_vector_space, make_embedder
+from engram.node.embedder_setup import configured_vector_space, make_embedder
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.settings.config import MODEL_DIMENSIONS, Config
 from engram.util.clock import SystemClock

@@ -8,7 +8,7 @@ from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, EngramError, UnavailableError
 from engram.inference.chat import TokenUsage
 from engram.learning.model_check import POINTS_MAX, load_cases
-from engram.node.storage import make_learning_chat
+from engram.node.chat_model_setup import make_learning_chat
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 from engram.workers.learning.checker import CaseResult, ModelChecker

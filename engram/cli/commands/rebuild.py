@@ -11,7 +11,8 @@ from engram.cli.offline import committed_prefix, open_caught_up_store, open_log,
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
-from engram.node.storage import open_configured_redis, stored_vector_space
+from engram.node.embedder_setup import stored_vector_space
+from engram.node.storage import open_configured_redis
 from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
 from engram.projections.lance.store import LanceError

@@ -15,7 +15,8 @@ from engram.cli.remote_jobs import watch_job
 from engram.errors import ConfigError
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import IN_PROCESS_MODELS, spec_from_stored_vectors
-from engram.node.storage import NodeStorage, make_embedder, open_node_storage
+from engram.node.embedder_setup import make_embedder
+from engram.node.storage import NodeStorage, open_node_storage
 from engram.observability.metrics import Metrics
 from engram.recall.ranking.query_vectors import embedder_space
 from engram.settings.config import Config

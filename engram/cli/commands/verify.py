@@ -15,8 +15,9 @@ from engram.cli.offline import committed_prefix, open_log, sqlite_files
 from engram.cli.progress import ProgressReporter
 from engram.errors import CorruptionError
 from engram.log.disk.sqlite import SqliteLog
+from engram.node.embedder_setup import stored_vector_space
 from engram.node.offline_log import OfflineLog
-from engram.node.storage import open_configured_redis, stored_vector_space
+from engram.node.storage import open_configured_redis
 from engram.projections.lance.store import LanceError
 from engram.projections.lance.table_name import create_lance_store
 from engram.projections.maintenance.comparison import StoreDifference
