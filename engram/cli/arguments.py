@@ -272,12 +272,17 @@ All settings: {DOCS_DIR / "settings.md"}
 OptionsT = TypeVar("OptionsT")
 
 
+_LENIENT_COMMANDS = frozenset({"serve", "backup", "verify", "check", "log", "replay", "diff", "list", "status"})
+"""These erase and grant nothing, so scripts may go on passing an unset variable for the default."""
+
+
 class _Parser(argparse.ArgumentParser):
     """Refuses empty values for arguments without a type, also in its subcommands."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.register("type", None, argument_types.parse_text)
+        if _LENIENT_COMMANDS.isdisjoint(self.prog.split()):
+            self.register("type", None, argument_types.parse_text)
 
     def add_subparsers(self, **options: Any) -> Any:
         """Leave the words after a subcommand to its parser, which can name the argument."""
@@ -347,7 +352,7 @@ def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
         epilog=SERVE_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    serve.add_argument("--host", type=str, help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
+    serve.add_argument("--host", help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
     serve.add_argument(
         "--port",
         type=argument_types.parse_port,
@@ -494,7 +499,7 @@ def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
         "--from", dest="first", default="0", metavar="INDEX|TIME", help="the earlier state; default: the beginning"
     )
     diff.add_argument("--to", dest="last", metavar="INDEX|TIME", help="the later state; default: now")
-    diff.add_argument("--query", type=str, metavar="TEXT", help="also show how the context for this query changed")
+    diff.add_argument("--query", metavar="TEXT", help="also show how the context for this query changed")
     diff.add_argument(
         "--json", dest="is_json", action="store_true", help="print the full diff as JSON, like GET /sessions/ID/diff"
     )

@@ -172,7 +172,8 @@ class Projector:
         if applied_index > last_index:
             raise CorruptionError(
                 f"the projections have applied entry {applied_index}, but the log ends at {last_index}: an older state "
-                "of the log was restored; delete the projections' file to rebuild it, or restore the newer log"
+                "of the log was restored; restore the newer log. To go on with this one, move the projections' file away: "
+                "it may be the only copy of the later entries"
             )
         if applied_index == 0:
             return
@@ -180,7 +181,7 @@ class Projector:
         if entries and entries[0].index == applied_index and entries[0].term != self._store.applied_term:
             raise CorruptionError(
                 f"the projections have applied entry {applied_index} of term {self._store.applied_term}, but the log "
-                f"has one of term {entries[0].term} there: it is another log; delete the projections' file to rebuild it"
+                f"has one of term {entries[0].term} there: it is another log; move the projections' file away to rebuild it"
             )
 
     def _resolve_waiters(self, entries: Sequence[LogEntry], verdicts: Sequence[Sequence[Verdict]]) -> None:

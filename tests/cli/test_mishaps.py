@@ -27,7 +27,6 @@ def filled(folder: DataFolder) -> DataFolder:
         ("import --dry-run ", "FILE"),
         ("cluster certs --nodes 1 ", "FOLDER"),
         ("add a --tenant ", "--tenant"),
-        ("backup ", ""),
     ],
 )
 def test_empty_argument_does_not_mean_the_default(filled: DataFolder, run: Run, command: str, name: str) -> None:
@@ -35,6 +34,10 @@ def test_empty_argument_does_not_mean_the_default(filled: DataFolder, run: Run, 
 
     assert result.code == 2
     assert f"{name}: it is empty" in result.err
+
+
+def test_command_that_erases_nothing_still_takes_an_empty_argument(filled: DataFolder, run: Run) -> None:
+    assert run("backup", "a", "--tenant", "").code == 0
 
 
 @pytest.mark.parametrize("command", ["rebuild", "backup a", "export a", "clean-ids --yes"])
