@@ -14,7 +14,7 @@ from engram.api.memory.writes import WRITE_ATTEMPTS_MAX, MemoryWriter
 from engram.api.schemas.files import FileStatus
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
-from engram.errors import ForbiddenError, InvalidError, NotFoundError, OverloadedError, QuotaError, TooLargeError
+from engram.errors import ForbiddenError, InvalidError, NotFoundError, OverloadedError, TooLargeError
 from engram.events import FILES_COLLECTION, FILES_LEVEL, record_name
 from engram.files.names import has_one_spelling, normalize_name
 from engram.files.passages import split_passages
@@ -221,21 +221,14 @@ class TenantFiles(MemoryWriter):
     ) -> StoredFile | None:
         """Return the new version; None if what it replaces has changed meanwhile."""
         previous, erased = replacement.previous, dict.fromkeys(replacement.erased_record_names)
-        try:
-            receipt, [event, *_] = await self._write_creating_session(
-                owner.session_id,
-                SessionIfNew(user_id=owner.user_id, agent_id=owner.agent_id),
-                lambda at_ms: [
-                    *commands.put_records(tenant=self.tenant, session_id=owner.session_id, drafts=drafts, at_ms=at_ms),
-                    *commands.delete_records(
-                        tenant=self.tenant, session_id=owner.session_id, names=erased, at_ms=at_ms
-                    ),
-                ],
-            )
-        except QuotaError:
-            if self._may_read:
-                raise
-            raise QuotaError(f"with this file, tenant {self.tenant!r} would exceed its quota") from None
+        receipt, [event, *_] = await self._write_creating_session(
+            owner.session_id,
+            SessionIfNew(user_id=owner.user_id, agent_id=owner.agent_id),
+            lambda at_ms: [
+                *commands.put_records(tenant=self.tenant, session_id=owner.session_id, drafts=drafts, at_ms=at_ms),
+                *commands.delete_records(tenant=self.tenant, session_id=owner.session_id, names=erased, at_ms=at_ms),
+            ],
+        )
         if receipt.verdicts[0].outcome is not Outcome.ACCEPTED:
             return None
         head = msgspec.json.decode(drafts[0].value, type=FileHead)

@@ -13,6 +13,7 @@ from engram.errors import (
     ForbiddenError,
     NotFoundError,
     OverloadedError,
+    QuotaError,
     UnauthenticatedError,
 )
 from engram.events import Event
@@ -34,9 +35,14 @@ class MemoryWriter(MemoryReader):
         return await self._record(build_events(self._services.recorder.next_timestamp_ms()))
 
     async def _record(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(
-            attribute_to_key(events, self._access.key_id, self._access.narrowed_reach), self._began_ms
-        )
+        events = attribute_to_key(events, self._access.key_id, self._access.narrowed_reach)
+        try:
+            receipt = await self._services.recorder.record(events, self._began_ms)
+        except QuotaError:
+            if self._access.has_right("read"):
+                raise
+            # The figures would tell how much others have stored.
+            raise QuotaError(f"with this write, tenant {self.tenant!r} would exceed its quota") from None
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             if self._services.authenticator.keyring.is_deleted(self.tenant):
                 raise NotFoundError("tenant", self.tenant)
