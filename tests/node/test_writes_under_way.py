@@ -1,8 +1,10 @@
 """A write that began before a deletion brings nothing back, whichever process or member has received it."""
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from time import perf_counter
 
 import pytest
 from aiohttp import ClientSession
@@ -48,7 +50,12 @@ async def send_around(
     """Begin a request, have a deletion acknowledged, and only then send the body."""
 
     async def send_body() -> AsyncIterator[bytes]:
-        await asyncio.sleep(pause_s)  # times have whole milliseconds, and an age leaves out the way to the leader
+        began_s = perf_counter()
+
+        async def is_later() -> bool:  # times have whole milliseconds, and an age leaves out the way to the leader
+            return perf_counter() > began_s + pause_s
+
+        await wait_until(is_later, "the request is old enough", within_s=START_S_MAX)
         assert await send(http, "DELETE", deletion) < 300
         yield body
 
@@ -107,6 +114,23 @@ async def test_an_import_leaves_out_a_user_who_is_forgotten_meanwhile(http, stor
 
     assert (status, counts["forgotten"], counts["recorded"]) == (200, 2, 2)
     assert [await send(http, "GET", f"/sessions/{name}") for name in (forgotten, other)] == [404, 200]
+
+
+async def test_a_command_that_adds_a_folder_does_not_bring_its_user_back(node, http, tmp_path: Path) -> None:
+    for number in range(1_000):
+        (tmp_path / f"{number}.md").write_text(f"Note {number}.")
+    arguments = ["-m", "engram", "add", tmp_path, "--user", "flo", "--url", node.url]
+    command = await asyncio.create_subprocess_exec(sys.executable, *arguments, stderr=asyncio.subprocess.PIPE)
+
+    async def exists() -> bool:
+        return await send(http, "GET", "/users/flo") == 200
+
+    await wait_until(exists, "the first file is stored", within_s=START_S_MAX)
+    await send(http, "DELETE", "/users/flo")
+    _, errors = await command.communicate()
+
+    assert (command.returncode, await exists()) == (1, False)
+    assert b"deleted_meanwhile" in errors
 
 
 async def test_a_follower_tells_the_leader_when_a_write_began(tmp_path: Path) -> None:

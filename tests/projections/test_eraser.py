@@ -225,7 +225,7 @@ async def test_large_entries_are_rewritten_in_pieces_and_once_each(
 
     log = await erased(store, [*entries, *(deleted(f"{letter}{number}") for letter in "ab" for number in range(3))])
 
-    assert [list(payloads) for payloads in log.rewritten] == [[1], [2], [3]]
+    assert [list(payloads) for payloads in log.rewritten] == [[1], [2], [3], []]
     assert remaining_events(log)[2] == ["MessageDeleted", "MessageDeleted", "MessageAppended"]
 
 

@@ -26,7 +26,7 @@ INTENDED_SCANS = {
     ),
     "the index has only rows with pending work": (
         "expired_records:records_expiring next_embedding_batch:sessions_pending sessions_to_summarize:sessions_to_summarize"
-        " unsealed_sessions:sessions_unsealed"
+        " unsealed_sessions:sessions_unsealed find_expired:traces_old_versions limit_times:traces_old_versions"
     ),
     "it ends at the first row that fits": "embedding_space find_log_range last_mark notes_version:records_by_collection",
     "it ends with a page of a list of all users": (
@@ -35,6 +35,7 @@ INTENDED_SCANS = {
     "the request is about all of these sessions": (
         "count_loss_markers:records_with_losses read_scope selected_sessions:sessions_by_agent shared_sessions:sessions_shared"
     ),
+    "an operator asks for the usage of tenants": "sum_bytes:traces_old_versions",
     "a tenant is deleted": "find_tenant_keys sample_session_ids",
     "keys are kept in memory": "read_keyring",
     "the parameters are the slots of one entry": "_apply_deletions:vectors",

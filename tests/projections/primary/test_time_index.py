@@ -10,6 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.time_index import (
     TimeMark,
     log_index_at_time,
@@ -48,7 +49,14 @@ def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
             return latest_ms
 
         for number, writer in enumerate(writers):
-            recorder = Recorder(proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=last_at_ms, timeout_s=DEADLINE_S)
+            recorder = Recorder(
+                proposed,
+                FixedVerdicts([ACCEPTED]),
+                clock,
+                fence=DeletionFence(),
+                last_at_ms=last_at_ms,
+                timeout_s=DEADLINE_S,
+            )
             written_ms = START_MS + number * STEP_MS
             if writer == "import":
                 await recorder.record_in_order([[appended(f"m{number}", at_ms=START_MS - DAY_MS + number)]])
