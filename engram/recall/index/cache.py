@@ -46,9 +46,9 @@ them to the thread would take longer."""
 INLINE_REMOVAL_ROWS_MAX = 1024
 """Up to this many rows, deleted messages are removed from an index in the event loop: that takes about a millisecond."""
 
-REMOVALS_MAX = 8
+REMOVALS_MAX = 128
 """After this many removals without a search in between, an index is dropped at the next deletion: a client that deletes messages one
-by one would wait for each removal, and together they could take longer than building the index once.
+by one would wait for each removal, and so many take about as long as building the index once.
 """
 
 PERSIST_ROWS_MIN = 32
