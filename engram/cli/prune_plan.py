@@ -59,6 +59,13 @@ def find_mishap(scan: Scan, departed: StoredFiles) -> str | None:
     for folder in scan.folders:
         if folder.key in affected and (folder.root, folder.key) not in occupied:
             return f"{folder.path} has no files to store, as if its drive were not mounted"
+    return _find_failed_copy(scan, departed, lost_keys)
+
+
+def _find_failed_copy(scan: Scan, departed: StoredFiles, lost_keys: Sequence[str]) -> str | None:
+    emptied = [file for file, _, kind in scan.omissions if kind == "blank" and file.key in departed]
+    if len(emptied) > 1:
+        return f"{emptied[0].path} and {len(emptied) - 1} more have become empty, as if a copy had failed"
     lost_stems = {splitext(key)[0] for key in lost_keys}
     for file, _, kind in scan.omissions:
         if kind == "blank" and file.key not in departed and splitext(file.key)[0] in lost_stems:

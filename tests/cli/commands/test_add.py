@@ -213,6 +213,7 @@ def test_an_emptied_note_is_reported_or_pruned(add: Run, user: User, blank: byte
     ("files", "cause", "left"),
     [
         ({".DS_Store": b"x", "cat.png": PICTURE}, "n has no files", []),
+        (NOTES | {"a.md": b"", "b.md": b""}, "have become empty", ["n/sub/c.md"]),
         (dict.fromkeys(NOTES, b""), "n has no files", []),
         ({"a.md": b"Milk", "sub/.keep": b""}, "n/sub has no files", ["n/a.md"]),
         ({"a.md": b"Milk", "b.pdf": b""}, "n/b.pdf is empty", ["n/a.md"]),
