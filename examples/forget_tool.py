@@ -28,14 +28,17 @@ FORGET_TOOL: ChatCompletionFunctionToolParam = {
 
 
 def forget(user: User, arguments: str) -> str:
-    """Erase a subject, and return only counts: the result goes to the model."""
+    """Erase a subject, and show the model what may say the same in other words."""
     try:
         found = user.mentions.find(json.loads(arguments)["subject"])
     except (InvalidError, ValueError, KeyError, TypeError) as error:
         return f"Nothing was erased: {error}"
     gone = user.mentions.forget(found)
-    left = gone.changed + sum(each.reason != "current_turn" for each in found.optional)
-    return f"Erased: {gone.erased}. Possibly related, and not erased: {left}."
+    left = [each.text for each in found.optional if each.reason != "current_turn"]
+    return (
+        f"Erased: {gone.erased}. Possibly related, and not erased: {gone.changed + len(left)}. If one of these texts is about the "
+        f"subject, call again with the words or the number that it uses: {json.dumps(left[:20], ensure_ascii=False)}"
+    )
 
 
 def answer(user: User, model: OpenAI, question: str) -> str:

@@ -2610,7 +2610,7 @@ export interface MentionView {
   /** When it was stored. */
   at: string;
   /** Why it is listed, for programs. */
-  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
   /** The same for people. */
   why: string;
   /** The `ref` of each listed message that takes it along. */

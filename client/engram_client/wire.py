@@ -2800,7 +2800,8 @@ class MentionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The `ref` of each listed message that takes it along."""
 
     def __str__(self) -> str:
-        return f"{self.role or self.kind}: {self.text} ({self.why})"
+        kind = f"{self.kind} {self.id!r}" if self.kind in {"file", "document"} else self.kind
+        return f"{self.role or kind}: {self.text} ({self.why})"
 
 
 class MentionRefs(Result, frozen=True, kw_only=True, omit_defaults=True):

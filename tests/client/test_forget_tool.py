@@ -16,11 +16,19 @@ EXAMPLE = PROJECT / "examples" / "forget_tool.py"
 
 
 @pytest.mark.parametrize(
-    ("request_text", "subject"), [("Forget that.", "door code"), ("Forget my door code 4711.", "4711")]
+    ("request_text", "subjects"),
+    [
+        ("Forget that.", ["door code"]),
+        ("Forget my door code 4711.", ["4711"]),
+        ("Forget that.", ["entry code", "4711"]),
+    ],
 )
-def test_the_secret_is_in_no_later_context(engram: Engram, session_id: str, request_text: str, subject: str) -> None:
+def test_the_secret_is_in_no_later_context(
+    engram: Engram, session_id: str, request_text: str, subjects: list[str]
+) -> None:
     user, answer, prompts = engram.user(session_id), runpy.run_path(str(EXAMPLE))["answer"], []
-    replies = ["Nice.", "Got it, 4711.", call_tools(forget={"subject": subject}), "4711 is forgotten.", "I don't know."]
+    calls = [call_tools(**{f"forget{n}": {"subject": subject}}) for n, subject in enumerate(subjects)]
+    replies = ["Nice.", "Got it, 4711.", *calls, "4711 is forgotten.", "I don't know."]
 
     def respond(request: httpx2.Request) -> httpx2.Response:
         prompts.append(json.loads(request.content)["messages"])
@@ -34,8 +42,9 @@ def test_the_secret_is_in_no_later_context(engram: Engram, session_id: str, requ
             answer(user, model, question)
 
     assert prompts[3][-3]["content"] == request_text
-    assert prompts[3][-1]["content"] == "Erased: 2. Possibly related, and not erased: 0."
-    assert [each["content"] for each in prompts[4]] == ["I have a dog.", "Nice.", "What is my door code?"]
+    assert ("4711" in prompts[3][-1]["content"]) == (len(subjects) > 1), "the model sees what other words have missed"
+    assert prompts[-2][-1]["content"].startswith("Erased: 2.")
+    assert [each["content"] for each in prompts[-1]] == ["I have a dog.", "Nice.", "What is my door code?"]
     assert user.view().counts.messages == 4
 
 

@@ -51,6 +51,11 @@ def call_tools(**arguments_by_name: object) -> dict[str, Any]:
         ("address", "+My address is 12 Mill Lane.|?Fine.|Order 12 eggs for Monday morning.|+They go to 12 Mill Lane."),
         ("phone", "+My phone is 555-867-5309.|?Fine.|Who should the plumber call?|+555 867 5309"),
         ("my address", "?How was the crisis addressed?|With loans."),
+        ("the user's weight", "?Which weight suits squats?|Twelve kilos.|+My weight is 81 kg."),
+        ("where I work", "?Does that work?|Yes.|+I work at the mill."),
+        ("my ex", "?My ex-boss called.|Fine.|+My ex called."),
+        ("safe code", "+My safe code is AB7741K.|?Saved.|I have a dog.|Nice.|+typed ab7741k twice"),
+        ("4111111111111111", "+Use 4111 1111 1111 1111 09/28."),
         ("Bill", "+I met Bill today.|?Nice.|?The bill was high."),
         ("工资", "+我的工资是两万。|+好的 两万。|我喜欢猫。|好的。"),
     ],
@@ -64,7 +69,23 @@ def test_replies_that_repeat_a_subject_are_listed_and_doubtful_ones_are_optional
     found = ann.mentions.find(subject)
 
     assert [f"+{each.text}" for each in found] == [line for line in lines if line[0] == "+"]
-    assert [f"?{each.text}" for each in found.optional] == [line for line in lines if line[0] == "?"]
+    assert [f"?{each.text}" for each in found.optional if each.reason != "related"] == [
+        line for line in lines if line[0] == "?"
+    ]
+
+
+def test_other_wordings_are_shown_with_their_replies_and_never_erased_by_default(ann: User) -> None:
+    ann.add("The printer is jammed.")
+    ann.add("I earn 48,000.")
+    ann.add("Noted.", role="assistant")
+
+    found = ann.mentions.find("my salary")
+
+    assert [(each.text, each.reason) for each in found.optional] == [
+        ("I earn 48,000.", "related"),
+        ("Noted.", "related"),
+    ]
+    assert ann.mentions.forget(found).erased == 0
 
 
 def test_a_long_reply_with_an_everyday_word_is_optional_unless_it_is_about_the_user(ann: User) -> None:
@@ -79,7 +100,7 @@ def test_a_long_reply_with_an_everyday_word_is_optional_unless_it_is_about_the_u
     found = ann.mentions.find("dog")
 
     assert [each.text.strip("… ") for each in found] == ["Walk your dog.", "My dog bites.", "Dogs do."]
-    assert [each.reason for each in found.optional] == ["passing"]
+    assert [each.reason for each in found.optional if each.reason != "related"] == ["passing"]
 
 
 def test_fields_that_an_app_puts_on_every_message_list_nothing(ann: User) -> None:
@@ -166,7 +187,7 @@ def test_a_tool_call_goes_with_its_results_and_the_current_turn_stays(ann: User)
     found = ann.mentions.find("Zoë")
 
     assert [each.reason for each in found] == ["names", "tool_call", "tool_call"]
-    assert [each.reason for each in found.optional] == ["current_turn"] * 2
+    assert [each.reason for each in found.optional if each.reason != "related"] == ["current_turn"] * 2
     assert not ann.mentions.find("function")
 
 

@@ -31,7 +31,7 @@ class MentionTools:
         found = await (await self._storage.get_client()).user(self._storage.user_id).mentions.find(subject)
         sure, optional = (list(filter(self._is_in_scope, each)) for each in (found.mentions, found.optional))
         items = [*sure, *optional]
-        elsewhere = len(found.mentions) + len(found.optional) - len(items)
+        elsewhere = sum(each.reason != "related" and not self._is_in_scope(each) for each in (*found, *found.optional))
         notes = [f"{elsewhere} more are in the user's other projects or apps, and stay."] if elsewhere else []
         if not items:
             return " ".join(["Nothing here has these words in one sentence. Try fewer or other words.", *notes])

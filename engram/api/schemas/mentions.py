@@ -23,6 +23,7 @@ EXPLANATIONS: Final[Mapping[Reason, str]] = {
     "similar": "It has a similar word, or only a part of the subject in one sentence.",
     "other_person": "It has the subject's words, but seems to be about somebody else.",
     "nearby": "It belongs to an exchange about the subject, but does not name it.",
+    "related": "It may be about the subject in other words, or belongs to such an exchange.",
     "same_detail": "It has a name or number that was said about the subject.",
     "passing": "It names the subject in passing, and can only be erased as a whole.",
     "old_version": "An old version names the subject. Erasing it also erases the current version.",

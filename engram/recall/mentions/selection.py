@@ -2,11 +2,12 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Final, Literal, NamedTuple, get_args
 
 from engram.recall.mentions import details
 from engram.recall.mentions.items import Item
+from engram.recall.mentions.related import find_related
 from engram.recall.mentions.subject import Sentence, Subject, TextMatch, normalize_words, split_sentences
 from engram.recall.text.first_person import is_about_addressee, is_about_author
 from engram.recall.text.small_talk import has_back_reference, is_small_talk
@@ -15,7 +16,7 @@ from engram.recall.text.terms import hash_terms
 SureReason = Literal["names", "repeats", "answers", "tool_call", "derived"]
 Reason = Literal[
     SureReason, "similar", "other_person", "nearby", "same_detail", "passing", "old_version", "system_prompt", "current_turn",
-    "session_metadata", "agent_file", "summary_only",
+    "related", "session_metadata", "agent_file", "summary_only",
 ]  # fmt: skip
 
 NOT_ERASABLE: Final = frozenset[Reason]({"session_metadata", "agent_file", "summary_only"})
@@ -66,6 +67,7 @@ def select_mentions(
     selection.add_repeated_values(items)
     for item, sentence in old_versions.items():
         selection.add(item, "old_version", sentence)
+    selection.add_related(items, subject, conversations)
     for turns in conversations:
         for turn in turns:
             selection.complete_tool_calls(turn)
@@ -110,13 +112,15 @@ class _Selection:
                 self._add_follow_up(request, previous, is_on_subject=bool(said))
             if request not in self.mentions or self.mentions[request].reason not in {"nearby", "answers"}:
                 said = set()
+            is_answered = False
             for item in turn:
                 if item in self._statements:
                     if item.role != "assistant" or len(item.text) <= SHORT_REPLY_CHARACTERS:
                         said |= details.extract_details(self._statements[item])
                     self._add_repeated_request(request, self._statements[item])
                 elif item is not request:
-                    self._add_reply(item, request, said)
+                    self._add_reply(item, request, said, is_answered=is_answered)
+                is_answered |= item.role == "assistant" and not item.call_ids
             previous = turn
 
     def add_labeled(self, items: Sequence[Item], subject: Subject) -> None:
@@ -148,6 +152,22 @@ class _Selection:
                     item, sentence, phrase, terms, is_recalled=phrase not in in_request
                 )
                 self.add(item, "repeats" if is_same else "same_detail", sentence)
+
+    def add_related(
+        self, items: Sequence[Item], subject: Subject, conversations: Sequence[Sequence[Sequence[Item]]]
+    ) -> None:
+        """Add the nearest of the other items, with the rest of their exchanges: a bare value is near no word."""
+        others = [item for item in items if item not in self.mentions and item.ref.kind not in {"session", "summary"}]
+        others = [item for item in others if item.ref.kind != "file" or item.session.user_id is not None]
+        related = find_related(others, subject.words)
+        for item, sentence in related.items():
+            self.add(item, "related", sentence)
+        for turns in conversations:
+            for previous, turn in pairwise([(), *turns]):
+                is_answer = previous and previous[-1] in related and details.is_question(related[previous[-1]].text)
+                if is_answer or any(item in related or item in self._statements for item in turn):
+                    for item in turn:
+                        self.add(item, "related")
 
     def complete_tool_calls(self, turn: Sequence[Item]) -> None:
         """Add the rest of listed tool calls: a model's API refuses a call without its results, and a result without its call."""
@@ -190,14 +210,18 @@ class _Selection:
         is_number = bool(numbers) and details.extract_details(sentences) <= numbers
         refers_back = any(has_back_reference(sentence.text) for sentence in sentences[:1])
         answers = was_asked and (is_number or len(words) <= details.FRAGMENT_WORDS_MAX or has_back_reference(words[0]))
-        corrects = is_number and refers_back and any(details.has_digit(sentence.text) for sentence in stated)
+        shapes = {word.isdigit() for each in stated for word in each.words if details.has_digit(word)}
+        is_alike = any(
+            word.isdigit() in shapes for word in words if details.has_digit(word)
+        )  # a code corrects no number
+        corrects = is_number and refers_back and is_alike
         if is_short and (answers or corrects):
             self.add(request, "answers")
             self._statements[request] = sentences
         elif was_asked or refers_back or (is_short and is_number):
             self.add(request, "nearby")
 
-    def _add_reply(self, reply: Item, request: Item, said: set[int]) -> None:
+    def _add_reply(self, reply: Item, request: Item, said: set[int], *, is_answered: bool) -> None:
         """Add a reply to a listed request. `said` has the terms of what was said about the subject since it came up."""
         is_direct, mention = request in self._statements, self.mentions.get(reply)
         is_follow_up = request in self.mentions and self.mentions[request].reason == "nearby"
@@ -210,7 +234,7 @@ class _Selection:
                 if not said.isdisjoint(hash_terms(sentence.words)):
                     self.add(reply, "repeats", sentence)
         if is_direct or is_follow_up:
-            self.add(reply, "answers" if self._asks(request) else "nearby")
+            self.add(reply, "answers" if self._asks(request) and not is_answered else "nearby")
 
     def _add_repeated_request(self, request: Item, statement: Sequence[Sentence]) -> None:
         """Add a request whose subject only the reply names: "I make 48,000.", "I noted your salary of 48,000."."""
@@ -245,7 +269,7 @@ class _Selection:
 
 def _judge_match(item: Item, match: TextMatch, subject: Subject) -> Reason:
     naming = match.naming
-    if all(map(subject.is_verb_in, naming)):  # also if there are none
+    if all(map(subject.may_have_other_sense, naming)):  # also if there are none
         return "similar"
     if item.role == "system":
         return "system_prompt"

@@ -49,7 +49,14 @@ _SENTENCE_END: Final = re.compile(
 )
 _WORD_OR_STOP: Final = re.compile(r"\w+|[^\w ,]")
 _THOUSANDS_SEPARATOR: Final = re.compile(r"[,.' ](?<=\d.)(?<!\d{4}.)(?=\d{3}(?!\d|[ -]\d{4}))")
-_THOUSANDS_LETTER: Final = re.compile(r"k(?<=\dk)\b")
+_THOUSANDS_LETTER: Final = re.compile(r"\b(\d{1,4})[kK]\b")
+_GROUPED_NUMBER: Final = re.compile(
+    r"\b(?:[A-Za-z]{2}\d\d(?: [A-Z]{4})?|\d{4})(?:[ -]\d{4}){3,7}(?:[ -]\d{1,3}(?![/.,]?\d))?\b"
+)
+"""That of a card or a bank account, which is written with and without its spaces."""
+_USERS_OWN: Final = re.compile(r"^(?:the )?user['\u2019]s\b", re.IGNORECASE)
+"""How a model says "my"."""
+_POSSESSIVES: Final = frozenset({"my", "our", "your"})
 _UNSPACED_POSSESSIVE: Final = re.compile(r"^(?:[我你他她]们?的?|[私僕俺]の|[내제] )|(?<=\w)[的の](?=\w)")
 _ENGLISH_INFLECTION: Final = re.compile(r"[ey]?|i?e?[sd]|.?(?:ing|ed)")
 
@@ -90,7 +97,8 @@ class TextMatch(NamedTuple):
 def normalize_words(text: str) -> list[str]:
     """Return the words of a text, with 48,000 and 48k as 48000. A sister-in-law is one word, because she is no sister."""
     text = unicodedata.normalize("NFKC", text).replace("-in-law", "inlaw")
-    return split_words(_THOUSANDS_LETTER.sub("000", _THOUSANDS_SEPARATOR.sub("", text)))
+    text = _GROUPED_NUMBER.sub(lambda number: number[0].replace(" ", "").replace("-", ""), text)
+    return split_words(_THOUSANDS_LETTER.sub(r"\g<1>000", _THOUSANDS_SEPARATOR.sub("", text)))
 
 
 def split_sentences(text: str) -> list[Sentence]:
@@ -106,7 +114,7 @@ class Subject:
         """Raise InvalidError if the text is too long, or has no word that names anything."""
         if len(text) > SUBJECT_CHARACTERS_MAX:
             raise InvalidError(f"subject has {len(text)} characters; it takes at most {SUBJECT_CHARACTERS_MAX}")
-        self._text = unicodedata.normalize("NFKC", text).strip()
+        self._text = _USERS_OWN.sub("my", unicodedata.normalize("NFKC", text).strip())
         self._words = list(_parse_subject(self._text))
         if not self._words:
             raise InvalidError(
@@ -117,6 +125,11 @@ class Subject:
         self._name_parts = 0
         self._fits: dict[tuple[str, tuple[str, ...]], _WordFits] = {}
         self.is_users_own = split_words(self._text)[0] in {"my", "our"}
+
+    @property
+    def words(self) -> list[str]:
+        """Its words that name something."""
+        return [word.text for word in self._words]
 
     @property
     def is_everyday_word(self) -> bool:
@@ -160,11 +173,23 @@ class Subject:
         """Return whether a sentence of a text names the subject."""
         return (match := self.match(text)) is not None and bool(match.naming)
 
-    def is_verb_in(self, sentence: Sentence) -> bool:
-        """Return whether a sentence that names a subject like "my address" has only the verb: "to address", "addressed"."""
-        *_, before, word = ["", *sentence.words[: (sentence.position or 0) + 1]]
-        is_verb = before == "to" or (word != self._words[0].text and word.endswith(("ed", "ing")))
-        return is_verb and self.is_users_own and self.is_everyday_word and not has_first_person(sentence.words)
+    def may_have_other_sense(self, sentence: Sentence) -> bool:
+        """Return whether a sentence has the subject's one everyday word, but does not seem to mean the user's.
+
+        "to address" is not "my address", nor is "What weight is best?" "my weight". "It works" is not "where I work".
+        """
+        if not self.is_everyday_word:
+            return False
+        *before, word = ["", *sentence.words[: (sentence.position or 0) + 1]]
+        if "i" in split_words(self._text):
+            is_users = before[-1] in _POSSESSIVES or {"i", "we", "you"} & set(map(strip_contractions, before[-3:]))
+            return not is_users
+        is_verb = before[-1] == "to" or (word != self._words[0].text and word.endswith(("ed", "ing")))
+        is_general_question = sentence.text.endswith("?") and _POSSESSIVES.isdisjoint(before[-3:])
+        begins_compound = sentence.text.lower().count(f"{word}-") >= sentence.words.count(word)
+        return self.is_users_own and (
+            is_general_question or begins_compound or (is_verb and not has_first_person(sentence.words))
+        )
 
     def _find_function_parts(self, words: set[str]) -> int:
         """Return the parts that are function words in the language of a text: "door" is one in Dutch, and "son" in Spanish."""

@@ -805,7 +805,7 @@ export interface MentionView {
   text: string;
   characters: number;
   at: string;
-  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
+  reason: "agent_file" | "answers" | "current_turn" | "derived" | "names" | "nearby" | "old_version" | "other_person" | "passing" | "related" | "repeats" | "same_detail" | "session_metadata" | "similar" | "summary_only" | "system_prompt" | "tool_call";
   why: string;
   erased_with: string[];
 }
