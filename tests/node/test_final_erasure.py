@@ -105,6 +105,15 @@ def test_a_run_that_erases_nothing_does_not_need_lance(node: ServerProcess) -> N
     assert find_texts(node.data / "lancedb", TEXTS).keys() == TEXTS
 
 
+@pytest.mark.usefixtures("lance_lock")
+def test_a_stop_fails_if_tables_that_are_not_local_did_not_erase(tmp_path: Path, free_port: int) -> None:
+    with ServerProcess(tmp_path, free_port, {"LANCE_DB_PATH": "memory://tables"}) as node, Engram(node.url) as engram:
+        engram.user("ann").forget()
+
+        assert node.stop() == 1
+        assert "LanceDB may still have deleted data" in node.log
+
+
 def test_a_short_run_expires_old_versions(node: ServerProcess) -> None:
     node.start()
     with Engram(node.url) as engram:
