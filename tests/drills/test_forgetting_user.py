@@ -5,6 +5,7 @@ import random
 import sys
 import threading
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import suppress
@@ -54,6 +55,8 @@ class Agent(threading.Thread):
     def __init__(self, node: Node, person: Person, number: int) -> None:
         super().__init__()
         self.written: list[tuple[int, str]] = []
+        self.refused: list[tuple[str, str]] = []
+        """The problem code and the text of each write that failed."""
         self.waited_s = 0.0
         self.is_over = threading.Event()
         self._url = f"{node.server.url}/sessions/agent-{number}/messages"
@@ -68,8 +71,12 @@ class Agent(threading.Thread):
                 self._url, method="POST", data=json.dumps(body).encode(), headers={"Content-Type": "application/json"}
             )
             began_s = time.perf_counter()
-            with urllib.request.urlopen(request, timeout=60) as response:
-                self.written.append((int(response.headers["Engram-Index"]), text))
+            try:
+                with urllib.request.urlopen(request, timeout=60) as response:
+                    self.written.append((int(response.headers["Engram-Index"]), text))
+            except urllib.error.HTTPError as error:
+                with error:
+                    self.refused.append((json.load(error)["code"], text))
             self.waited_s = max(self.waited_s, time.perf_counter() - began_s)
 
 
@@ -117,6 +124,8 @@ def test_a_user_is_in_no_file_though_agents_go_on_writing(node: Node, capsys: py
     assert [text for at, text in written if at < index and text.encode() in left] == []
     assert [text for at, text in written if at > index and text.encode() not in left] == []
     assert other.marker.encode() in left
+    for agent in agents:  # only the write that was under way may fail
+        assert [(code, text.encode() in left) for code, text in agent.refused] in ([], [("deleted_meanwhile", False)])
 
     node.server.start()
     node.request("DELETE", f"/users/{person.user_id}")  # the one who came after
