@@ -50,9 +50,10 @@ def test_commands_in_the_security_docs_work_as_documented(server: ServerProcess,
         assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
         return done.stdout
 
-    written = commands("Keys")
+    shell_option, *written = commands("Keys")
     assert len(written) == 6
     outputs, output = [run(command) for command in written[:4]], ""
+    run(f"{shell_option}\n! true > admin.key")  # the shell refuses to empty it
     assert '"tenant":"default","rights":["read","write"]' in outputs[2]
     for line in outputs[3].splitlines():
         output = line.split()[0] if "support bot" in line else output
