@@ -10,6 +10,7 @@ import shutil
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import timedelta
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
@@ -60,6 +61,13 @@ class Fragment(NamedTuple):
         return self.has_marked_rows or (self.size_bytes > 2 * FRAGMENT_BYTES and self.rows > 1)
 
 
+def parse_local_path(uri: str) -> Path | None:
+    """Return the path of a folder or a `file:` URI; None for a location that is not on a local disk."""
+    if uri.startswith("file:"):
+        return Path(unquote(urlsplit(uri).path))
+    return None if "://" in uri else Path(uri)
+
+
 class Database(NamedTuple):
     """A folder or URI with tables, and the libraries through which they are reached."""
 
@@ -70,7 +78,7 @@ class Database(NamedTuple):
     @property
     def is_local(self) -> bool:
         """Whether the tables are on a local disk, so that a read error cannot be a network failure."""
-        return "://" not in self.uri or self.uri.startswith("file:")
+        return parse_local_path(self.uri) is not None
 
     def open_table(self, name: str) -> "LanceTable | None":
         """Return a table; None if there is none."""
@@ -95,11 +103,11 @@ class Database(NamedTuple):
     def drop_table(self, name: str) -> None:
         """Delete a table, if it exists. On a local disk it may be damaged, or what a crash left of one."""
         uri = self._table_uri(name)
-        if not self.is_local:
+        if (path := parse_local_path(uri)) is None:
             self.lance.LanceDataset.drop(uri, ignore_not_found=True)
             return
         with suppress(FileNotFoundError):
-            shutil.rmtree(unquote(urlsplit(uri).path) if uri.startswith("file:") else uri)
+            shutil.rmtree(path)
 
     def _table_uri(self, name: str) -> str:
         place, mark, options = self.uri.partition("?") if "://" in self.uri else (self.uri, "", "")

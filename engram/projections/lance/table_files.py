@@ -3,12 +3,12 @@
 import shutil
 from pathlib import Path
 from typing import Final
-from urllib.parse import unquote, urlsplit
 
 from engram.disk import files as disk
 from engram.errors import StorageError
 from engram.projections.lance import document_rows, rows
-from engram.projections.lance.table_name import is_inside_folder
+from engram.projections.lance.table import parse_local_path
+from engram.projections.lance.table_name import table_suffix
 
 TEMPORARY_FOLDERS: Final = ".tmp??????"
 """The names of Lance's temporary folders. While it builds an index, they have the codes of vectors."""
@@ -21,7 +21,8 @@ class TableFiles:
         self._uri = uri
         self._data_dir = data_dir
         self._store_id = store_id
-        self.is_local = "://" not in uri or uri.startswith("file:")
+        self._root = parse_local_path(uri)
+        self.is_local = self._root is not None
 
     def may_have_rows(self) -> bool:
         """Return False if no table has a file with rows."""
@@ -42,10 +43,9 @@ class TableFiles:
         remove_temporary_folders(self._data_dir)
 
     def _list_folders(self) -> list[Path]:
-        assert self.is_local, "the caller has checked it"
-        root = Path(unquote(urlsplit(self._uri).path) if self._uri.startswith("file:") else self._uri)
-        suffix = "" if is_inside_folder(self._uri, self._data_dir) else f"_{self._store_id}"
-        return [root / f"{name}{suffix}.lance" for name in (rows.TABLE, document_rows.TABLE)]
+        assert self._root is not None, "the caller has checked it"
+        suffix = table_suffix(self._uri, self._data_dir, self._store_id)
+        return [self._root / f"{name}{suffix}.lance" for name in (rows.TABLE, document_rows.TABLE)]
 
 
 def remove_temporary_folders(data_dir: Path) -> None:

@@ -19,9 +19,14 @@ def create_lance_store(
         uri,
         **space._asdict(),
         accepts_other_space=accepts_other_space,
-        table=lambda: TABLE if is_inside_folder(uri, data_dir) else f"{TABLE}_{store_id}",
+        table=lambda: TABLE + table_suffix(uri, data_dir, store_id),
         store_id=store_id,
     )
+
+
+def table_suffix(uri: str, data_dir: Path, store_id: str) -> str:
+    """Return what the names of a node's tables end with."""
+    return "" if is_inside_folder(uri, data_dir) else f"_{store_id}"
 
 
 def is_inside_folder(uri: str, folder: Path) -> bool:
