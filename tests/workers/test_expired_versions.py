@@ -7,6 +7,7 @@ import pytest
 
 from engram.events import RecordDeleted, RecordPut, SessionDeleted, decode, record_name
 from engram.observability.metrics import Metrics
+from engram.projections.as_of.records import find_old_version_indexes
 from engram.projections.eraser import Eraser
 from engram.projections.primary import old_versions
 from engram.util.clock import DAY_MS
@@ -62,6 +63,16 @@ async def test_a_version_ages_from_its_replacement_whatever_stands_before_it(sto
     await apply(rebuilt, log.committed)
     assert (await rebuilt.digest(), await read_usage(rebuilt)) == (await store.digest(), 2)
     await rebuilt.close()
+
+
+async def test_expired_versions_are_not_read_from_the_log(store) -> None:
+    log = await fold(store, [put("a", "a1"), put("a", "a2"), put("a", "a3", 20)])
+    session = await store.session("s", "default")
+    query = partial(find_old_version_indexes, session_key=session.session_key)
+    assert await store.run_query(query) == [1, 2]
+
+    assert await expire(store, log, 31) == ["", "a2", "a3"]
+    assert await store.run_query(query) == [2]
 
 
 async def test_a_clock_that_was_ahead_does_not_keep_a_version(store) -> None:

@@ -31,7 +31,7 @@ WHERE session_key = ?1 AND session_key > 0 AND slot >= ?2 AND begun_index <= ?3 
 _OLD_VERSIONS: Final = """
 SELECT t.log_index FROM records r CROSS JOIN traces t
   ON t.session_key = r.session_key AND t.subject = ?2 || name AND t.log_index >= begun_index
-WHERE r.session_key = ?1 AND r.session_key > 0
+WHERE r.session_key = ?1 AND r.session_key > 0 AND t.value_bytes > 0
 """
 
 
@@ -79,7 +79,7 @@ def find_past_records(
 
 
 def find_old_version_indexes(connection: Connection, session_key: int) -> list[int]:
-    """Return the indexes of the log entries that have old versions of a session's records, in order."""
+    """Return the indexes of the log entries that still have replaced values of a session's records, in order."""
     return sorted({index for (index,) in connection.execute(_OLD_VERSIONS, (session_key, record_trace_subject("")))})
 
 
