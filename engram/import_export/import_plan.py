@@ -40,7 +40,11 @@ from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
 from engram.projections.state_machine.records import RECORD
 from engram.projections.state_machine.state import EMBEDDING_DONE, Outcome, SessionState, TombstoneSubject
-from engram.projections.state_machine.users import belongs_to_forgotten_user, hash_tombstone_subject
+from engram.projections.state_machine.users import (
+    belongs_to_forgotten_user,
+    hash_tombstone_subject,
+    user_tombstone_subject,
+)
 from engram.session_ids import LEARNING_SESSION_ID
 
 NORM_TOLERANCE: Final = 0.01
@@ -287,7 +291,7 @@ def _timestamp_from_id(event: Event) -> int:
 def find_session_owners(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, TombstoneSubject]]:
     """Return the events of an entry that create a session with a user, each with the subject of that user's tombstone."""
     return [
-        (event, TombstoneSubject(event.tenant, "", user_digest(event.tenant, event.user_id).hex()))
+        (event, user_tombstone_subject(event.tenant, user_digest(event.tenant, event.user_id)))
         for event in events
         if isinstance(event, SessionCreated) and event.user_id is not None
     ]

@@ -77,7 +77,7 @@ def _hash_deleted_subjects(event: Event) -> Sequence[int]:
     """An expiry and a move have none: they spare what is written meanwhile. Nor has a message, whose id cannot be used again."""
     match event:
         case UserForgotten(made_before_ms=None):
-            return [*event.graves, hash_tombstone_subject(user_tombstone_subject(event))]
+            return [*event.graves, hash_tombstone_subject(user_tombstone_subject(event.tenant, event.user_digest))]
         case RecordDeleted(expected_index=int()) if not is_files_session(event.session_id):
             return ()
         case SessionDeleted() | FactUnpinned() | RecordDeleted():
@@ -93,4 +93,4 @@ def _list_written_subjects(event: Event) -> Iterator[TombstoneSubject]:
     for item in ("", RULES[type(event)].tombstone_name(event)):
         yield TombstoneSubject(event.tenant, event.session_id, item)
     if isinstance(event, SessionCreated) and event.user_id is not None:
-        yield TombstoneSubject(event.tenant, "", user_digest(event.tenant, event.user_id).hex())
+        yield user_tombstone_subject(event.tenant, user_digest(event.tenant, event.user_id))

@@ -58,7 +58,8 @@ class _UserForgottenRules(EventRules[UserForgotten]):
             # After a rebuild from an erased log, the long-term store may still have sessions whose ids nothing else has.
             batch.request_erasure(event, ErasureKind.SESSION, "", None)
         session_subjects = [TombstoneSubject(session.tenant, session.session_id) for session in sessions]
-        subjects: list[TombstoneSubject | int] = [user_tombstone_subject(event), *session_subjects, *event.graves]
+        user_subject = user_tombstone_subject(event.tenant, event.user_digest)
+        subjects: list[TombstoneSubject | int] = [user_subject, *session_subjects, *event.graves]
         batch.tombstones += [Tombstone(subject, event.at_ms, event.clock_back) for subject in subjects]
         batch.request_writer_user_erasure(event)
         batch.request_erasure(event, ErasureKind.DELETIONS, event.user_digest.hex(), None, event.made_before_ms or 0)
@@ -81,9 +82,9 @@ def hash_tombstone_subject(subject: TombstoneSubject) -> int:
     return owner_hash(subject.tenant, f"{subject.session_id}\0{subject.item}")
 
 
-def user_tombstone_subject(event: UserForgotten) -> TombstoneSubject:
+def user_tombstone_subject(tenant: str, digest: bytes) -> TombstoneSubject:
     """Return the subject of a forgotten user's tombstone."""
-    return TombstoneSubject(event.tenant, "", event.user_digest.hex())
+    return TombstoneSubject(tenant, "", digest.hex())
 
 
 def _revoke_user_keys(batch: BatchState, event: UserForgotten) -> bool:

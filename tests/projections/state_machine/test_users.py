@@ -111,7 +111,9 @@ async def test_tombstones_are_the_same_after_the_entries_of_the_sessions_are_era
     refolded = await folded(tmp_path, log, "erased")
 
     for each in (store, refolded):
-        assert await deletion_times(each, s1, user_tombstone_subject(event), TombstoneSubject("default", "s2")) == [
+        assert await deletion_times(
+            each, s1, user_tombstone_subject(event.tenant, event.user_digest), TombstoneSubject("default", "s2")
+        ) == [
             50,
             50,
             None,
