@@ -21,7 +21,9 @@ async def test_a_list_is_erased_in_part_or_whole_and_other_projects_stay(
 ) -> None:
     user = engram.user(session_id)
     user.session(agent_id="other").add("My sister codes.")
-    user.session(agent_id="own").add_all([{"role": "user", "content": f"My sister ran {n} km."} for n in range(400)])
+    messages = [{"role": "user", "content": f"My sister ran {n} km."} for n in range(40)]
+    for number in range(10):  # a longer session is summarized at some point, and its summary would join the list
+        user.session(f"{session_id} {number}", agent_id="own").add_all(messages)
     user.session(agent_id="own").add("My stepsister sings.")
 
     async with (
