@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from engram.errors import CorruptionError
@@ -40,8 +39,6 @@ _KINDS: Final = (*_SUFFIXES, MESSAGE_KIND)
 _NO_ADDRESSES: Final = frozenset({"", "all", *ROLE_BY_LOG_SPEAKER})
 _ROUNDED_NUMBER: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d\d")
 
-_normalize_name: Final = lru_cache(maxsize=1024)(normalize)
-
 
 class Address(NamedTuple):
     """How a message names somebody."""
@@ -53,7 +50,7 @@ class Address(NamedTuple):
 
 def get_address_kind(name: str) -> str:
     """Return the kind of the senders or recipients in a column with this name; empty if it has neither."""
-    return _USE_AND_KIND.get(_normalize_name(name), ("", ""))[1]
+    return _USE_AND_KIND.get(normalize(name), ("", ""))[1]
 
 
 def check_not_rounded(value: str, label: str) -> str:
@@ -70,7 +67,7 @@ def find_addresses(fields: Mapping[str, Any], use: ColumnUse) -> list[Address]:
     """Return the addresses of a message's sender or recipient, the most exact first."""
     addresses = []
     for name, value in fields.items():
-        column_use, kind = _USE_AND_KIND.get(_normalize_name(name), ("", ""))
+        column_use, kind = _USE_AND_KIND.get(normalize(name), ("", ""))
         if column_use == use:
             text = ",".join(filter(None, map(id_to_string, value if isinstance(value, list) else [value])))
             if text.strip().lower() not in _NO_ADDRESSES:
@@ -80,6 +77,4 @@ def find_addresses(fields: Mapping[str, Any], use: ColumnUse) -> list[Address]:
 
 def find_field(fields: Mapping[str, Any], name: str) -> str | None:
     """Return the key that is `name` in any spelling."""
-    return (
-        name if name in fields else next((key for key in fields if _normalize_name(key) == _normalize_name(name)), None)
-    )
+    return name if name in fields else next((key for key in fields if normalize(key) == normalize(name)), None)

@@ -3,6 +3,7 @@
 import re
 import unicodedata
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 ROLE_BY_SPEAKER: Final[Mapping[str, str]] = {
@@ -30,6 +31,7 @@ ROLE_BY_LOG_SPEAKER: Final[Mapping[str, str]] = {
 _NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
 
 
+@lru_cache(maxsize=1024)  # every row has the same few names
 def normalize(name: str) -> str:
     """Return a column's name or a speaker as it is compared: `Created at (UTC)` is `createdat`."""
     return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
