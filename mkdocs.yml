@@ -70,6 +70,7 @@ nav:
       - Command line: cli.md
       - metrics.md
       - events.md
+      - platforms.md
       - glossary.md
   - Internals:
       - recall.md

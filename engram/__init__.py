@@ -19,6 +19,7 @@ os.environ.setdefault("GRPC_EXPERIMENTS", "-event_engine_client,-event_engine_li
 # The client of the model hub would send telemetry once a day, even for a stored model, and write progress bars into the log.
 os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")
 os.environ.setdefault("HF_HUB_DISABLE_PROGRESS_BARS", "1")
+os.environ.setdefault("HF_HUB_DISABLE_SYMLINKS_WARNING", "1")  # on Windows it copies instead, which is fine
 
 if not TYPE_CHECKING:  # type checkers would accept any attribute
 

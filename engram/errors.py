@@ -32,6 +32,7 @@ EngramError
         CorruptionError           stored data is damaged
         StorageError              the disk failed
             NoRoomError           it is full; the write had no effect
+            FolderLockedError     another process uses the data folder
         ConfigError               the settings are wrong
             AddressError          an address in them cannot be bound now; it may be later
 
@@ -264,6 +265,17 @@ class StorageError(FatalError):
 
 class NoRoomError(StorageError):
     """The disk is full. The write had no effect; it can be retried once space is freed."""
+
+
+class FolderLockedError(StorageError):
+    """Another process uses the data folder."""
+
+    LOG_FIELD = "folder_locked"
+    """True in the last log line of a node that ends for this reason."""
+
+    def __init__(self, path: object) -> None:
+        # Released clients look for "is locked".
+        super().__init__(f"{path} is locked: another engram uses this data folder")
 
 
 class ConfigError(FatalError):

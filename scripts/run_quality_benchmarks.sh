@@ -42,9 +42,9 @@ beam=${BEAM_DATASET:-$data/beam_100k_dev.json.xz}
 beam_500k=${BEAM_500K_DATASET:-$data/beam_500k_dev.json.xz}
 
 # One hundred hits, as the session level needs; no marker messages, and whole messages, as an agent writes them.
-start=()
+start=() # to the bash of macOS an empty array is unset
 [[ ${START_ENGRAM:-1} == 0 ]] || start=(--start-engram ${ENGRAM_COMMAND:+--engram-command "$ENGRAM_COMMAND"})
-common=(--mode "${mode/judged/qa}" --engram-url "$url" --top-k 100 --no-inject-session-markers "${start[@]}")
+common=(--mode "${mode/judged/qa}" --engram-url "$url" --top-k 100 --no-inject-session-markers ${start[@]+"${start[@]}"})
 whole=(--max-message-chars 262144)
 runs=()
 status=0
@@ -92,7 +92,7 @@ run_speed() {
     [[ ${#given[@]} != 0 ]] || return 0
     echo "== speed: ${SPEED_MESSAGES:-100000} messages stored" >&2
     "$python" -m benchmarks.quality.speed "${given[@]}" --output-dir "$results/speed" --engram-url "$url" \
-        --messages "${SPEED_MESSAGES:-100000}" "${start[@]}"
+        --messages "${SPEED_MESSAGES:-100000}" ${start[@]+"${start[@]}"}
     runs+=("$results/speed")
 }
 

@@ -5,6 +5,7 @@ import gc
 import itertools
 import os
 import socket
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -56,13 +57,15 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give property tests time to shrink, and add the `node` marker to client tests that use the `node` fixture."""
+    """Give property tests time to shrink, mark client tests that use the `node` fixture, and skip what needs Linux elsewhere."""
     client_tests = Path(__file__).parent / "client"
     for item in items:
         if is_hypothesis_test(getattr(item, "obj", None)) and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(SHRINK_S))
         if "node" in getattr(item, "fixturenames", ()) and item.path.is_relative_to(client_tests):
             item.add_marker(pytest.mark.node)
+        if sys.platform != "linux" and (marker := item.get_closest_marker("linux")):
+            item.add_marker(pytest.mark.skip(reason=f"it needs Linux: {marker.args[0]}"))
 
 
 MEASURED_EXAMPLES = 10
@@ -111,6 +114,7 @@ def blockbuster() -> Iterator[BlockBuster]:
             function.can_block_in("<frozen importlib._bootstrap>", "_find_and_load")
             function.can_block_in("prometheus_client/process_collector.py", {"__init__", "collect"})
             function.can_block_in("coverage/collector.py", "lock_data")
+            function.can_block_in("engram/util/system.py", "exceeds_memory")  # asks the kernel
             function.can_block_in("asyncio/runners.py", {"close"})  # of a loop that has ended, for its threads
             function.can_block_in("benchmarks/measurement/random_conversations.py", "common_words")
             function.can_block_in("engram/disk/inline_queries.py", {"try_query_inline", "_transact_inline"})

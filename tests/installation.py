@@ -19,9 +19,9 @@ from pathlib import Path
 from tests.cli.test_demo import context_of, start_demo
 from tests.client.test_pages import PAGES as CLIENT_PAGES
 from tests.client.test_pages import run as run_program
+from tests.docs.pages import PAGES as FIRST_PAGES
+from tests.docs.pages import check_page
 from tests.docs.test_http_walk import walk
-from tests.docs.test_tutorial import PAGES as FIRST_PAGES
-from tests.docs.test_tutorial import check_page
 from tests.file_formats.samples import build_docx, build_pdf
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 

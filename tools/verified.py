@@ -7,7 +7,7 @@ Hashes, not the history, decide: a clean checkout does not know which of its com
 that is not excluded here, so a new file or folder cannot be forgotten.
 """
 
-import fcntl
+import fcntl  # noqa: TID251 - this never runs on Windows
 import hashlib
 import json
 import os
@@ -22,7 +22,7 @@ from typing import Final
 PROJECT: Final = Path(__file__).parents[1]
 RECORD: Final = Path(".ci/verified.json")
 
-CHECKS: Final = ("drills", "frameworks", "hosts", "client-ts", "console", "charts", "bench-once")
+CHECKS: Final = ("drills", "wine-drills", "frameworks", "hosts", "client-ts", "console", "charts", "bench-once")
 """The expensive checks; each is a target of the Makefile."""
 
 EXCLUDED: Final = (

@@ -73,13 +73,11 @@ def time_appends(folder: Path, count: int) -> Timing:
 
 def describe_machine() -> dict[str, str]:
     """Return what the numbers depend on, and nothing that identifies the machine."""
-    models = [
-        line.partition(":")[2].strip()
-        for line in Path("/proc/cpuinfo").read_text().splitlines()
-        if line.startswith("model name")
-    ]
+    cpu_info = Path("/proc/cpuinfo")
+    lines = cpu_info.read_text().splitlines() if cpu_info.exists() else []
+    models = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
     return {
-        "cores": str(len(os.sched_getaffinity(0))),
+        "cores": str(len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()),
         "processor": models[0] if models else platform.machine(),
         "python": platform.python_version(),
         "system": platform.system(),

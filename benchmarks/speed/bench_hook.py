@@ -6,7 +6,7 @@
 Measured is the processor time of the hook's whole process, in turns with a Python that does nothing.
 """
 
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import statistics
 import subprocess
 import sys

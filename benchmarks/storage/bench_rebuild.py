@@ -9,7 +9,7 @@ The node does not run; each rebuild is the command, `engram rebuild`, in a proce
 import argparse
 import asyncio
 import os
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import subprocess
 import sys
 import tempfile

@@ -110,7 +110,7 @@ class _Connection(http.client.HTTPConnection):
         if not hasattr(select, "poll"):  # Windows; elsewhere `select` fails for descriptors from 1024 on
             return bool(select.select([self.sock], [], [], 0)[0])
         poller = select.poll()
-        poller.register(self.sock, select.POLLIN)
+        poller.register(self.sock, select.POLLIN)  # type: ignore[attr-defined]  # not on Windows
         return bool(poller.poll(0))
 
     def exchange(self, request: _Request, timeout: httpx2.Timeout) -> _Response:

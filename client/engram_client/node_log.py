@@ -14,6 +14,12 @@ WARNINGS_REMEMBERED_MAX: Final = 1_000
 DRAIN_S_MAX: Final = 2.0
 """How long to wait for the last lines: a child process of a killed node can keep the pipe open."""
 
+LOCKED_FIELD: Final = "folder_locked"
+"""True in the last line of a node that ends because another one uses its folder."""
+
+LOCKED_TEXT: Final = " is locked: another engram uses this data folder"
+"""The only sign of that from an earlier release, or with `LOG_FORMAT=pretty`."""
+
 _log = logging.getLogger("engram_client")
 
 
@@ -21,6 +27,8 @@ class NodeLog:
     """Reads a pipe in a thread. Lines are held back until `forward`, as those of a node that does not start belong in an exception."""
 
     def __init__(self, pipe: IO[bytes]) -> None:
+        self.reports_locked_folder = False
+        """Whether the node has ended because another one uses its folder; known after `drain`."""
         self._lock = threading.Lock()
         self._held: deque[tuple[int, str, str]] = deque(maxlen=LINES_KEPT_MAX)
         self._is_forwarding = False
@@ -44,7 +52,9 @@ class NodeLog:
     def _read(self, pipe: IO[bytes]) -> None:
         with pipe:
             for line in pipe:
-                entry = _parse_line(line.decode(errors="replace").rstrip())
+                level, message, fields = _parse_line(line.decode(errors="replace").rstrip())
+                self.reports_locked_folder |= bool(fields.get(LOCKED_FIELD, LOCKED_TEXT in message))
+                entry = level, message, "".join(f" {name}={value}" for name, value in fields.items())
                 with self._lock:
                     if self._is_forwarding:
                         self._emit(*entry)
@@ -61,15 +71,11 @@ class NodeLog:
         _log.log(level, "local node: %s%s", message, details)
 
 
-def _parse_line(line: str) -> tuple[int, str, str]:
-    """Return a line's level, its message, and its other fields as text. A line that is not the node's JSON counts as a warning."""
+def _parse_line(line: str) -> tuple[int, str, dict[str, object]]:
+    """Return a line's level, its message, and its other fields. A line that is not the node's JSON counts as a warning."""
     try:
         fields = json.loads(line)
         level, message = logging.getLevelNamesMapping()[fields.pop("level").upper()], str(fields.pop("message"))
     except (ValueError, KeyError, AttributeError, TypeError):
-        return logging.WARNING, line, ""
-    return (
-        level,
-        message,
-        "".join(f" {name}={value}" for name, value in fields.items() if name not in {"time", "logger"}),
-    )
+        return logging.WARNING, line, {}
+    return level, message, {name: value for name, value in fields.items() if name not in {"time", "logger"}}

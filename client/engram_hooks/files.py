@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from engram_hooks.clock import local_timestamp
+from engram_hooks.system import retry_while_in_use
 
 ERROR_FILE: Final = "last-error"
 
@@ -35,9 +36,14 @@ def write_atomically(path: Path, data: bytes, mode: int = 0o600) -> None:
         with open_private(temporary, os.O_EXCL) as file:
             file.write(data)
         temporary.chmod(mode)
-        temporary.replace(path)
+        retry_while_in_use(lambda: temporary.replace(path))
     finally:
         temporary.unlink(missing_ok=True)
+
+
+def remove_file(path: Path) -> None:
+    """Remove a file, if it exists."""
+    retry_while_in_use(lambda: path.unlink(missing_ok=True))
 
 
 def record_error(message: str) -> None:

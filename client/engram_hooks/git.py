@@ -114,7 +114,7 @@ def _ask_git(program: Path, checkout: Checkout | None) -> list[tuple[str, str]]:
 
 def _run(command: list[str], environ: dict[str, str]) -> tuple[int, bytes, bytes]:
     """Return the exit status, the output and the errors of a command that prints little."""
-    if sys.platform == "win32":
+    if not hasattr(os, "posix_spawn"):  # Windows
         import subprocess  # noqa: PLC0415 - it takes longer to import than git takes to run
 
         done = subprocess.run(command, env=environ, input=b"", capture_output=True, check=False)  # noqa: S603
@@ -122,7 +122,8 @@ def _run(command: list[str], environ: dict[str, str]) -> tuple[int, bytes, bytes
     (output, output_end), (errors, errors_end) = os.pipe(), os.pipe()
     with os.fdopen(output, "rb") as output_file, os.fdopen(errors, "rb") as errors_file:
         try:
-            actions = [(os.POSIX_SPAWN_DUP2, output_end, 1), (os.POSIX_SPAWN_DUP2, errors_end, 2)]
+            duplicate = os.POSIX_SPAWN_DUP2  # type: ignore[attr-defined, unused-ignore]  # not on Windows
+            actions = [(duplicate, output_end, 1), (duplicate, errors_end, 2)]
             process_id = os.posix_spawn(command[0], command, environ, file_actions=actions)
         finally:
             os.close(output_end)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from engram_hooks.clock import local_timestamp, unix_ns
 from engram_hooks.conversation import Conversation
-from engram_hooks.files import write_atomically
+from engram_hooks.files import remove_file, write_atomically
 from engram_hooks.git import find_checkout
 from engram_hooks.spool import ensure_node_folder, spool
 from engram_hooks.turns import Json, build_answer, build_decision, build_work_labels, clean_prompt
@@ -70,7 +70,7 @@ def end_turn(conversation: Conversation, source: Json, turn_id: str, answer: str
 
 def drop_turn(conversation: Conversation) -> None:
     """Remove what is held for a conversation."""
-    _get_path(conversation).unlink(missing_ok=True)
+    remove_file(_get_path(conversation))
 
 
 def spool_abandoned_turns() -> None:
@@ -81,7 +81,7 @@ def spool_abandoned_turns() -> None:
             if held := _read(path):
                 _spool_without_answer(held)
             if is_old:
-                path.unlink()
+                remove_file(path)
 
 
 def _spool_without_answer(held: Json) -> None:

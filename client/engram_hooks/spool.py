@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from engram_hooks.clock import monotonic_s, unix_ns
-from engram_hooks.files import HookError, ensure_folder, record_error, write_atomically
+from engram_hooks.files import HookError, ensure_folder, record_error, remove_file, write_atomically
 from engram_hooks.ids import checksum
 from engram_hooks.node import Node, RefusedError, get_configured_urls
 from engram_hooks.turns import Json
@@ -46,7 +46,7 @@ def send_spooled(node: Node, until_s: float) -> None:
     for path in list_spooled():
         with suppress(FileNotFoundError):  # another hook has sent it
             _send(node, path.read_bytes())
-            path.unlink()
+            remove_file(path)
         if monotonic_s() > until_s:
             return
 

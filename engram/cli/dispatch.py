@@ -12,15 +12,10 @@ from engram import __version__
 from engram.cli.arguments import build_parser
 from engram.cli.key_files import check_api_key, read_api_key
 from engram.cli.registry import COMMANDS, EXIT_FAILURE, EXIT_OK, exit_code
-from engram.errors import ConfigError, EngramError, unwrap_exception_group
+from engram.errors import ConfigError, EngramError, FolderLockedError, unwrap_exception_group
 from engram.observability import logs
+from engram.processes.event_loop import new_event_loop
 from engram.settings.config import Config
-
-new_event_loop: Callable[[], asyncio.AbstractEventLoop]
-try:
-    from uvloop import new_event_loop
-except ImportError:  # it does not exist for Windows
-    from asyncio import new_event_loop
 
 EXIT_INTERRUPTED = 130
 
@@ -134,8 +129,8 @@ def _build_environment(arguments: argparse.Namespace) -> Mapping[str, str]:
 
 
 def _report_failure(error: EngramError, argv: Sequence[str]) -> int:
-    text = str(error)
-    _print_error(f"{text}: {LOCKED_FOLDER_HINTS.get(argv[0], 'stop the node first')}" if "is locked" in text else text)
+    hint = LOCKED_FOLDER_HINTS.get(argv[0], "stop the node first")
+    _print_error(f"{error}: {hint}" if isinstance(error, FolderLockedError) else str(error))
     return exit_code(error)
 
 

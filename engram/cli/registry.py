@@ -9,8 +9,9 @@ from typing import Any
 from engram import __version__
 from engram.cli.arguments import convert_to_options
 from engram.cli.progress import ProgressReporter
-from engram.errors import AddressError, ConfigError, EngramError, FatalError
+from engram.errors import AddressError, ConfigError, EngramError, FatalError, FolderLockedError
 from engram.settings.config import Config
+from engram.util import system
 
 EXIT_OK = 0
 EXIT_FAILURE = 1
@@ -36,17 +37,22 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
         raise ConfigError(
             f"--idle-exit is for a standalone node, and this is member {config.node_id} of a cluster: the others rely on it"
         )
+    if config.fronts and not system.CAN_RUN_FRONTENDS:
+        raise ConfigError(f"ENGRAM_FRONTS is {config.fronts}, but frontends need Linux: set it to 0 or auto")
 
     async def serve() -> int:
+        parent_watch.stop_when_file_appears()
         stdin_closed = parent_watch.stop_when_stdin_closes() if arguments.while_stdin else None
         try:
             await server.serve(config, _print_serving_address, arguments.idle_exit)
         except FatalError as error:
-            if "is locked" in str(error):
+            fields: dict[str, object] = {"code": error.code}
+            if isinstance(error, FolderLockedError):
+                fields[error.LOG_FIELD] = True
                 settings_file.check_running_node_settings(config)
             if config.log_format == "pretty":
                 raise
-            _log.critical("%s", error, extra={"code": error.code})  # as JSON, like all lines of this node's log
+            _log.critical("%s", error, extra=fields)  # as JSON, like all lines of this node's log
             return exit_code(error)
         if stdin_closed is not None and stdin_closed.is_set():
             await parent_watch.remove_temporary_folder(config.data_dir)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Self, TypeVar
 import aiosqlite
 
 from engram.disk import files as disk
-from engram.errors import CorruptionError, FatalError, NoRoomError, StorageError
+from engram.errors import CorruptionError, FatalError, FolderLockedError, NoRoomError, StorageError
 
 Connection = sqlite3.Connection
 """Argument of the functions given to `Database.run`; named here so that callers need not import the driver."""
@@ -103,7 +103,8 @@ class Database(aiosqlite.Connection):
         `before` is called in the connection's thread before SQLite reads anything, and may raise.
 
         Raises:
-            StorageError: Another process has it locked, the disk failed, or SQLite did not accept a setting.
+            FolderLockedError: Another process has it locked.
+            StorageError: The disk failed, or SQLite did not accept a setting.
             CorruptionError: It is not a SQLite file.
         """
         pragmas = tuple(settings)
@@ -184,24 +185,27 @@ class Database(aiosqlite.Connection):
         """
         await self.run(lambda _: disk.rewrite_in_place(get_wal_path(self.path)))
 
+    async def close_after(self, close_handles: Callable[[], None]) -> None:
+        """Close other handles of its files after the queued calls, and then it: on Windows SQLite can delete no file that is open."""
+        try:
+            if self._connection is not None:
+                await self._execute(close_handles)
+        finally:
+            await self.close()
+
     async def close_keeping_wal(self) -> None:
         """Close the file's only connection, but keep the write-ahead log, which SQLite would delete.
 
         Raises:
             StorageError: The disk failed.
         """
-        wal = get_wal_path(self.path)
-        # SQLite checkpoints the log through its open handle, and then deletes it by name.
-        temporary_path = wal.with_name(wal.name + ".kept")
 
-        def close_with_wal_renamed(connection: Connection) -> None:
-            disk.move(wal, temporary_path)
-            try:
+        def close(connection: Connection) -> None:
+            # SQLite checkpoints the log through its open handle, and then deletes it by name.
+            with disk.prevent_deletion(get_wal_path(self.path)):
                 connection.close()
-            finally:
-                disk.move(temporary_path, wal)
 
-        await self._execute(close_with_wal_renamed, self._connection)
+        await self._execute(close, self._connection)
 
     def stop(self) -> asyncio.Future[Any] | None:
         """Stop the thread after the queued calls. Prefer `close`."""
@@ -286,7 +290,7 @@ def try_read_database(path: Path, function: Callable[[Connection], Result]) -> R
     """Open the file at `path` read-only and return the result of `function`; None if the file cannot be read.
 
     Raises:
-        StorageError: Another process has it locked.
+        FolderLockedError: Another process has it locked.
     """
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", timeout=0, uri=True)) as connection:
@@ -387,7 +391,7 @@ def _translate_error(path: Path, error: sqlite3.Error) -> Exception:
     code = getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE_MASK
     name = getattr(error, "sqlite_errorname", type(error).__name__)
     if _is_locked(error):
-        return StorageError(f"{path} is locked: another engram uses this data folder")
+        return FolderLockedError(path)
     if code in _CORRUPTION_CODES:
         return CorruptionError(f"{path}: {error} ({name})")
     if str(error).startswith(_CORRUPTION_MESSAGES):

@@ -16,6 +16,8 @@ from typing import Final, NamedTuple
 from engram.errors import UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.detection import FileFormat, Parser
 from engram.file_formats.plain_text import TextTooLargeError
+from engram.processes.spawn import start_python
+from engram.util import system
 
 _BOOTSTRAP_CODE: Final = (
     "import os, sys; sys.path[:] = sys.argv.pop(1).split(os.pathsep); "
@@ -27,9 +29,12 @@ _INTERPRETER_VARIABLES: Final = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PYTHON
 
 _PACKAGE_PARENT: Final = Path(__file__).parents[2]
 
+MEMORY_CHECK_S: Final = 0.05
+"""How often a parser's memory is checked where the system does not limit it."""
+
 
 class ParserLimits(NamedTuple):
-    """What a parser may use for one file, and how much text it may return. Only Linux enforces the limit on memory."""
+    """What a parser may use for one file, and how much text it may return."""
 
     time_s: float
     memory_bytes: int
@@ -42,9 +47,15 @@ async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLim
     child = _ChildProcess()
     running = asyncio.get_running_loop().run_in_executor(None, child.run, parser, request, data, limits)
     try:
-        await asyncio.wait([running], timeout=limits.time_s)
-        if not running.done():
-            raise UnreadableFileError(f"the parser needed more than {limits.time_s:g} seconds, which is the limit")
+        async with asyncio.timeout(limits.time_s):
+            while not running.done():
+                if child.exceeds_memory(limits.memory_bytes):
+                    raise _build_memory_error(limits)
+                await asyncio.wait([running], timeout=MEMORY_CHECK_S)
+    except TimeoutError:
+        raise UnreadableFileError(
+            f"the parser needed more than {limits.time_s:g} seconds, which is the limit"
+        ) from None
     finally:
         child.kill()
         await asyncio.wait([running])
@@ -60,13 +71,13 @@ class _ChildProcess:
 
     def run(self, parser: Parser, request: object, data: bytes, limits: ParserLimits) -> tuple[int, bytes]:
         """Return the exit code and the output."""
-        process = self._process = subprocess.Popen(  # noqa: S603 - this interpreter, and a function of ours
+        process = self._process = start_python(
             # No bytecode files, no working directory on the path, no `site` and no warnings.
-            [sys.executable, "-B", "-P", "-S", "-Wignore", "-c", _BOOTSTRAP_CODE, _build_import_path(), parser],
+            ["-B", "-P", "-S", "-Wignore", "-c", _BOOTSTRAP_CODE, _build_import_path(), parser],
+            {name: os.environ[name] for name in _INTERPRETER_VARIABLES if name in os.environ},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            env={name: os.environ[name] for name in _INTERPRETER_VARIABLES if name in os.environ},
         )
         assert process.stdin is not None
         assert process.stdout is not None
@@ -82,6 +93,9 @@ class _ChildProcess:
         with suppress(OSError):
             process.stdin.close()
         return process.wait(), output
+
+    def exceeds_memory(self, memory_bytes: int) -> bool:
+        return self._process is not None and system.exceeds_memory(self._process.pid, memory_bytes)
 
     def kill(self) -> None:
         self._is_killed = True
@@ -114,4 +128,10 @@ def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> tuple[s
         case ["unreadable", message]:
             raise UnreadableFileError(message)
         case _:
-            raise UnreadableFileError(f"the parser needed more than {memory}, which is the limit")
+            raise _build_memory_error(limits)
+
+
+def _build_memory_error(limits: ParserLimits) -> UnreadableFileError:
+    return UnreadableFileError(
+        f"the parser needed more than {limits.memory_bytes // 1024**2} MiB of memory, which is the limit"
+    )

@@ -7,7 +7,7 @@
 * `frontends` runs extra HTTP processes. The node's main process stays the only writer.
 * `feeds_main` and `long_text_process` are the entry points of two more child processes.
 * `address_file` and `settings_file` publish the node's address and settings to programs on the same machine.
-* `event_loop`, `lost_log_recovery` and `sighup` monitor the event loop, recover from a lost log, and handle SIGHUP.
+* `event_loop` monitors the event loop, and `lost_log_recovery` recovers from a lost log.
 
 A part that fails stops the whole node, and every part resumes from stored state after a restart.
 """

@@ -5,6 +5,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from engram.disk import files as disk
+from engram.errors import StorageError
+
 _log = logging.getLogger(__name__)
 
 
@@ -17,7 +20,7 @@ def publish_file(path: Path, text: str) -> Iterator[None]:
     temp_path = path.with_suffix(".new")
     try:
         temp_path.write_text(text, encoding="ascii")
-        temp_path.replace(path)  # atomic: no reader sees half of it
+        disk.retry_while_in_use(lambda: temp_path.replace(path))  # atomic: no reader sees half of it
     except OSError as error:  # a full disk must not keep a node from starting
         _log.warning("%s cannot be written: %s", path, error.strerror)
         remove_files(temp_path, path)  # that of an earlier run, too
@@ -30,5 +33,5 @@ def publish_file(path: Path, text: str) -> Iterator[None]:
 def remove_files(*paths: Path) -> None:
     """Remove files, as far as they exist and can be removed."""
     for path in paths:
-        with suppress(OSError):
-            path.unlink(missing_ok=True)
+        with suppress(StorageError):
+            disk.remove(path)

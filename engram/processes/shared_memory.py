@@ -6,6 +6,7 @@ import tempfile
 
 def create_shared_memory(size_bytes: int) -> int:
     """Return the descriptor of a new file of zeros."""
+    fd: int
     if hasattr(os, "memfd_create"):
         fd = os.memfd_create("engram")
     else:

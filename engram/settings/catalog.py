@@ -148,7 +148,7 @@ FRONTENDS = Setting[int | None](
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
     "than one core](operations.md#more-than-one-core). `auto` starts them when several clients keep the "
     "node busy: one per core, but at most 8 and at most one per 512 MB of memory, and none on a single "
-    "core.",
+    "core. Frontends need Linux.",
 )
 UMASK = Setting(
     "ENGRAM_UMASK",

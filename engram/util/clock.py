@@ -5,6 +5,9 @@ from typing import Final, Protocol
 
 DAY_MS: Final = 86_400_000
 
+CLOCK_TICK_S: Final = max(0.002, 3 * time.get_clock_info("time").resolution)
+"""After a sleep of this length `now_ms` has advanced. Before Python 3.13 the clocks and timers of Windows advance every 16 ms."""
+
 
 class Clock(Protocol):
     """Wall time for records, monotonic time for durations and deadlines."""

@@ -117,6 +117,7 @@ async def test_a_read_that_must_not_miss_is_an_error_if_it_does() -> None:
             await pair.time_linearizable(1)
 
 
+@pytest.mark.linux("it reads /proc")
 async def test_idle_measurement_detects_a_busy_process() -> None:
     async def work() -> None:
         while True:

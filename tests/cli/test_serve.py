@@ -17,6 +17,7 @@ import pytest
 from engram import __version__
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder, conversation
+from tests.deadlines import wait_until
 from tests.log.nodes import until
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
@@ -270,6 +271,26 @@ def test_fatal_error_is_logged_as_a_json_line(tmp_path: Path, free_port: int) ->
     *_, line = map(json.loads, server.log.splitlines())
     assert (line["level"], line["code"]) == ("critical", "corruption")
     assert str(log_path) in line["message"]
+
+
+@pytest.mark.node
+def test_a_locked_folder_has_a_field_in_the_log_line_and_its_released_text(tmp_path: Path) -> None:
+    second = ServerProcess(tmp_path / "second", find_free_port(), {"LOG_FORMAT": "json"})
+    second.data = tmp_path / "data"
+
+    with ServerProcess(tmp_path, find_free_port()), pytest.raises(ServerDiedError, match="exit code 1"):
+        second.start()
+
+    line = json.loads(second.log.splitlines()[-1])
+    assert (line["code"], line["folder_locked"], "is locked" in line["message"]) == ("storage", True, True)
+
+
+@pytest.mark.node
+def test_a_node_stops_in_order_when_its_stop_file_appears(tmp_path: Path, free_port: int) -> None:
+    with ServerProcess(tmp_path, free_port, {"STOP_ENGRAM_FILE": str(tmp_path / "stop")}) as server:
+        (tmp_path / "stop").touch()
+
+        wait_until(lambda: "stopped" in server.log)
 
 
 @pytest.mark.node

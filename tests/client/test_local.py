@@ -166,6 +166,23 @@ def test_a_repeated_warning_is_logged_once(caplog) -> None:
     assert caplog.messages == ["local node: refused status=401 attempt=0", "local node: [1]", "local node: plain text"]
 
 
+@pytest.mark.parametrize(
+    ("line", "is_locked"),
+    [
+        ('{"level":"critical","message":"in use","folder_locked":true}', True),
+        ('{"level":"critical","message":"engram.db is locked: another engram uses this data folder"}', True),
+        ("engram: the door is locked/engram.db is a folder", False),
+    ],
+    ids=["field", "released node", "other error"],
+)
+def test_a_locked_folder_is_recognized_in_the_log(line: str, *, is_locked: bool) -> None:
+    log = NodeLog(io.BytesIO(line.encode()))
+
+    log.drain()
+
+    assert log.reports_locked_folder is is_locked
+
+
 @pytest.mark.node
 def test_other_variables_reach_the_node_too(tmp_path: Path) -> None:
     with Engram.local(tmp_path, HF_HOME="models") as engram:

@@ -12,6 +12,8 @@ from tests.cluster.proxy import ProxyNetwork
 from tests.cluster.sockets import find_dialler
 from tests.server_process import find_free_port
 
+pytestmark = pytest.mark.linux("the proxy finds a connection's process in /proc")
+
 WAIT_S = 60.0
 SILENCE_S = 0.1
 """Long enough for any bytes in flight to arrive on one machine."""

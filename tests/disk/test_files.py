@@ -1,7 +1,7 @@
 """File operations outside SQLite: the system calls that `sync` makes."""
 
 import errno
-import fcntl
+import fcntl  # noqa: TID251 - this never runs on Windows
 from pathlib import Path
 
 import pytest

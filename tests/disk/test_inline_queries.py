@@ -139,6 +139,7 @@ async def test_small_query_waits_while_the_thread_is_busy(tmp_path: Path) -> Non
     assert later_thread == threading.get_ident()
 
 
+@pytest.mark.linux("no other system counts the disk reads of a thread")
 async def test_queries_go_to_the_thread_for_a_while_after_a_disk_read(tmp_path: Path) -> None:
     async with open_reader(tmp_path) as reader:
         await asyncio.to_thread(_forget_pages, tmp_path)

@@ -2,6 +2,7 @@
 
 import copy
 import json
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
@@ -77,6 +78,8 @@ def needed(old: Any, new: Any, name: str = "engram") -> Iterator[str]:
 @pytest.mark.parametrize("commit", RELEASES)
 @pytest.mark.parametrize("part", PARTS)
 def test_released_interface_is_still_supported(part: str, commit: str) -> None:
+    if part == "metrics" and sys.platform != "linux":
+        pytest.skip("it needs Linux: the metrics of a process come from /proc")
     unintended_breaks = [each for each in breaks(part, released(part, commit), PARTS[part]()) if each not in MEANT]
 
     assert unintended_breaks == [], "\n".join(unintended_breaks)

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 import pytest
 
+from tests.docs.pages import code_blocks, mask_variable_parts
 from tests.docs.test_http_walk import walk
-from tests.docs.test_tutorial import code_blocks, mask_variable_parts
 from tests.fake_note_taker import FakeNoteTaker
 from tests.golden.releases import RELEASES, list_releases_since
 from tests.server_process import PROJECT, ServerProcess, find_free_port

@@ -8,7 +8,7 @@ At that limit the process prints the error, retries once, prints the second erro
 
 import asyncio
 import random
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import sys
 from pathlib import Path
 

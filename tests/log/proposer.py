@@ -8,7 +8,7 @@ At that limit the process prints the error that each operation on the replica ra
 
 import asyncio
 import random
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path

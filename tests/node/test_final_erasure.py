@@ -1,6 +1,6 @@
 """A node that ends without an error leaves no deleted text, also where the usual way to erase is lost or blocked."""
 
-import fcntl
+import fcntl  # noqa: TID251 - this never runs on Windows
 import os
 import shutil
 from collections.abc import Iterator

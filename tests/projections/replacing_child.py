@@ -7,7 +7,7 @@ it dies after the replacement.
 
 import asyncio
 import os
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import signal
 import sys
 from collections.abc import Callable

@@ -168,7 +168,7 @@ def test_the_caller_cannot_record_a_part_of_a_check(project: Path, monkeypatch: 
 
 def test_an_unknown_check_is_refused_with_the_names_of_the_known_ones(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["record", "lint"]) == 2
-    assert "no check 'lint'; the checks are drills, frameworks" in capsys.readouterr().err
+    assert "no check 'lint'; the checks are drills, wine-drills" in capsys.readouterr().err
 
 
 def test_the_makefile_has_the_same_checks() -> None:

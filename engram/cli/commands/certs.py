@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from engram.cli.progress import ProgressReporter
+from engram.disk import files as disk
 from engram.errors import ConfigError, StorageError
 from engram.tls.nodes import AUTHORITY_DAYS, CA_FILE, CERTIFICATE_FILE, KEY_FILE, node_host_name
 from engram.util.clock import SystemClock
@@ -71,4 +72,4 @@ def _write_private_file(path: Path, data: bytes) -> None:
     temp_path.unlink(missing_ok=True)
     with open(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:  # noqa: PTH123 - takes the modes
         file.write(data)
-    temp_path.replace(path)
+    disk.retry_while_in_use(lambda: temp_path.replace(path))

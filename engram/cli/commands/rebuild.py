@@ -5,10 +5,12 @@ in favour of requests, and wait for a store that is unavailable. Here nothing el
 """
 
 import asyncio
+from functools import partial
 from pathlib import Path
 
 from engram.cli.offline import committed_prefix, open_caught_up_store, open_log, sqlite_files
 from engram.cli.progress import ProgressReporter
+from engram.disk import files as disk
 from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
 from engram.node.embedder_setup import stored_vector_space
@@ -97,6 +99,6 @@ async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, pro
 def _delete_sqlite_files(path: Path) -> None:
     for file in sqlite_files(path):
         try:
-            file.unlink(missing_ok=True)
+            disk.retry_while_in_use(partial(file.unlink, missing_ok=True))
         except OSError as error:
             raise StorageError(f"{file} cannot be deleted: {error.strerror}") from error

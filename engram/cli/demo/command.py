@@ -3,7 +3,6 @@
 import asyncio
 import logging
 import os
-import sys
 import webbrowser
 from collections.abc import AsyncIterator, Sequence
 from tempfile import TemporaryDirectory
@@ -30,6 +29,7 @@ from engram.node import server
 from engram.node.storage import STANDALONE_ID
 from engram.observability.metrics import Metrics
 from engram.settings.config import Config
+from engram.util import system
 from engram.util.clock import DAY_MS, SystemClock
 
 _log = logging.getLogger(__name__)
@@ -125,4 +125,4 @@ def _link_to(url: str, stop: TourStop, now_ms: int) -> str:
 
 def _has_desktop() -> bool:
     """Return whether a browser can open a window; else `webbrowser` may start a text browser over the printed links."""
-    return sys.platform != "linux" or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")))
+    return not system.IS_LINUX or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")))

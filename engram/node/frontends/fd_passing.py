@@ -24,7 +24,7 @@ def send_fd(sock: socket.socket, fd: int, *, is_secure: bool = False) -> None:
     Raises:
         OSError: The other process is gone, or takes none now (BlockingIOError).
     """
-    socket.send_fds(sock, [SECURE if is_secure else PLAIN], [fd])
+    socket.send_fds(sock, [SECURE if is_secure else PLAIN], [fd])  # type: ignore[attr-defined, unused-ignore]  # not on Windows
 
 
 def receive_fd(sock: socket.socket) -> tuple[list[int], bool]:
@@ -33,7 +33,7 @@ def receive_fd(sock: socket.socket) -> tuple[list[int], bool]:
     Raises:
         BlockingIOError: There is none now.
     """
-    mark, fds, _, _ = socket.recv_fds(sock, len(PLAIN), 1)
+    mark, fds, _, _ = socket.recv_fds(sock, len(PLAIN), 1)  # type: ignore[attr-defined, unused-ignore]  # not on Windows
     for fd in fds:
         os.set_inheritable(fd, False)  # noqa: FBT003 - it takes no name
     return fds, mark == SECURE

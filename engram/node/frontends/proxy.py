@@ -73,7 +73,7 @@ class ReverseProxy:
             except OSError as error:
                 ours.close()
                 raise OverloadedError("too many requests wait for the node's main process") from error
-        return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)
+        return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)  # type: ignore[attr-defined, no-any-return, unused-ignore]  # not on Windows
 
 
 class _DisconnectWatcher:

@@ -6,16 +6,14 @@ library below it, is told which fragments to write and which to drop. Searches g
 
 import logging
 import math
-import shutil
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 from typing import Any, Final, NamedTuple
-from urllib.parse import unquote, urlsplit
 
 import numpy as np
 
+from engram.disk import files as disk
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.util.allocator import trim_memory
 
@@ -64,7 +62,7 @@ class Fragment(NamedTuple):
 def parse_local_path(uri: str) -> Path | None:
     """Return the path of a folder or a `file:` URI; None for a location that is not on a local disk."""
     if uri.startswith("file:"):
-        return Path(unquote(urlsplit(uri).path))
+        return disk.parse_file_uri(uri)
     return None if "://" in uri else Path(uri)
 
 
@@ -106,8 +104,7 @@ class Database(NamedTuple):
         if (path := parse_local_path(uri)) is None:
             self.lance.LanceDataset.drop(uri, ignore_not_found=True)
             return
-        with suppress(FileNotFoundError):
-            shutil.rmtree(path)
+        disk.remove_folder(path)
 
     def _table_uri(self, name: str) -> str:
         place, mark, options = self.uri.partition("?") if "://" in self.uri else (self.uri, "", "")

@@ -1,7 +1,7 @@
 """Clients that do not go on lose their connection; those that only take long keep it."""
 
 import asyncio
-import resource
+import resource  # noqa: TID251 - this never runs on Windows
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -107,6 +107,7 @@ def test_what_is_skipped_is_listed_and_no_failure(add: Run, user: User) -> None:
     assert (output.code, list_names(user), add("n/cat.png").code) == (0, ["n/z.txt"], 1)
 
 
+@pytest.mark.linux("macOS refuses a file name that is not UTF-8")
 def test_failures_are_listed_and_the_other_files_are_stored(add: Run, user: User) -> None:
     write(
         {"n/a.pdf": DAMAGED, "n/caf\udce9.txt": b"x", "n/a\x1b[2J\nb": b"x", f"n/{'x' * 199}": b"x", "n/z.txt": b"Milk"}
@@ -392,6 +393,18 @@ def test_ctrl_c_says_what_was_done_and_prunes_nothing(add: Run, node: ServerProc
 
     assert (process.returncode, out.endswith("not done\n"), "Traceback" in err) == (130, True, False)
     assert {"n/a.txt", "n/gone.txt"} <= set(list_names(user))
+
+
+@pytest.mark.node
+def test_a_folder_whose_node_cannot_start_is_not_taken_for_locked(run: Run) -> None:
+    log = Path("door is locked", "raft", "engram.db")
+    log.parent.mkdir(parents=True)
+    log.write_bytes(b"this is no database" * 1000)
+
+    result = run("add", "docs", "--user", "ann", "--data-dir", "door is locked")
+
+    assert (result.code, "did not start" in result.err, "not a database" in result.err) == (1, True, True)
+    assert "stop the node" not in result.err
 
 
 @pytest.mark.node

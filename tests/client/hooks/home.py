@@ -1,7 +1,7 @@
 """An empty home folder, in which the hooks' commands run as a host or a user runs them."""
 
 import contextlib
-import fcntl
+import fcntl  # noqa: TID251 - this never runs on Windows
 import json
 import os
 import shutil

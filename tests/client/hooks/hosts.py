@@ -1,6 +1,6 @@
 """The real Claude Code and Codex in an empty home, with a mock model. They run only where there is no network but loopback."""
 
-import fcntl
+import fcntl  # noqa: TID251 - this never runs on Windows
 import importlib.util
 import json
 import os

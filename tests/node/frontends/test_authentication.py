@@ -18,6 +18,8 @@ from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock
 from tests.projections.histories import apply, open_store, to_entries
 
+pytestmark = pytest.mark.linux("frontends run only there")
+
 Answer = TypeVar("Answer")
 
 

@@ -14,7 +14,7 @@ from tests.node.frontends.test_frontends import FRONTENDS, Client, Response, sta
 from tests.node.frontends.test_keyed_frontends import OPERATOR, as_operator, request_each
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.linux("frontends run only there")]
 
 
 class Node(NamedTuple):

@@ -10,7 +10,7 @@ import pytest
 from tests.node.frontends.test_frontends import FRONTENDS, Client, Response, frontend_pids, wait_until
 from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.linux("frontends run only there")]
 
 OPERATOR = "an operator's key of the settings, long enough"
 

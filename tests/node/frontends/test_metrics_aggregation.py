@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from prometheus_client.exposition import generate_latest
 
 from engram.node.frontends.metrics_aggregation import AggregatedMetrics, collect_samples
@@ -14,6 +15,7 @@ def scrape_values(aggregated: AggregatedMetrics) -> dict[str, float]:
     return {name: float(value) for name, _, value in (line.rpartition(" ") for line in lines if line[0] != "#")}
 
 
+@pytest.mark.linux("the metrics of a process come from /proc")
 def test_counters_and_histograms_are_summed_and_outlive_a_frontend() -> None:
     main, frontend = Metrics(version="1"), Metrics(version="1")
     aggregated = AggregatedMetrics(main.registry)

@@ -9,6 +9,8 @@ import pytest
 from engram.node.frontends.shared_state import SharedState
 from tests.server_process import PROJECT
 
+pytestmark = pytest.mark.linux("frontends run only there")
+
 CHILD = [
     "-c",
     "from engram.processes import child; child.run()",

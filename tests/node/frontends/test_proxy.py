@@ -19,6 +19,8 @@ from tests.api.disconnects import HANG_UPS, HangUp, hang_up, run_uncollected, wr
 from tests.api.node import Node, running_node
 from tests.api.wire import request
 
+pytestmark = pytest.mark.linux("frontends run only there")
+
 
 class PassingAll(Application):
     """Passes on every request."""

@@ -12,7 +12,7 @@ from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue
 from tests.node.frontends.test_frontends import FRONTENDS, WAIT_S, Client, frontend_pids, wait_until
 from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.linux("frontends run only there")]
 
 AUTHORITY = new_authority()
 

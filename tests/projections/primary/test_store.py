@@ -24,6 +24,7 @@ from engram.projections.primary.queries import StoreCounts
 from engram.projections.primary.rows import EmbeddingSpace, RecallBlob, VectorRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.rules import DELETED
+from engram.util import system
 from tests.projections.histories import (
     Entry,
     appended,
@@ -636,6 +637,7 @@ async def test_while_deleted_pages_wait_for_a_long_read_others_write(tmp_path: P
     await store.close()
 
 
+@pytest.mark.skipif(not (system.IS_LINUX or system.read_boot_id()), reason="this machine does not say when it started")
 async def test_boot_id_is_read_from_the_machine(tmp_path: Path) -> None:
     store = await PrimaryStore.open(tmp_path / "projections.db")
     await apply(store, to_entries([appended("m1")]))

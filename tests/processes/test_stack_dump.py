@@ -22,7 +22,7 @@ threading.Thread(target=keep_importing, daemon=True).start()
 def start_waiting_process(setup: str, wait: str) -> Iterator[subprocess.Popen[str]]:
     script = f"""
 import ctypes, os, sys, threading
-from engram.util import stack_dump
+from engram.processes import stack_dump
 stack_dump.enable()
 {setup}
 def wait_forever():
