@@ -10,6 +10,7 @@ from urllib.parse import quote, quote_plus, unquote_plus, urlencode
 import httpx2
 import msgspec
 
+from engram_client.clock import to_local_time
 from engram_client.errors import InvalidError
 
 T = TypeVar("T")
@@ -145,7 +146,7 @@ def format_time(time: datetime, argument: str = "at") -> str:
     """
     if not isinstance(time, datetime):
         raise InvalidError(f"{argument} is {time!r:.200}; it takes a datetime, such as datetime(2026, 5, 1, 9, 30)")
-    return (time if time.tzinfo else time.astimezone()).isoformat()
+    return (time if time.tzinfo else to_local_time(time)).isoformat()
 
 
 def encode_json(body: object) -> bytes:

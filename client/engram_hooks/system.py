@@ -1,4 +1,4 @@
-"""Locks, files and child processes, as far as they differ between Windows and other systems."""
+"""Locks, files, output and child processes, as far as they differ between Windows and other systems."""
 
 import io
 import os

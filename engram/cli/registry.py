@@ -33,12 +33,7 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
     from engram.cli import parent_watch
     from engram.node import server, settings_file
 
-    if arguments.idle_exit is not None and config.node_id is not None:
-        raise ConfigError(
-            f"--idle-exit is for a standalone node, and this is member {config.node_id} of a cluster: the others rely on it"
-        )
-    if config.fronts and not system.CAN_RUN_FRONTENDS:
-        raise ConfigError(f"ENGRAM_FRONTS is {config.fronts}, but frontends need Linux: set it to 0 or auto")
+    _check_serve_options(config, arguments)
 
     async def serve() -> int:
         parent_watch.stop_when_file_appears()
@@ -59,6 +54,17 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
         return EXIT_OK
 
     return serve()
+
+
+def _check_serve_options(config: Config, arguments: argparse.Namespace) -> None:
+    if arguments.idle_exit is not None and config.node_id is not None:
+        raise ConfigError(
+            f"--idle-exit is for a standalone node, and this is member {config.node_id} of a cluster: the others rely on it"
+        )
+    if config.fronts and not system.CAN_RUN_FRONTENDS:
+        raise ConfigError(f"ENGRAM_FRONTS is {config.fronts}, but frontends need Linux: set it to 0 or auto")
+    if config.node_id is not None and not system.CAN_JOIN_CLUSTERS:
+        raise ConfigError(f"NODE_ID is {config.node_id}, but Windows runs only a standalone node: run this one in WSL")
 
 
 def _print_serving_address(address: str) -> None:

@@ -40,6 +40,10 @@ class ParserLimits(NamedTuple):
     memory_bytes: int
     text_bytes: int
 
+    @property
+    def memory_text(self) -> str:
+        return f"{self.memory_bytes // 1024**2} MiB of memory"
+
 
 async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
     """Return the clean text of `data`, and its format. The process has ended when this returns, raises or is cancelled."""
@@ -50,12 +54,10 @@ async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLim
         async with asyncio.timeout(limits.time_s):
             while not running.done():
                 if child.exceeds_memory(limits.memory_bytes):
-                    raise _build_memory_error(limits)
+                    raise _build_limit_error(limits.memory_text)
                 await asyncio.wait([running], timeout=MEMORY_CHECK_S)
     except TimeoutError:
-        raise UnreadableFileError(
-            f"the parser needed more than {limits.time_s:g} seconds, which is the limit"
-        ) from None
+        raise _build_limit_error(f"{limits.time_s:g} seconds") from None
     finally:
         child.kill()
         await asyncio.wait([running])
@@ -111,12 +113,11 @@ def _build_import_path() -> str:
 
 
 def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
-    memory = f"{limits.memory_bytes // 1024**2} MiB of memory"
     if exit_code == 1:  # a traceback from before the file was looked at
         raise RuntimeError(f"the parser did not start: {output[-2000:].decode(errors='replace')}")
     if exit_code != 0:  # native code aborts when it gets no memory
         raise UnreadableFileError(
-            f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {memory}"
+            f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {limits.memory_text}"
         )
     match json.loads(output.rpartition(b"\n")[2]):
         case ["text", text, file_format]:
@@ -128,10 +129,8 @@ def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> tuple[s
         case ["unreadable", message]:
             raise UnreadableFileError(message)
         case _:
-            raise _build_memory_error(limits)
+            raise _build_limit_error(limits.memory_text)
 
 
-def _build_memory_error(limits: ParserLimits) -> UnreadableFileError:
-    return UnreadableFileError(
-        f"the parser needed more than {limits.memory_bytes // 1024**2} MiB of memory, which is the limit"
-    )
+def _build_limit_error(limit: str) -> UnreadableFileError:
+    return UnreadableFileError(f"the parser needed more than {limit}, which is the limit")

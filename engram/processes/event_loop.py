@@ -3,10 +3,9 @@
 import asyncio
 import socket
 import sys
-from typing import Any, Final
+from typing import Any
 
 if sys.platform == "win32":
-    ACCEPT_RETRY_S: Final = 0.001
 
     class _Proactor(asyncio.IocpProactor):
         """Keeps listening when a client resets its connection before that is accepted; asyncio would stop for good (cpython#93821)."""
@@ -21,7 +20,7 @@ if sys.platform == "win32":
                 except OSError:
                     if listener.fileno() == -1:
                         raise
-                await asyncio.sleep(ACCEPT_RETRY_S)
+                await asyncio.sleep(0.001)  # the error may last, as when no socket can be made
 
     class _WindowsLoop(asyncio.ProactorEventLoop):
         def default_exception_handler(self, context: dict[str, Any]) -> None:
@@ -35,8 +34,4 @@ if sys.platform == "win32":
         return _WindowsLoop(_Proactor())
 
 else:
-    import uvloop
-
-    def new_event_loop() -> asyncio.AbstractEventLoop:
-        """Return a new event loop."""
-        return uvloop.new_event_loop()
+    from uvloop import new_event_loop as new_event_loop  # noqa: PLC0414 - for export

@@ -29,17 +29,11 @@ class SighupHandler:
         """`stop` is called when the terminal was closed in which this process was started."""
         self.on_reload: Callable[[], None] = lambda: None
         """Called at each SIGHUP that does not stop the process."""
-        self._stop = stop
-        self._may_stop = has_terminal()
         if sys.platform != "win32":
-            self._may_stop &= signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN  # as `nohup` sets it
-            asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._handle_signal)
-
-    def _handle_signal(self) -> None:
-        if self._may_stop and not has_terminal():
-            self._stop()
-        else:
-            self.on_reload()
+            may_stop = has_terminal() and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN  # as `nohup` sets it
+            asyncio.get_running_loop().add_signal_handler(
+                signal.SIGHUP, lambda: stop() if may_stop and not has_terminal() else self.on_reload()
+            )
 
 
 def has_terminal() -> bool:

@@ -202,12 +202,14 @@ def test_what_windows_cannot_do_is_refused_and_the_node_goes_on(windows: Windows
 
     rebuild = windows.run("engram", "rebuild", "--url", node.url)
     frontends = windows.run("engram", "serve", "--data-dir", "other", ENGRAM_FRONTS="2")
+    member = windows.run("engram", "serve", "--data-dir", "other", NODE_ID="1", RAFT_ADDR="127.0.0.1:9001")
     share = windows.run("engram", "serve", "--data-dir", r"\\localhost\share\data")
 
     assert "stop the node, and run `engram rebuild`" in rebuild.stderr
     assert frontends.stderr == "engram: ENGRAM_FRONTS is 2, but frontends need Linux: set it to 0 or auto\n"
+    assert member.stderr == "engram: NODE_ID is 1, but Windows runs only a standalone node: run this one in WSL\n"
     assert "use a folder on a local drive" in share.stderr
-    assert [each.returncode for each in (rebuild, frontends, share)] == [1, 2, 2]
+    assert [each.returncode for each in (rebuild, frontends, member, share)] == [1, 2, 2, 2]
     windows.check("engram", "verify", "--url", node.url)
     assert node.stop() == ""
 
@@ -313,7 +315,7 @@ def test_lancedb_can_be_at_a_file_uri(windows: Windows) -> None:
     assert (node.stop(), find_texts(windows.home.parent, [SECRET])) == ("", {})
 
 
-def test_mcp_starts_a_node_and_remembers(windows: Windows) -> None:
+def test_mcp_starts_a_node_and_remembers_a_day_before_1970(windows: Windows) -> None:
     server = windows.start("engram-mcp", "--local", "data")
 
     def call(method: str, **parameters: object) -> dict[str, object]:
@@ -322,9 +324,9 @@ def test_mcp_starts_a_node_and_remembers(windows: Windows) -> None:
         return json.loads(server.stdout.readline())["result"]
 
     call("initialize", protocolVersion="2025-06-18", capabilities={}, clientInfo={"name": "host", "version": "1"})
-    call("tools/call", name="remember", arguments={"text": "The user lives in 北京."})
+    call("tools/call", name="remember", arguments={"text": "The user lives in 北京.", "about_time": "1965-03-04"})
     result = call("tools/call", name="recall", arguments={"query": "Where does the user live?"})
     _, errors = server.communicate(timeout=DEADLINE_S)
 
-    assert "The user lives in 北京." in result["content"][0]["text"]
+    assert re.search("1965-03-04.*The user lives in 北京", result["content"][0]["text"]), result
     assert (server.returncode, errors, (windows.home / "data" / "address").exists()) == (0, "", False)

@@ -228,6 +228,7 @@ def _install_libraries() -> None:
 
 def _install_engram() -> None:
     """Install the wheels with the pip of Windows, which makes their programs, and checks that no dependency is missing there."""
+    shutil.copy(Path(__file__).with_name("wine_sitecustomize.py"), ENVIRONMENT / "Lib/site-packages/sitecustomize.py")
     with tempfile.TemporaryDirectory() as folder:
         for project in (PROJECT, PROJECT / "client"):
             command = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", folder]

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from typing import Any, Final, NamedTuple
 
-from engram_client.clock import unix_ms
+from engram_client.clock import to_local_time, unix_ms
 from engram_client.errors import InvalidError
 
 EMPTY_WORDS: Final = frozenset({"", "null", "none", "nil", "undefined", "n/a"})
@@ -200,6 +200,6 @@ def _parse_day_bounds(name: str, text: str) -> tuple[date, date]:
 def _to_local_time(name: str, at: datetime) -> datetime:
     """Return the same time in the time zone of this machine, which is also assumed for a time without a zone."""
     try:
-        return at.astimezone()
+        return to_local_time(at)
     except (OverflowError, ValueError):
         raise InvalidError(f"{name} is {at.date()}; it takes a day between 0002-01-01 and 9998-12-31") from None

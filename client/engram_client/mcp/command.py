@@ -21,7 +21,6 @@ from engram_hooks.local_node import find_obstacle
 from engram_hooks.names import list_names
 from engram_hooks.node import wait_for_node
 from engram_hooks.scope import find_repository, get_user, is_turned_off
-from engram_hooks.system import use_utf8_output
 
 try:
     from mcp.server.transport_security import TransportSecuritySettings
@@ -48,7 +47,6 @@ environment:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Serve until the host closes standard input, or until Ctrl-C."""
-    use_utf8_output()
     options = _build_parser().parse_args(arguments)
     with suppress(KeyboardInterrupt):
         try:

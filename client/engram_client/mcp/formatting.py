@@ -6,6 +6,8 @@ from datetime import datetime
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
+from engram_client.clock import to_local_time
+
 RESULT_BYTES_MAX: Final = 16 * 1024
 """A longer answer costs more of the model's context than it is worth."""
 
@@ -90,7 +92,7 @@ def _indent(text: str) -> str:
 
 def format_local_date(timestamp: str) -> str:
     """Return the date of a time, in the time zone of this machine."""
-    return datetime.fromisoformat(timestamp).astimezone().date().isoformat()
+    return to_local_time(datetime.fromisoformat(timestamp)).date().isoformat()
 
 
 def truncate_to_bytes(text: str, bytes_max: int) -> str:

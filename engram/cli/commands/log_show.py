@@ -1,7 +1,6 @@
 """`engram log show`: the events in the log. Texts and metadata are private, so they are left out by default."""
 
 from collections.abc import Iterator, Mapping
-from datetime import UTC, datetime
 from typing import NamedTuple, TextIO
 
 import msgspec
@@ -10,6 +9,7 @@ from engram.cli.offline import open_log
 from engram.errors import CorruptionError
 from engram.events import Chunk, Event, RecordPut, decode
 from engram.log.consensus.types import Entry, EntryKind
+from engram.recall.context.layout.render import format_timestamp
 from engram.session_ids import describe_session
 from engram.settings.config import Config
 
@@ -118,14 +118,10 @@ def _format_json_line(line: EventLine) -> str:
 
 def _format_table_row(line: EventLine) -> str:
     at_ms = line.fields.get("at_ms")
-    time = _format_timestamp(at_ms) if isinstance(at_ms, int) else ""
+    time = format_timestamp(at_ms) if isinstance(at_ms, int) else ""
     rest = " ".join(f"{name}={_to_json(value)}" for name, value in line.fields.items() if name not in COMMON_FIELDS)
     session = describe_session(str(line.fields.get("session_id", "")))
     return f"{line.log_index:>8} {line.term:>4} {time:<24} {line.type:<17} {session:<24} {rest}".rstrip() + "\n"
-
-
-def _format_timestamp(at_ms: int) -> str:
-    return datetime.fromtimestamp(at_ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def _to_json(value: object) -> str:

@@ -5,12 +5,9 @@ in favour of requests, and wait for a store that is unavailable. Here nothing el
 """
 
 import asyncio
-from functools import partial
-from pathlib import Path
 
-from engram.cli.offline import committed_prefix, open_caught_up_store, open_log, sqlite_files
+from engram.cli.offline import committed_prefix, open_caught_up_store, open_log
 from engram.cli.progress import ProgressReporter
-from engram.disk import files as disk
 from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
 from engram.node.embedder_setup import stored_vector_space
@@ -19,6 +16,7 @@ from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
 from engram.projections.lance.store import LanceError
 from engram.projections.lance.table_name import create_lance_store
+from engram.projections.primary import db_file
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis import backfill as redis_filling
 from engram.projections.redis.client import RedisChangedError, RedisFailedError
@@ -39,7 +37,7 @@ async def run(config: Config, target: str, progress: ProgressReporter) -> int:
         raise ConfigError("REDIS_URL is not set: there is no Redis to rebuild")
     async with open_log(config, read_only=False) as log:
         if target in {"projections", "all"}:
-            await asyncio.to_thread(_delete_sqlite_files, config.projections_path)
+            await asyncio.to_thread(db_file.delete_file, config.projections_path)
         async with open_caught_up_store(config, committed_prefix(log), progress) as store:
             counts = await store.counts()
             progress.report(
@@ -94,11 +92,3 @@ async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, pro
     finally:
         await redis.close()
     progress.report(f"Redis holds the latest {messages} messages")
-
-
-def _delete_sqlite_files(path: Path) -> None:
-    for file in sqlite_files(path):
-        try:
-            disk.retry_while_in_use(partial(file.unlink, missing_ok=True))
-        except OSError as error:
-            raise StorageError(f"{file} cannot be deleted: {error.strerror}") from error

@@ -9,7 +9,7 @@ import logging
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
 from engram.errors import UnavailableError
@@ -104,8 +104,8 @@ def format_reranker_input(message: MessageRow, weights: Mapping[int, float]) -> 
         return select_best_passage(message.text, weights)
     text = select_best_passage(message.text if message.name else message.text.removeprefix(name).lstrip(": "), weights)
     name, day = name[:NAME_CHARS_MAX], ""
-    with suppress(OverflowError, ValueError, OSError):  # a time that no calendar holds
-        when = datetime.fromtimestamp(local_time_ms(message) / 1000, UTC)
+    with suppress(OverflowError, ValueError):  # a time that no calendar holds
+        when = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=local_time_ms(message))
         day = f"{when.day} {MONTHS[when.month - 1].capitalize()} {when.year}, "
     return f"{day}{name}: {_first_person.sub(lambda word: name + _THIRD_PERSON[word[0]], text)}"
 
