@@ -11,7 +11,7 @@ import pytest
 from tests.docs.pages import code_blocks, mask_variable_parts
 from tests.server_process import PROJECT
 
-pytestmark = [pytest.mark.node, pytest.mark.linux("it hides a part of that")]
+pytestmark = [pytest.mark.node, pytest.mark.linux("it hides /proc with `unshare`")]
 
 IMPORT_PATH = f"{Path(__file__).with_name('like_macos')}:{PROJECT}:{PROJECT / 'client'}"
 

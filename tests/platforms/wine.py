@@ -36,7 +36,7 @@ WINE_ENVIRON = {
     "LANG": "C.UTF-8",
     "WINEPREFIX": str(ROOT / "prefix"),
     "WINEDEBUG": "-all",
-    "WINEDLLOVERRIDES": "mscoree=;mshtml=",  # else it would ask to download Mono and Gecko
+    "WINEDLLOVERRIDES": "mscoree=;mshtml=;winemenubuilder.exe=",  # no Mono, no Gecko, and no entries in the user's menus
 }
 
 PROGRAMS = {

@@ -67,7 +67,7 @@ async def test_log_is_reported_as_locked_while_another_process_writes(tmp_path: 
         flip(get_wal_path(path), b"payload-2")
         output = await asyncio.to_thread(opened_elsewhere, path)
 
-    assert "StorageError" in output
+    assert "FolderLockedError" in output
     assert "is locked: another engram uses this data folder" in output
 
 
