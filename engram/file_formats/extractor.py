@@ -1,11 +1,11 @@
 """Extracts the text of an uploaded file, without blocking the event loop."""
 
 import asyncio
-from typing import Final, NamedTuple
+from typing import Final
 
 from engram.errors import OverloadedError, TooLargeError, UnreadableFileError, UnsupportedFormatError
-from engram.file_formats.detection import FileFormat, Parser, detect_format, parse_suffix
-from engram.file_formats.parser_process import ParserLimits, run_parser
+from engram.file_formats.detection import Parser, detect_format, parse_suffix
+from engram.file_formats.parser_process import ExtractedText, ParserLimits, run_parser
 from engram.file_formats.plain_text import clean_text, decode_text
 from engram.limits import FILE_BYTES_MAX, FILE_TEXT_BYTES_MAX
 
@@ -18,15 +18,6 @@ PARSER_LIMITS: Final = ParserLimits(time_s=60, memory_bytes=1024**3, text_bytes=
 BLANK_CAUSE: Final = "it is empty, or only pictures"
 
 _PARSER_INPUTS: Final = {"html": "HTML", "pdf": "a PDF", "office": "an Office document, an e-book or a ZIP archive"}
-
-
-class ExtractedText(NamedTuple):
-    """The text of a file, and the format that the file had."""
-
-    text: str
-    """Markdown or plain text in NFC, not blank. Its only control characters are line feeds, tabs and form feeds.
-    If the file has pages, a form feed ends each of them, also an empty one; otherwise there is none."""
-    format: FileFormat
 
 
 class TextExtractor:
@@ -75,7 +66,7 @@ class TextExtractor:
         self._admitted_count += 1
         try:
             async with self._parser_slots:
-                return ExtractedText(*await run_parser(parser, parse_suffix(name), data, self._limits))
+                return await run_parser(parser, parse_suffix(name), data, self._limits)
         finally:
             self._admitted_count -= 1
 

@@ -10,6 +10,7 @@ import logging
 import os
 import subprocess
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -17,6 +18,7 @@ from typing import Final, NamedTuple
 from engram.errors import NotReadyError, UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.detection import FileFormat, Parser
 from engram.file_formats.plain_text import TextTooLargeError
+from engram.file_formats.unread import UnreadKind
 from engram.processes.failures import clear_failure, describe_start_error, record_failure
 from engram.processes.spawn import start_python
 from engram.util import system
@@ -51,8 +53,18 @@ class ParserLimits(NamedTuple):
         return f"{self.memory_bytes // 1024**2} MiB of memory"
 
 
-async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
-    """Return the clean text of `data`, and its format. The process has ended when this returns, raises or is cancelled."""
+class ExtractedText(NamedTuple):
+    """The text of a file, the format that the file had, and what was not read."""
+
+    text: str
+    """Markdown or plain text in NFC. Its only control characters are line feeds, tabs and form feeds.
+    If the file has pages, a form feed ends each of them, also an empty one; otherwise there is none."""
+    format: FileFormat
+    unread: Mapping[UnreadKind, int] = {}
+
+
+async def run_parser(parser: Parser, suffix: str, data: bytes, limits: ParserLimits) -> ExtractedText:
+    """Return the clean text of `data`. The process has ended when this returns, raises or is cancelled."""
     request = {"size_bytes": len(data), "suffix": suffix, **limits._asdict()}
     child = _ChildProcess()
     running = asyncio.get_running_loop().run_in_executor(None, child.run, parser, request, data, limits)
@@ -129,14 +141,14 @@ def _build_import_path() -> str:
     return os.pathsep.join(map(str, [*kept, _PACKAGE_PARENT]))
 
 
-def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> tuple[str, FileFormat]:
+def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> ExtractedText:
     if exit_code != 0:  # native code aborts when it gets no memory
         raise UnreadableFileError(
             f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {limits.memory_text}"
         )
     match json.loads(output.rpartition(b"\n")[2]):
-        case ["text", text, file_format]:
-            return text, file_format
+        case ["text", text, file_format, unread]:
+            return ExtractedText(text, file_format, unread)
         case ["too_large", size_bytes]:
             raise TextTooLargeError(size_bytes, limits.text_bytes)
         case ["unsupported", message]:

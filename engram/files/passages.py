@@ -9,7 +9,7 @@ from math import ceil
 from typing import Final, NamedTuple
 
 from engram.files.names import normalize_name
-from engram.files.records import split_pages
+from engram.files.records import FileContent, FileHead, split_pages
 from engram.inference.chunking import split_text
 
 PASSAGE_BYTES: Final = 800
@@ -32,14 +32,14 @@ class TextPassage(NamedTuple):
 
     text: str
     page: int | None
-    headings: Sequence[str]
+    headings: tuple[str, ...]
     """Those above it, the outermost first."""
 
 
-def split_passages(text: str, file_format: str) -> Iterator[TextPassage]:
+def split_passages(_name: str, text: str, file: FileHead | FileContent) -> Iterator[TextPassage]:
     """Yield the passages of a file in order, without blank lines and the targets of links."""
     pages: Sequence[tuple[int | None, str]] = list(enumerate(split_pages(text), start=1)) or [(None, text)]
-    is_plain = file_format in {PLAIN_FORMAT, "pdf"}
+    is_plain = file.format in {PLAIN_FORMAT, "pdf"}
     for number, page in pages:
         for headings, lines in [((), page.split("\n"))] if is_plain else _split_sections(page):
             body = "\n".join(filter(None, (" ".join(line.split()) for line in lines)))
@@ -60,7 +60,7 @@ def _choose_passage_bytes(body: str) -> int:
     return min(PASSAGE_BYTES, size_bytes // max(1, ceil(size_bytes / PASSAGE_BYTES)) + PASSAGE_BYTES // 4)
 
 
-def _split_sections(markdown: str) -> Iterator[tuple[Sequence[str], Sequence[str]]]:
+def _split_sections(markdown: str) -> Iterator[tuple[tuple[str, ...], Sequence[str]]]:
     """Yield the headings above each section, and its lines. A heading that has nothing below it is its own text."""
     path: list[tuple[int, str]] = []
     lines: list[str] = []
@@ -75,7 +75,7 @@ def _split_sections(markdown: str) -> Iterator[tuple[Sequence[str], Sequence[str
         level = 0 if match is None else len(match[1])
         if path and level <= path[-1][0] and not any(map(str.strip, lines)):
             lines = [path[-1][1]]
-        yield [title for _, title in path], lines
+        yield tuple(title for _, title in path), lines
         title = "" if match is None else " ".join(match[2].split())
         path = [*(each for each in path if each[0] < level), (level, title[:HEADING_CHARACTERS_MAX])]
         lines = [title] if len(title) > HEADING_CHARACTERS_MAX else []

@@ -41,7 +41,7 @@ async def extract(name: str, data: bytes) -> ExtractedText:
 async def test_a_document_is_known_by_its_content_whatever_its_name(file_format: str) -> None:
     data, text = DOCUMENTS[file_format]
 
-    assert await extract("lease.txt", data) == (text, file_format)
+    assert await extract("lease.txt", data) == (text, file_format, {})
 
 
 async def test_a_form_feed_ends_each_page_of_a_pdf_also_an_empty_one() -> None:
@@ -100,7 +100,7 @@ async def test_with_the_parsers_off_a_document_is_refused(file_format: str) -> N
 
 
 async def test_with_the_parsers_off_text_is_read() -> None:
-    assert await TextExtractor(text_only=True).extract("a.md", b"# Caf\xe9") == ("# Café", "markdown")
+    assert await TextExtractor(text_only=True).extract("a.md", b"# Caf\xe9") == ("# Café", "markdown", {})
 
 
 async def test_a_text_of_the_largest_size_is_read() -> None:

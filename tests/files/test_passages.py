@@ -4,23 +4,25 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.files.passages import PASSAGE_BYTES, TextPassage, split_passages
+from engram.files.records import FileContent
 
 WORDS = st.sampled_from(["cat", "Ünï", "猫" * 40, "a" * 900, "word " * 90, "Done. "])
 MARKUP = st.sampled_from(["\n", "\n\n", "# ", "\n## ", "\n```\n", "`", "\f", " ", "\t", "[", "]", "\u2028"])
 
 
 def split(text: str, file_format: str = "markdown") -> list[TextPassage]:
-    return list(split_passages(text, file_format))
+    content = FileContent(text=text, format=file_format, size_bytes=0, sha256="")
+    return list(split_passages("file", text, content))
 
 
 def test_a_passage_has_the_headings_above_it() -> None:
     text = "Intro\n# House\n## Pets\n\nCats  only.\n\nNo dogs.\n## Rent\n900\n# Garden\nRoses"
 
     assert split(text) == [
-        TextPassage("Intro", None, []),
-        TextPassage("Cats only.\nNo dogs.", None, ["House", "Pets"]),
-        TextPassage("900", None, ["House", "Rent"]),
-        TextPassage("Roses", None, ["Garden"]),
+        TextPassage("Intro", None, ()),
+        TextPassage("Cats only.\nNo dogs.", None, ("House", "Pets")),
+        TextPassage("900", None, ("House", "Rent")),
+        TextPassage("Roses", None, ("Garden",)),
     ]
 
 
@@ -35,7 +37,7 @@ def test_a_heading_without_text_is_a_passage() -> None:
 def test_comments_in_code_are_no_headings() -> None:
     code = "# Setup\n```\n# install it\nx[0](a)\n```\nDone."
 
-    assert split(code) == [TextPassage("```\n# install it\nx[0](a)\n```\nDone.", None, ["Setup"])]
+    assert split(code) == [TextPassage("```\n# install it\nx[0](a)\n```\nDone.", None, ("Setup",))]
     assert split("# install it\nx[0](a)", "text") == [TextPassage("# install it\nx[0](a)", None, ())]
 
 

@@ -256,7 +256,7 @@ class TenantFiles(MemoryWriter):
     async def _check_passage_count(self, owner: FileOwner, content: FileContent, replacement: _Replacement) -> None:
         names = [replacement.name, *(file.name for file in (*replacement.duplicates, *replacement.erased))]
         others = (await self._load_index(owner)).count_passages(without_files=names)
-        passages = islice(split_passages(content.text, content.format), OWNER_PASSAGES_MAX + 1)
+        passages = islice(split_passages(replacement.name, content.text, content), OWNER_PASSAGES_MAX + 1)
         if others + await asyncio.to_thread(sum, (1 for _ in passages)) > OWNER_PASSAGES_MAX:
             count = f"the others have {others}, and " if self._may_read else ""
             raise InvalidError(

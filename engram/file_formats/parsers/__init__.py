@@ -3,10 +3,11 @@
 Each of those has `parse(data, suffix) -> ParsedFile`. The node never imports them, and they import little of it, to start fast.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from engram.file_formats.detection import FileFormat
+from engram.file_formats.unread import UnreadKind
 
 PASSWORD_MESSAGE: Final = "the file has a password: save a copy without one"  # noqa: S105 - not a password
 
@@ -16,5 +17,8 @@ class ParsedFile(NamedTuple):
 
     format: FileFormat
     parts: Iterable[str]
+    """In the Markdown of `markup`."""
     has_pages: bool = False
     """Whether each part is a page."""
+    unread: Mapping[UnreadKind, int] = {}
+    """How many parts of each kind were left out. It is complete only when `parts` has been read."""

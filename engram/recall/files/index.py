@@ -143,7 +143,7 @@ class _BlockBuilder:
         self._tools = tools
 
     def add_file(self, file: StoredFile, text: str) -> None:
-        passages, first = split_passages(text, file.head.format), len(self.passages)
+        passages, first = split_passages(file.name, text, file.head), len(self.passages)
         while batch := list(islice(passages, FOLD_PASSAGES)):
             self._tools.check_running()
             self._add_batch(file, batch, len(self.passages) - first)
@@ -164,7 +164,7 @@ class _BlockBuilder:
                 log_index=file.log_index,
                 file=file.name,
                 page=page,
-                heading=headings[-1] if headings else None,
+                headings=headings,
                 tokens=tokens,
             )
             searched_text = format_searched_text(file.name, batch[number - first_number])

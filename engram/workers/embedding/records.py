@@ -259,7 +259,7 @@ def _list_passages(head: RecordRow, parts: Sequence[RecordRow], first: int) -> l
     """Return a file's texts for one pass. A file without any has an empty one, which marks it as done."""
     texts: list[str] = []
     if (file := parse_file(head)) and (text := join_parts(file, {part.name: part for part in parts})):
-        passages = islice(split_passages(text, file.head.format), first, first + PASS_PASSAGES + 1)
+        passages = islice(split_passages(file.name, text, file.head), first, first + PASS_PASSAGES + 1)
         texts = [format_searched_text(file.name, passage) for passage in passages]
     return [
         (TextPlace(head.slot, head.name, first + offset, is_last=offset + 1 >= len(texts)), text)
