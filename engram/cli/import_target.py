@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import datetime
 from http import HTTPStatus
 from typing import TypeVar
 from urllib.parse import quote
@@ -11,7 +12,7 @@ import msgspec
 
 from engram.cli.import_online import ATTEMPTS_MAX, RESPONSE_TIMEOUT_S
 from engram.cli.node_client import NodeClient, RefusedError, RemoteError, RetryPolicy, is_transient, open_client
-from engram.import_export.importers.session_resolver import SessionOwners
+from engram.import_export.importers.session_resolver import SessionOwners, StoredMessage
 
 ResponseT = TypeVar("ResponseT")
 
@@ -22,7 +23,9 @@ class _SessionResponse(msgspec.Struct):
 
 
 class _MessageResponse(msgspec.Struct):
+    role: str
     content: str
+    timestamp: datetime
 
 
 class HttpTargetNode:
@@ -37,10 +40,12 @@ class HttpTargetNode:
         session = self._get_json(_SessionResponse, "sessions", session_id)
         return None if session is None else SessionOwners(session.user_id, session.agent_id)
 
-    def get_message_text(self, session_id: str, message_id: str) -> str | None:
-        """Return the text of a message; None if it does not exist."""
+    def get_message(self, session_id: str, message_id: str) -> StoredMessage | None:
+        """Return a message; None if it does not exist."""
         message = self._get_json(_MessageResponse, "sessions", session_id, "messages", message_id)
-        return None if message is None else message.content
+        if message is None:
+            return None
+        return StoredMessage(message.role, message.content, round(message.timestamp.timestamp() * 1000))
 
     def _get_json(self, response_type: type[ResponseT], *segments: str) -> ResponseT | None:
         """Return None if there is no such thing, or the key may not see it. A conflict then stops the import."""

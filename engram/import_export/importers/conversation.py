@@ -33,6 +33,10 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     """The message of a chat API, in the form that `engram.chat_formats.parse` stores."""
     former_id: str = ""
     """Its id in earlier versions, if it was another."""
+    source_id: str = ""
+    """An id that another export may have for another message, as the number of a row."""
+    content_id: str = ""
+    """The id to take then."""
 
 
 class ForeignFact(msgspec.Struct, frozen=True, kw_only=True):

@@ -12,9 +12,10 @@ from engram.events import Event, FactPinned, MessageAppended, MetadataList, Meta
 from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from engram.import_export.import_plan import check_event
 from engram.import_export.importers.attribution import NO_OWNER_OPTIONS, OwnerOptions
-from engram.import_export.importers.conversation import ForeignConversation, ForeignFact, ForeignMessage, id_or_hash
+from engram.import_export.importers.conversation import ForeignConversation, ForeignFact, ForeignMessage
 from engram.import_export.importers.formats import FORMATS
 from engram.import_export.importers.json_stream import EnvelopeFields, Record
+from engram.import_export.importers.message_ids import MessageIdChooser
 from engram.import_export.importers.owners import snake_case_keys
 from engram.import_export.importers.session_resolver import SessionResolver, TargetNode, TargetSession
 from engram.import_export.importers.times import UNREADABLE_TIME
@@ -46,9 +47,6 @@ _AMBIGUOUS_TIME_REASON: Final = (
 _ALREADY_IMPORTED_REASON: Final = "messages that an earlier version imported"
 _MISFILED_REASON: Final = "messages that an earlier version imported with other owners"
 _OTHER_USERS_HINT: Final = "--user is only for records that name no user; the others stay with theirs. --rename-user OLD NEW changes a user's id"
-
-_IDS_REMEMBERED: Final = 100_000
-"""Messages among which a reused id is noticed; about 10 MB."""
 
 
 class ConversionOptions(NamedTuple):
@@ -83,8 +81,7 @@ class ExportConverter:
         self._line = 0
         self._sessions = SessionResolver(options.user_id, options.renamed_users, options.node)
         self._created: set[str] = set()
-        self._text_hashes: dict[int, int] = {}
-        """Hashes of the recent messages, by hashes of their sessions and ids."""
+        self._message_ids = MessageIdChooser(self._sessions, options.now_ms)
         self._versions: set[tuple[str, str]] = set()
         """Sessions and ids of the facts of which only the latest count."""
         self._latest: dict[str, tuple[str, ForeignConversation, int]] = {}
@@ -170,7 +167,7 @@ class ExportConverter:
                     self.hints[
                         f"to give the messages in session {earlier!r} their owners, delete it and import again"
                     ] = None
-            elif (event := self._build_event(session.session_id, content, last_ms, metadata)) is not None:
+            elif (event := self._build_event(session, content, last_ms, metadata)) is not None:
                 self.messages_without_user += isinstance(event, MessageAppended) and created.user_id is None
                 yield from self._encode_with_session(created, event, session)
 
@@ -194,9 +191,13 @@ class ExportConverter:
         return None
 
     def _build_event(
-        self, session_id: str, content: ForeignMessage | ForeignFact, at_ms: int, metadata: Mapping[str, MetadataValue]
+        self,
+        session: TargetSession,
+        content: ForeignMessage | ForeignFact,
+        at_ms: int,
+        metadata: Mapping[str, MetadataValue],
     ) -> Event | None:
-        tokens = self._options.count_tokens(content.text)
+        session_id, tokens = session.session_id, self._options.count_tokens(content.text)
         event: MessageAppended | FactPinned
         if isinstance(content, ForeignFact):
             event = FactPinned(
@@ -207,7 +208,7 @@ class ExportConverter:
             event = MessageAppended(
                 session_id=session_id,
                 at_ms=at_ms,
-                message_id=self._unique_message_id(session_id, content),
+                message_id=self._message_ids.choose(session, content),
                 role=content.role,
                 text=content.text,
                 name=content.name,
@@ -224,14 +225,6 @@ class ExportConverter:
         self.messages += isinstance(content, ForeignMessage)
         self.facts += isinstance(content, ForeignFact)
         return event
-
-    def _unique_message_id(self, session_id: str, message: ForeignMessage) -> str:
-        """Return the id of a message, or another if the session has that for a different text: the node would drop it."""
-        if len(self._text_hashes) >= _IDS_REMEMBERED:
-            self._text_hashes.clear()
-        text = hash((message.role, message.text))
-        is_free = self._text_hashes.setdefault(hash((session_id, message.message_id)), text) == text
-        return message.message_id if is_free else id_or_hash("", message.message_id, message.role, message.text)
 
     def _encode_entry(self, events: Sequence[Event], formerly: str = "") -> bytes:
         self._line += 1

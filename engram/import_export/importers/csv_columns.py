@@ -1,5 +1,6 @@
 """What the columns of a chat log mean, by the names that help desks and databases give them."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -27,6 +28,8 @@ _TIMESTAMP: Final = (
     "timestamp sentat createdat datetime createtime createdtime creationtime createddate datecreated createdon created "
     "senttime sentdate datesent sent insertedat ts"
 )
+_TIME_WORDS: Final = re.compile(r"timestamp|date|time|(?:at|on)$")
+"""Without them, the names of a date and of its time of day are the same: `Sent date`, `Time sent`."""
 _EXCHANGES: Final = (
     ("usermessage userinput userquery question prompt query input message user human"),
     (
@@ -71,6 +74,8 @@ class Columns(NamedTuple):
     speaker_names: Sequence[int]
     time: Sequence[int]
     """One column, the date and the time of day, or none."""
+    date_and_clock: Sequence[tuple[int, int]]
+    """Pairs that complete a single column of `time`, if their values are a date and a time of day."""
 
     @property
     def has_messages(self) -> bool:
@@ -96,6 +101,7 @@ def find_columns(header: Sequence[str]) -> Columns:
         )
         roles += [RoleColumn(position, values) for position in find_all(names)]
     question, answer = map(find, _EXCHANGES)
+    timestamp = find(_TIMESTAMP)
     return Columns(
         text=find(_TEXT),
         roles=roles,
@@ -106,8 +112,20 @@ def find_columns(header: Sequence[str]) -> Columns:
         author=find(_AUTHOR_ID),
         message_id=find("id uuid"),
         speaker_names=find_all(_SPEAKER_NAME),
-        time=find_all(_TIMESTAMP)[:1] or find_all("date")[:1] + find_all("time")[:1],
+        time=find_all("date")[:1] + find_all("time")[:1] if timestamp is None else [timestamp],
+        date_and_clock=[] if timestamp is None else _pair_with_timestamp(timestamp, header, positions),
     )
+
+
+def _pair_with_timestamp(timestamp: int, header: Sequence[str], positions: Mapping[str, int]) -> list[tuple[int, int]]:
+    """Return the columns that may be the time of day of a timestamp's column, or its date, each paired with it."""
+    stem = _TIME_WORDS.sub("", normalize(header[timestamp]))
+
+    def find_all(word: str) -> list[int]:
+        names = (stem + word, word + stem, *(prefix + word for prefix in _PREFIXES))
+        return [positions[name] for name in names if positions.get(name, timestamp) != timestamp]
+
+    return [(timestamp, clock) for clock in find_all("time")] + [(date, timestamp) for date in find_all("date")]
 
 
 def build_metadata_keys(header: Sequence[str]) -> list[str]:

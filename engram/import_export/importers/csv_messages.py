@@ -24,7 +24,7 @@ from engram.import_export.importers.csv_rows import (
     iter_possible_headers,
     read_rows,
 )
-from engram.import_export.importers.csv_times import TimeColumn
+from engram.import_export.importers.csv_times import TimeColumn, is_date_and_clock, join_time_cells
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import as_json_object
 from engram.import_export.importers.speakers import may_user_be_staff, normalize
@@ -130,15 +130,15 @@ class _ChatLog:
             if n == named.get("recipient") or find_addresses({name: name}, "recipient")
         ]
         self._addresses = {n: get_address_kind(name) for n, name in enumerate(self._names) if get_address_kind(name)}
-        self._time_name = " and ".join(self._names[position] for position in self._columns.time)
-        self._times = TimeColumn(self._time_name, options.date_order, options.time_zone)
+        self._times = self._create_time_column()
+        self._former_time_column: int | None = None
+        """The date's column, if earlier versions ignored the time of day beside it: ids depend on the time."""
         self._roles = {speaker.strip().casefold(): role for speaker, role in options.roles.items()}
         self._spool = spool
         self._offsets: list[int] = []
 
     def load(self, rows: Iterable[Row]) -> _Layout:
         """Store the rows that have a message, check them, and return their layout."""
-        known_speakers = [0] * len(self._columns.roles)
         offsets = []
         above = None
         for row in rows:
@@ -147,9 +147,8 @@ class _ChatLog:
                 continue
             above = self._fill_down(row, above) if self._options.fills_down and above else row
             offsets.append(self._spool.add(tuple(above)))
-            for number, column in enumerate(self._columns.roles):
-                known_speakers[number] += self._find_role(row, column) is not None
-        layout = _choose_layout(self._columns, known_speakers, self._names)
+        self._complete_time_column(offsets)
+        layout = _build_layout(self._columns, self._choose_role_column(offsets), self._names)
         self._offsets = self._select_messages(offsets, layout)
         self._check_speakers(layout)
         self._check_user_column(layout)
@@ -189,10 +188,53 @@ class _ChatLog:
             if all(times_ms[offset] is not None for offset in offsets):
                 offsets.sort(key=lambda offset: times_ms[offset] or 0)
             yield self._assign_ids(
-                {**message, "session_id": session_id, "timestamp": times_ms[offset]}
-                for offset in offsets
-                for message in self._build_messages(self._get_row(offset), layout)
+                ({**message, "session_id": session_id, "timestamp": times_ms[offset]}, row)
+                for offset, row in zip(offsets, map(self._get_row, offsets), strict=True)
+                for message in self._build_messages(row, layout)
             )
+
+    def _create_time_column(self) -> TimeColumn:
+        name = " and ".join(self._names[position] for position in self._columns.time)
+        return TimeColumn(name, self._options.date_order, self._options.time_zone)
+
+    def _complete_time_column(self, offsets: Sequence[int]) -> None:
+        for day, clock in self._columns.date_and_clock:
+            if is_date_and_clock((_get_cell(row, day), _get_cell(row, clock)) for row in map(self._get_row, offsets)):
+                was_ignored = day in self._columns.time
+                self._columns = self._columns._replace(time=(day, clock))
+                self._times = self._create_time_column()
+                self._former_time_column = day if was_ignored else None
+                return
+
+    def _choose_role_column(self, offsets: Sequence[int]) -> RoleColumn | None:
+        """Return the column with the most known speakers; None if each row has a question and its answer."""
+        columns = self._columns
+        if columns.text is None or not columns.roles:
+            return None
+        if len(columns.roles) == 1 and columns.exchange is None:
+            return columns.roles[0]
+        counts: list[Counter[str]] = [Counter() for _ in columns.roles]
+        for row in map(self._get_row, offsets):
+            for count, column in zip(counts, columns.roles, strict=True):
+                if role := self._find_role(row, column):
+                    count[role] += 1
+        count, column = max(zip(counts, columns.roles, strict=True), key=lambda each: each[0].total())
+        if columns.exchange is not None and (not count or self._has_answers_in_rows(offsets, column, set(count))):
+            return None
+        return column
+
+    def _has_answers_in_rows(self, offsets: Sequence[int], column: RoleColumn, roles: set[str]) -> bool:
+        """Return whether rows have answers, although a column has roles: it is about who asks, or a `type` such as `support`."""
+        assert self._columns.exchange is not None
+        (question, answer), text = self._columns.exchange, self._columns.text
+        answer_count = text_count = 0
+        for row in map(self._get_row, offsets):
+            answer_count += bool(_get_text(row, question) and _get_text(row, answer))
+            text_count += text != question and bool(_get_cell(row, text))
+        if self._roles or answer_count <= text_count:  # `input` and `output` beside a text may be counts of tokens
+            return False
+        is_type = normalize(self._names[column.position]) in {"type", "messagetype", "msgtype"}
+        return roles == {"user"} or (is_type and (len(roles) == 1 or 2 * answer_count > len(offsets)))
 
     def _select_messages(self, offsets: Iterable[int], layout: _Layout) -> list[int]:
         selected, empty_lines = [], []
@@ -320,13 +362,14 @@ class _ChatLog:
             if message["content"]:
                 yield message
 
-    def _assign_ids(self, messages: Iterable[Record]) -> Iterator[Record]:
+    def _assign_ids(self, messages: Iterable[tuple[Record, Row]]) -> Iterator[Record]:
         """Give each message of a session an id of its own that does not depend on its position: exports overlap, and grow anywhere."""
         occurrences: Counter[str] = Counter()
         source_ids: set[tuple[str, str]] = set()
         copies: set[tuple[str, str]] = set()
-        for message in messages:
-            digest = id_or_hash("", *(message[key] for key in ("id", "user_id", "role", "content", "timestamp")))
+        former_occurrences: Counter[str] = Counter()
+        for message, row in messages:
+            digest = _compute_digest(message, message["timestamp"])
             # A message to several people has a row for each.
             fields = plain_messages.SourceRow(*message[plain_messages.ROW_KEY]).fields
             copy = (digest, "" if message["user_id"] or message["session_id"] else repr(fields))
@@ -339,7 +382,16 @@ class _ChatLog:
             source_id = "" if (message["user_id"], message["id"]) in source_ids else message["id"]
             if source_id:
                 source_ids.add((message["user_id"], source_id))
-            yield {**message, "id": id_or_hash(source_id, digest, occurrences[digest])}
+            former_id = ""
+            if self._former_time_column is not None:
+                former = _compute_digest(message, self._times.parse_ms(_get_cell(row, self._former_time_column)))
+                former_occurrences[former] += 1
+                former_id = id_or_hash("", former, former_occurrences[former])
+            yield {
+                **message,
+                "id": id_or_hash(source_id, digest, occurrences[digest]),
+                plain_messages.IDS_KEY: (message["id"], id_or_hash("", digest, occurrences[digest]), former_id),
+            }
 
     def _find_role(self, row: Row, column: RoleColumn) -> str | None:
         speaker = _get_cell(row, column.position)
@@ -360,18 +412,18 @@ class _ChatLog:
         return check_not_rounded(_get_address(row, position), f"in line {row.line}")
 
     def _get_time(self, row: Row) -> str:
-        return " ".join(_get_cell(row, position) for position in self._columns.time).strip()
+        return join_time_cells([_get_cell(row, position) for position in self._columns.time])
 
     def _get_row(self, offset: int) -> Row:
         return Row(*self._spool.get(offset))
 
 
-def _choose_layout(columns: Columns, known_speakers: Sequence[int], names: Sequence[str]) -> _Layout:
-    """Take the roles from the column with the most known speakers; if there are none, a row may have a question and its answer."""
-    role = None
-    texts: Sequence[int] = columns.exchange or ()
-    if columns.text is not None and columns.roles and (any(known_speakers) or not texts):
-        role, texts = columns.roles[known_speakers.index(max(known_speakers))], (columns.text,)
+def _compute_digest(message: Record, at_ms: int | None) -> str:
+    return id_or_hash("", *(message[key] for key in ("id", "user_id", "role", "content")), at_ms)
+
+
+def _build_layout(columns: Columns, role: RoleColumn | None, names: Sequence[str]) -> _Layout:
+    texts = (columns.exchange or ()) if role is None or columns.text is None else (columns.text,)
     user = None if columns.user in texts else columns.user
     role_position = role and role.position
     name = next((position for position in columns.speaker_names if position != role_position), None)

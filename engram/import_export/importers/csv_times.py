@@ -1,6 +1,7 @@
 """The times in a column of a table. One program wrote them all, so `25/12/2026` in one row tells what `03/04/2026` means in another."""
 
 import re
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, tzinfo
 from typing import Final, get_args
@@ -31,6 +32,24 @@ _TIME: Final = re.compile(
     )?""",
     re.ASCII | re.IGNORECASE | re.VERBOSE,
 )
+_CLOCK: Final = re.compile(r"\d{1,2}:\d\d")
+_MIDNIGHT: Final = re.compile(r"[T ](?:0?0:00(?::00(?:\.0{1,9})?)?|12:00(?::00)? ?AM)$", re.IGNORECASE)
+"""Spreadsheets and databases write it after a date that has no time."""
+
+
+def is_date_and_clock(cells: Iterable[tuple[str, str]]) -> bool:
+    """Return whether these pairs of cells are dates without a time of day, beside times of day."""
+    has_clock = False
+    for day, clock in cells:
+        if ":" in _MIDNIGHT.sub("", day) or _EPOCH_NUMBER.fullmatch(day):
+            return False
+        has_clock = has_clock or bool(day and _CLOCK.match(clock))
+    return has_clock
+
+
+def join_time_cells(cells: Sequence[str]) -> str:
+    """Return the time in one cell, or in those of the date and the time of day, as one text."""
+    return " ".join([*(_MIDNIGHT.sub("", day) for day in cells[:-1]), *cells[-1:]]).strip()
 
 
 class TimeColumn:

@@ -58,6 +58,9 @@ _MESSAGE_LIST_FIELDS: Final = ("messages", "conversations", "conversation", "con
 ROW_KEY: Final = "\0row"
 """Key of a message under which the reader of CSV puts a `SourceRow`, as a plain tuple."""
 
+IDS_KEY: Final = "\0ids"
+"""Under this one it puts `source_id`, `content_id` and `former_id` of `ForeignMessage`."""
+
 _ROLE_FIELDS: Final = ("role", "from", "sender", "type")
 _TEXT_FIELDS: Final = ("content", "value", "text", "parts")
 _SESSION_FIELDS: Final = ("session_id", "conversation_id", "thread_id", "chat_id")
@@ -80,7 +83,7 @@ _CONSUMED_FIELDS: Final = frozenset(
 """Fields that are not kept as a part of the message."""
 
 _CONSUMED_NORMALIZED_FIELDS: Final = frozenset(
-    {*_SESSION_FIELDS, *_TIME_FIELDS, "user_id", "agent_id", "user_uuid", "user", ENVELOPE_KEY, ROW_KEY}
+    {*_SESSION_FIELDS, *_TIME_FIELDS, "user_id", "agent_id", "user_uuid", "user", ENVELOPE_KEY, ROW_KEY, IDS_KEY}
 )
 """Further such fields, matched in any spelling."""
 
@@ -357,10 +360,15 @@ def _convert_message(entry: _SourceMessage, position: object, metadata: Mapping[
     message_id, former_id = (
         id_or_hash(source_id, each, parsed.role, parsed.text) for each in (position, entry.position)
     )
+    row_id, content_id = "", ""
+    if isinstance(ids := record.get(IDS_KEY), tuple):
+        row_id, content_id, former_id = ids[0], ids[1], ids[2] or former_id
     name = sanitize_text(inner.get("name"))
     return ForeignMessage(
         message_id=message_id,
         former_id="" if former_id == message_id else former_id,
+        source_id=row_id if id_or_hash(row_id) == row_id else "",
+        content_id=content_id,
         role=parsed.role,
         text=parsed.text,
         at_ms=entry.at_ms,

@@ -14,14 +14,22 @@ class SessionOwners(NamedTuple):
     agent_id: str | None = None
 
 
+class StoredMessage(NamedTuple):
+    """A message that the node has."""
+
+    role: str
+    text: str
+    at_ms: int
+
+
 class TargetNode(Protocol):
     """Look-ups in the running node that gets the import."""
 
     def get_session_owners(self, session_id: str) -> SessionOwners | None:
         """Return the owners of a session; None if it does not exist."""
 
-    def get_message_text(self, session_id: str, message_id: str) -> str | None:
-        """Return the text of a message; None if it does not exist."""
+    def get_message(self, session_id: str, message_id: str) -> StoredMessage | None:
+        """Return a message; None if it does not exist."""
 
 
 class TargetSession(NamedTuple):
@@ -87,11 +95,15 @@ class SessionResolver:
         )
         if not session_id:
             return ""
-        return (
-            session_id
-            if self._node.get_message_text(session_id, message.former_id or message.message_id) == message.text
-            else ""
-        )
+        stored = self._node.get_message(session_id, message.former_id or message.message_id)
+        return session_id if stored is not None and stored.text == message.text else ""
+
+    def find_message(self, session: TargetSession, message_id: str) -> StoredMessage | None:
+        """Return the message that the node would take for one with this id."""
+        for session_id in filter(self._lookup_owners, filter(None, (session.formerly, session.session_id))):
+            if self._node is not None and (stored := self._node.get_message(session_id, message_id)) is not None:
+                return stored
+        return None
 
     def _resolve_user_id(self, conversation: ForeignConversation) -> str | None:
         user = conversation.user_id or conversation.user_uuid

@@ -55,6 +55,44 @@ def test_overlapping_logs_add_only_new_messages(folder: DataFolder, run: Run, tm
     assert [event["text"] for event in stored if event["type"] == "MessageAppended"] == ["Old", "Hi", "New"]
 
 
+NUMBERED = {
+    "jan.csv": "1,Hi,2026-01-01 10:00\n2,Rent,2026-01-01 10:01\n",
+    "feb.csv": "1,Hi,2026-02-01 10:00\n2,Pets,2026-02-01 10:01\n",
+}
+
+
+def write_numbered_logs(folder: Path) -> None:
+    for name, rows in {**NUMBERED, "both.csv": "".join(NUMBERED.values())}.items():
+        lines = [f"7,ann,user,{row}\n" for row in rows.splitlines()]
+        (folder / name).write_text("ticket_id,user_id,role,id,text,created_at\n" + "".join(lines))
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("names", ["jan feb feb jan both", "feb both jan", "both feb jan"])
+def test_logs_whose_ids_start_again_add_each_message_once(
+    folder: DataFolder, run: Run, tmp_path: Path, names: str
+) -> None:
+    write_numbered_logs(tmp_path)
+    with ServerProcess(tmp_path / "node", find_free_port(), {"SUMMARIZER": "off"}) as node:
+        results = [run("import", "--url", node.url, f"{name}.csv") for name in names.split()]
+        export = run("export", "--url", node.url, "-").out
+
+    assert not any(result.code for result in results), [result.err for result in results]
+    stored = [event for line in export.splitlines()[1:-1] for event in json.loads(line)["events"]]
+    assert sorted(event["text"] for event in stored if "role" in event) == ["Hi", "Hi", "Pets", "Rent"]
+
+
+def test_logs_whose_ids_start_again_give_each_message_one_id_in_one_import(
+    folder: DataFolder, run: Run, tmp_path: Path
+) -> None:
+    write_numbered_logs(tmp_path)
+
+    run("import", "feb.csv", "jan.csv", "both.csv")
+
+    messages = {(event["text"], event["message_id"]) for event in events(run) if "role" in event}
+    assert sorted(text for text, _ in messages) == ["Hi", "Hi", "Pets", "Rent"]
+
+
 def test_csv_beside_a_json_export_is_read_only_on_request(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     (tmp_path / "a.zip").write_bytes(packed(attached__csv=b"question,answer\nA,B", conversations__json=CONTENT))
 

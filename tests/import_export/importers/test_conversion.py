@@ -20,7 +20,7 @@ class OldNode:
     def get_session_owners(self, session_id: str) -> SessionOwners | None:
         return {"mem0-cook": SessionOwners(None), "mem0-cook-ben": SessionOwners("ben")}.get(session_id)
 
-    def get_message_text(self, session_id: str, message_id: str) -> None:
+    def get_message(self, session_id: str, message_id: str) -> None:
         return None
 
 

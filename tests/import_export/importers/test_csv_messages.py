@@ -240,6 +240,50 @@ def test_date_and_time_may_have_a_column_each() -> None:
     assert times("Date,Time,From,Message\n23/04/2026,14:30,user,Hi") == ["2026-04-23 14:30"]
 
 
+@pytest.mark.parametrize(
+    ("columns", "cells", "expected"),
+    [
+        ("Sent date,Time", "23/04/2026,14:30", "14:30"),
+        ("Sent date,Sent time", "2026-04-23,2:30 PM", "14:30"),
+        ("Time created,Date created", "14:30:00,2026-04-23", "14:30"),
+        ("Date,Sent time", "2026-04-23,16:30+02:00", "14:30"),
+        ("Created,Time", "2026-04-23 00:00:00,14:30", "14:30"),
+        ("Created at,Time", "2026-04-23 09:15,00:35", "09:15"),
+        ("Sent date,Time", "2026-04-23,35 s", "00:00"),
+        ("Created date,Solved time", "2026-04-23,14:30", "00:00"),
+    ],
+)
+def test_time_of_day_completes_only_its_own_date(columns: str, cells: str, expected: str) -> None:
+    assert times(f"role,text,{columns}\nuser,Hi,{cells}") == [f"2026-04-23 {expected}"]
+
+
+def test_message_knows_its_id_of_when_the_time_of_day_was_ignored() -> None:
+    rows = "\nuser,ok,2026-04-23,09:00\nuser,ok,2026-04-23,10:00"
+    former_ids = [each.message_id for each in messages(f"role,text,Sent date,Other{rows}")]
+
+    assert [each.former_id for each in messages(f"role,text,Sent date,Time{rows}")] == former_ids
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("type,message,response\nuser,A,B\nuser,C,", "user A assistant B user C"),
+        (
+            "type,message,response\nsupport,A,B\nlead,C,D\nfaq,E,F",
+            "user A assistant B user C assistant D user E assistant F",
+        ),
+        ("type,question,answer,comment\nsupport,A,B,\nsupport,C,D,good", "user A assistant B user C assistant D"),
+        ("direction,message,reply\ninbound,A,B", "user A assistant B"),
+        ("role,message,response\nuser,A,200\nbot,B,200", "user A assistant B"),
+        ("direction,message,response\noutbound,A,delivered", "assistant A"),
+        ("type,content,input,output\nuser,A,5,0\nbot,B,5,7", "user A assistant B"),
+        ("type,message,output\nuser,A,\ntool,B,ok\nbot,C,", "user A tool B assistant C"),
+    ],
+)
+def test_a_column_with_words_for_roles_hides_no_answers(content: str, expected: str) -> None:
+    assert " ".join(f"{role} {text}" for _, _, role, text in said(content)) == expected
+
+
 @pytest.mark.parametrize("days", ["123", "321", "231"])
 def test_messages_are_sorted_by_time(days: str) -> None:
     content = "question,answer,date\n" + "".join(f"Q{day},A{day},2026-01-0{day}\n" for day in days)
