@@ -32,8 +32,8 @@ export function toMessageHits(response: wire.SearchResults): MessageHits {
 
 /** Format a hit like a line of a context. */
 function formatHit(hit: wire.HitView): string {
-  const place = hit.page ? `page ${hit.page}` : hit.heading;
-  if (hit.file) return `[${hit.file}${place ? `, ${place}` : ""}] ${hit.text}`;
+  const source = [hit.file, hit.page && `page ${hit.page}`, hit.headings?.join(" > ") ?? hit.heading];
+  if (hit.file) return `[${source.filter(Boolean).join(", ")}] ${hit.text}`;
   return `[${hit.timestamp.slice(0, 10)}] ${describeOrigin(hit)}: ${hit.text}`;
 }
 

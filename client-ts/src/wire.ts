@@ -710,6 +710,8 @@ export interface Item {
   page?: number | null;
   /** For a passage: the nearest heading above it. */
   heading?: string | null;
+  /** For a passage: all headings above it, the outermost first. */
+  headings?: Array<string> | null;
   /** For a passage: its text. */
   text?: string | null;
   /** For a passage: the user who has the file. */
@@ -1125,6 +1127,8 @@ export interface HitView {
   page?: number | null;
   /** The nearest heading above it. */
   heading?: string | null;
+  /** All headings above it, the outermost first. */
+  headings?: Array<string> | null;
   /** How often this was said, maybe with other numbers; the latest is shown. */
   times?: number;
   /** With `explain`: the reasons for its rank. */
@@ -1627,7 +1631,16 @@ export interface FileStored {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
-  /** `unchanged`: the file had these bytes already. A key without `read` always gets `created`. */
+  /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
+  unread?: Record<string, number>;
+  /** The version of the reader that made its text and passages. */
+  reader_version?: number;
+  /** True: this node has a better reader, which reads the same bytes anew if you add them again. */
+  outdated?: boolean;
+  /**
+   * `unchanged`: the file had these bytes already, and is not `outdated`. A key without `read` always gets
+   * `created`.
+   */
   status: "created" | "replaced" | "unchanged";
 }
 
@@ -1666,6 +1679,12 @@ export interface FileView {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
+  /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
+  unread?: Record<string, number>;
+  /** The version of the reader that made its text and passages. */
+  reader_version?: number;
+  /** True: this node has a better reader, which reads the same bytes anew if you add them again. */
+  outdated?: boolean;
 }
 
 /** A file with its text. */
@@ -1695,6 +1714,12 @@ export interface FileText {
   index: number;
   /** The label for where it came from, if an upload had one. */
   origin?: string | null;
+  /** How many parts of each kind were not read, such as `pictures` or `attachments`. */
+  unread?: Record<string, number>;
+  /** The version of the reader that made its text and passages. */
+  reader_version?: number;
+  /** True: this node has a better reader, which reads the same bytes anew if you add them again. */
+  outdated?: boolean;
   /** The page that `text` is; null: it is the whole file. */
   page: number | null;
   /** Plain text or Markdown; in a whole file, a form feed ends each page. */

@@ -6,7 +6,7 @@ from html import escape
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
-    from engram_client.wire import Context, DocumentHitView, FileStored, FileView, HitView
+    from engram_client.wire import Context, DocumentHitView, FileStored, FileView, HitView, Item
 
 NO_HITS: Final = "(no hits)"
 
@@ -39,20 +39,22 @@ def context_as_html(context: "Context") -> str:
 def message_as_text(hit: "HitView") -> str:
     """Return a hit with its date and role, like a memory in a context; a passage with its file and page."""
     if hit.file is not None:
-        return f"[{describe_passage(hit.file, hit.page, hit.heading)}] {hit.text}"
+        return f"[{describe_passage(hit)}] {hit.text}"
     return f"[{hit.timestamp[:10]}] {_describe_origin(hit)}: {hit.text}"
 
 
-def describe_passage(file: str, page: int | None, heading: str | None = None) -> str:
-    """Return where a passage is, as contexts label it: by its page, or else by its heading."""
-    place = heading if page is None else f"page {page}"
-    return file if place is None else f"{file}, {place}"
+def describe_passage(passage: "HitView | Item") -> str:
+    """Return where a passage is, as contexts label it: its file, its page and its headings."""
+    path = " > ".join(passage.headings or ()) or passage.heading  # an older node sends only the nearest
+    return ", ".join(filter(None, [passage.file, f"page {passage.page}" if passage.page else "", path]))
 
 
 def describe_file(file: "FileView | FileStored") -> str:
-    """Return the format and the length of a file, and how many of its pages have no text."""
+    """Return the format and the length of a file, and what was not read of it."""
     length = f"{file.text_bytes} bytes of text" if file.pages is None else f"{file.pages} page{'s' * (file.pages != 1)}"
-    return f"{file.format}, {length}" + (f", {file.pages_without_text} without text" if file.pages_without_text else "")
+    blank = f", {file.pages_without_text} without text" if file.pages_without_text else ""
+    unread = ", ".join(f"{kind.replace('_', ' ')}: {count}" for kind, count in file.unread.items())
+    return f"{file.format}, {length}{blank}" + (f" (not read: {unread})" if unread else "")
 
 
 def document_as_text(hit: "DocumentHitView") -> str:
@@ -92,7 +94,7 @@ def hits_as_html(rows: Sequence[Mapping[str, str]]) -> str:
 def _describe_origin(hit: "HitView") -> str:
     """Return the role of a message, the place of a passage, or else the kind of the hit."""
     if hit.file is not None:
-        return describe_passage(hit.file, hit.page, hit.heading)
+        return describe_passage(hit)
     if hit.kind is None or hit.kind == "messages":
         return hit.role
     return hit.kind.removesuffix("s") + ("" if hit.current else " (not true now)")

@@ -168,7 +168,7 @@ class EngramMemoryService(BaseMemoryService):
 
 
 def _passage_to_memory_entry(item: Item) -> MemoryEntry:
-    text = f"[{describe_passage(item.file or '', item.page, item.heading)}] {item.text}"
+    text = f"[{describe_passage(item)}] {item.text}"
     return MemoryEntry(
         content=Content(role="user", parts=[Part(text=text)]),
         author="file",

@@ -790,6 +790,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """For a passage of a file with pages: its page, from 1."""
     heading: str | None = None
     """For a passage: the nearest heading above it."""
+    headings: list[str] | None = None
+    """For a passage: all headings above it, the outermost first."""
     text: str | None = None
     """For a passage: its text."""
     user_id: str | None = None
@@ -1192,6 +1194,8 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Its page, if the file has pages."""
     heading: str | None = None
     """The nearest heading above it."""
+    headings: list[str] | None = None
+    """All headings above it, the outermost first."""
     times: int = 1
     """How often this was said, maybe with other numbers; the latest is shown."""
     explain: "HitExplained | None" = None
@@ -1746,8 +1750,15 @@ class FileStored(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    unread: dict[str, int] = {}
+    """How many parts of each kind were not read, such as `pictures` or `attachments`."""
+    reader_version: int = 1
+    """The version of the reader that made its text and passages."""
+    outdated: bool = False
+    """True: this node has a better reader, which reads the same bytes anew if you add them again."""
     status: str
-    """`unchanged`: the file had these bytes already. A key without `read` always gets `created`."""
+    """`unchanged`: the file had these bytes already, and is not `outdated`. A key without `read` always gets
+    `created`."""
 
     def __str__(self) -> str:
         return f"{self.name} ({display.describe_file(self)}): {self.status}"
@@ -1790,6 +1801,12 @@ class FileView(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    unread: dict[str, int] = {}
+    """How many parts of each kind were not read, such as `pictures` or `attachments`."""
+    reader_version: int = 1
+    """The version of the reader that made its text and passages."""
+    outdated: bool = False
+    """True: this node has a better reader, which reads the same bytes anew if you add them again."""
 
     def __str__(self) -> str:
         return f"{self.name} ({display.describe_file(self)})"
@@ -1823,6 +1840,12 @@ class FileText(Result, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     origin: str | None = None
     """The label for where it came from, if an upload had one."""
+    unread: dict[str, int] = {}
+    """How many parts of each kind were not read, such as `pictures` or `attachments`."""
+    reader_version: int = 1
+    """The version of the reader that made its text and passages."""
+    outdated: bool = False
+    """True: this node has a better reader, which reads the same bytes anew if you add them again."""
     page: int | None = None
     """The page that `text` is; null: it is the whole file."""
     text: str

@@ -9,9 +9,11 @@ from typing import Final, Literal
 from engram.errors import UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.plain_text import decode_start
 
-FileFormat = Literal["text", "markdown", "html", "pdf", "word", "powerpoint", "excel", "opendocument", "rtf", "epub"]
+FileFormat = Literal[
+    "text", "markdown", "html", "pdf", "word", "powerpoint", "excel", "opendocument", "rtf", "epub", "mail"
+]
 
-Parser = Literal["html", "office", "pdf"]
+Parser = Literal["html", "mail", "office", "pdf"]
 """A module of `parsers`. The one for Office files also reads RTF and EPUB, and tells all these apart."""
 
 ZIP_SIGNATURE: Final = b"PK\x03\x04"
@@ -40,6 +42,11 @@ DOCUMENT_SUFFIXES: Final = {"pdf", "doc", "docx", "ppt", "pptx", "xls", "xlsx", 
 
 # An XML declaration and comments may come first.
 _HTML_START: Final = re.compile(r"\A(?:\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype\s+html|html)[\s>]", re.IGNORECASE)
+
+# A mailbox has a line before the headers of each message.
+_MAIL_HEADERS: Final = re.compile(r"\A(?:From .*\n)?(?:[!-9;-~]{1,78}:.*\n(?:[ \t].*\n)*+){2,}+(?:\r?\n|.*\Z)")
+_MAIL_FIELD: Final = re.compile(r"^(?:MIME-Version|Received|DKIM-Signature): ", re.IGNORECASE | re.MULTILINE)
+_MAIL_SUFFIXES: Final = {"eml", "mbox", "mht", "mhtml"}
 
 
 def parse_suffix(name: str) -> str:
@@ -75,12 +82,15 @@ def build_unsupported_error(description: str) -> UnsupportedFormatError:
     """Return the error for a file that looks like `description`, such as "a PNG image"."""
     return UnsupportedFormatError(
         f"the file looks like {description}; the supported formats are text, Markdown, HTML, PDF, Word, PowerPoint, "
-        "Excel, OpenDocument, RTF and EPUB"
+        "Excel, OpenDocument, RTF, EPUB and mail"
     )
 
 
-def _detect_text_format(suffix: str, start: str) -> Literal["text", "markdown", "html"]:
-    match = _HTML_START.match(start.removeprefix("\ufeff"))
+def _detect_text_format(suffix: str, start: str) -> Literal["text", "markdown", "html", "mail"]:
+    start = start.removeprefix("\ufeff")
+    match = _HTML_START.match(start)
     if suffix in {"md", "markdown", "mdx"}:  # Markdown may begin with any tag, but not with a document type
         return "html" if match and match[1].startswith("!") else "markdown"
+    if (headers := _MAIL_HEADERS.match(start)) and (suffix in _MAIL_SUFFIXES or _MAIL_FIELD.search(headers[0])):
+        return "mail"
     return "html" if match or suffix in {"html", "htm", "xhtml"} else "text"

@@ -1,10 +1,11 @@
 """Extracts the text of an uploaded file, without blocking the event loop."""
 
 import asyncio
+import re
 from typing import Final
 
 from engram.errors import OverloadedError, TooLargeError, UnreadableFileError, UnsupportedFormatError
-from engram.file_formats.detection import Parser, detect_format, parse_suffix
+from engram.file_formats.detection import FileFormat, Parser, detect_format, parse_suffix
 from engram.file_formats.parser_process import ExtractedText, ParserLimits, run_parser
 from engram.file_formats.plain_text import clean_text, decode_text
 from engram.limits import FILE_BYTES_MAX, FILE_TEXT_BYTES_MAX
@@ -17,7 +18,16 @@ PARSER_LIMITS: Final = ParserLimits(time_s=60, memory_bytes=1024**3, text_bytes=
 
 BLANK_CAUSE: Final = "it is empty, or only pictures"
 
-_PARSER_INPUTS: Final = {"html": "HTML", "pdf": "a PDF", "office": "an Office document, an e-book or a ZIP archive"}
+_PARSER_INPUTS: Final = {
+    "html": "HTML",
+    "mail": "a mail with encoded parts",
+    "pdf": "a PDF",
+    "office": "an Office document, an e-book or a ZIP archive",
+}
+
+_ENCODED_PART: Final = re.compile(rb"\n[Cc]ontent-[Tt]ransfer-[Ee]ncoding: *(?i:base64|quoted-printable)")
+_EMBEDDED_DATA: Final = re.compile(rb"data:[\w.+/-]{1,100};base64,[A-Za-z0-9+/=]{100,}+")
+_MARKDOWN_PICTURE: Final = re.compile(r"!\[[^\[\]\n]{0,500}\][(\[]|<img\s")
 
 
 class TextExtractor:
@@ -42,11 +52,13 @@ class TextExtractor:
         """
         if len(data) > FILE_BYTES_MAX:
             raise TooLargeError("the file", size_bytes=len(data), limit_bytes=FILE_BYTES_MAX)
-        match detect_format(name, data):
+        detected = detect_format(name, data)
+        if detected == "mail" and self._text_only and not await asyncio.to_thread(_ENCODED_PART.search, data):
+            detected = "text"
+        match detected:
             case "text" | "markdown" as file_format:
                 async with self._decoding:
-                    text = await asyncio.to_thread(_read_plain_text, data, self._limits.text_bytes)
-                extracted = ExtractedText(text, file_format)
+                    extracted = await asyncio.to_thread(_read_plain_text, data, file_format, self._limits.text_bytes)
             case parser:
                 extracted = await self._parse(parser, name, data)
         if not extracted.text or extracted.text.isspace():
@@ -71,8 +83,12 @@ class TextExtractor:
             self._admitted_count -= 1
 
 
-def _read_plain_text(data: bytes, bytes_max: int) -> str:
+def _read_plain_text(data: bytes, file_format: FileFormat, bytes_max: int) -> ExtractedText:
+    if file_format == "markdown":  # a picture in base64 has no words
+        data = _EMBEDDED_DATA.sub(b"data:", data)
     # Decoding and cleaning may halve a text, as for UTF-16; of UTF-32, which has zero bytes throughout, a quarter is left.
     if len(data) > (4 if b"\0" in data[:4] else 2) * (bytes_max + 1):
         raise TooLargeError("the text of the file", size_bytes=len(data), limit_bytes=bytes_max)
-    return clean_text([decode_text(data)], bytes_max)
+    text = clean_text([decode_text(data)], bytes_max)
+    picture_count = len(_MARKDOWN_PICTURE.findall(text)) if file_format == "markdown" else 0
+    return ExtractedText(text, file_format, {"pictures": picture_count} if picture_count else {})

@@ -1,30 +1,38 @@
-"""Cuts the text of a file into passages. None crosses a page or a heading.
+"""Cuts the text of a file into passages that can be understood alone. None crosses a page or a heading.
 
-The read models have vectors by the number of their passage: raise their `schema.VERSION` with any change to the cuts.
+A passage's id and its stored vectors go by its number. So the cuts of a stored file must never change: new ones need a new
+`READER_VERSION`, and the earlier ones stay, as those of version 1 do in `legacy_passages`.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections import ChainMap
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from math import ceil
 from typing import Final, NamedTuple
 
+from engram.file_formats.detection import parse_suffix
+from engram.file_formats.markup import format_footnote
+from engram.files import blocks, legacy_passages
+from engram.files.blocks import Block, Footnote, Heading, Table, Text
 from engram.files.names import normalize_name
 from engram.files.records import FileContent, FileHead, split_pages
+from engram.files.table_passages import find_caption, split_table
 from engram.inference.chunking import split_text
 
 PASSAGE_BYTES: Final = 800
-"""Shorter ones lose their subject, and of longer ones too few fit a context."""
+"""Shorter ones lose their subject, and of longer ones too few fit a context. Footnotes may add as much again."""
 
 HEADING_CHARACTERS_MAX: Final = 100
 """A longer line is text, too, whatever it begins with."""
 
-PLAIN_FORMAT: Final = "text"
-"""It has no markup: a line of source code that begins with `#` is no heading."""
+SHORT_LINE_CHARACTERS: Final = 200
+"""A line of at most this length is not cut: it may be a row, a field of a form, or a statement of a program."""
 
 _NOT_WORD: Final = re.compile(r"[\W_]+")
-_HEADING: Final = re.compile(r"(#{1,6}) +(\S.*)")
-_MARKUP: Final = re.compile(r"(?<=\])\([^()\s]{0,500}\)|</?a\b[^<>]{0,200}>|\\([!-/:-@\[-`{-~])|(`[^`]{1,200}`)")
-"""The target of a link, an anchor, an escaped character, and code, which is matched only to be kept as it is."""
+_RAISED_DIGITS: Final = re.compile(r"(?=[⁰¹²³⁴-⁹])(?:(?<=[^\W\d⁰¹²³⁴-⁹]{3})|(?<=[0-9]))")
+"""A search reads them as plain digits, which would join the word or number before them. Units such as km² are spared."""
+_REFERENCE: Final = re.compile(r"(?:(?<=[^\n])|(?!\[\^[^\]\s]{1,64}\]:))\[\^([^\]\s]{1,64})\]")
+"""With a colon, and at the start of a line, it is the footnote itself."""
 
 
 class TextPassage(NamedTuple):
@@ -36,46 +44,141 @@ class TextPassage(NamedTuple):
     """Those above it, the outermost first."""
 
 
-def split_passages(_name: str, text: str, file: FileHead | FileContent) -> Iterator[TextPassage]:
-    """Yield the passages of a file in order, without blank lines and the targets of links."""
+def split_passages(name: str, text: str, file: FileHead | FileContent) -> Iterator[TextPassage]:
+    """Yield the passages of the file `name` in order, without blank lines and the targets of links."""
+    if file.reader_version == 1:
+        yield from map(TextPassage._make, legacy_passages.split_passages(text, file.format))
+        return
     pages: Sequence[tuple[int | None, str]] = list(enumerate(split_pages(text), start=1)) or [(None, text)]
-    is_plain = file.format in {PLAIN_FORMAT, "pdf"}
+    outline, all_notes = _Outline(), _Footnotes("" if file.format == "text" else text, file.format)
     for number, page in pages:
-        for headings, lines in [((), page.split("\n"))] if is_plain else _split_sections(page):
-            body = "\n".join(filter(None, (" ".join(line.split()) for line in lines)))
-            for start, end in split_text(body, _choose_passage_bytes(body)):
-                if passage := body[start:end].strip():
-                    yield TextPassage(passage, number, headings)
+        notes = all_notes if number is None else _Footnotes(page, file.format, all_notes)
+        for headings, section in outline.split_sections(_read_blocks(name, page, file.format)):
+            for body in _split_section(map(notes.resolve, section)):
+                yield from (TextPassage(each, number, headings) for each in notes.attach(body))
 
 
 def format_searched_text(file_name: str, passage: TextPassage) -> str:
     """Return what is indexed and embedded of a passage: the words of its file's name, its headings, and its text."""
     stem = normalize_name(file_name.rpartition(".")[0] or file_name)
-    return "\n".join([_NOT_WORD.sub(" ", stem), *passage.headings, passage.text])
+    text = passage.text if passage.text.isascii() else _RAISED_DIGITS.sub(" ", passage.text)
+    return "\n".join([_NOT_WORD.sub(" ", stem), *passage.headings, text])
 
 
-def _choose_passage_bytes(body: str) -> int:
-    """Return a size that cuts a text into passages of about one length, with no tiny rest."""
-    size_bytes = len(body.encode())
-    return min(PASSAGE_BYTES, size_bytes // max(1, ceil(size_bytes / PASSAGE_BYTES)) + PASSAGE_BYTES // 4)
+class _Outline:
+    """The headings above the place that is being read. They go on across pages."""
+
+    def __init__(self) -> None:
+        self._path: list[Heading] = []
+        self._has_content = True
+
+    def split_sections(self, page: Iterable[Block]) -> Iterator[tuple[tuple[str, ...], list[Block]]]:
+        """Yield the headings above each section, and its blocks. A heading that has nothing below it is its own text."""
+        section: list[Block] = []
+        for block in page:
+            if not isinstance(block, Heading):
+                section.append(block)
+            elif title := " ".join(block.title.split()):
+                yield self._end_section(section, block.level)
+                self._path = [each for each in self._path if each.level < block.level]
+                self._path.append(Heading(block.level, title[:HEADING_CHARACTERS_MAX]))
+                self._has_content = False
+                section = [Text(title)] if len(title) > HEADING_CHARACTERS_MAX or _REFERENCE.search(title) else []
+        yield self._end_section(section, 0)
+
+    def _end_section(self, section: list[Block], next_level: int) -> tuple[tuple[str, ...], list[Block]]:
+        self._has_content |= any(not isinstance(block, Text) or block.text.strip() for block in section)
+        if not self._has_content and next_level <= self._path[-1].level:
+            section, self._has_content = [Text(self._path[-1].title)], True
+        return tuple([heading.title for heading in self._path]), section
 
 
-def _split_sections(markdown: str) -> Iterator[tuple[tuple[str, ...], Sequence[str]]]:
-    """Yield the headings above each section, and its lines. A heading that has nothing below it is its own text."""
-    path: list[tuple[int, str]] = []
+class _Footnotes:
+    """The footnotes of a page or a file. Those that a passage refers to move there."""
+
+    def __init__(self, text: str, file_format: str, outer: "_Footnotes | None" = None) -> None:
+        own = blocks.find_footnotes(text)
+        self._is_markdown = file_format == "markdown"
+        self.texts: ChainMap[str, str] = ChainMap(own) if outer is None else outer.texts.new_child(own)
+        self._referenced = set(_REFERENCE.findall(blocks.FOOTNOTE.sub("", text))) if own else set()
+        self._shown_apart: set[str] = set()
+
+    def resolve(self, block: Block) -> Block:
+        """Return a footnote as the text that stays in its place: none if it has moved."""
+        if not isinstance(block, Footnote):
+            return block
+        has_moved = block.label in self._referenced and self.texts.get(block.label) == block.text
+        return Text("" if has_moved else self._format(block.label, block.text))
+
+    def attach(self, body: str) -> list[str]:
+        """Return a passage with its footnotes, and then as passages of their own those that do not fit."""
+        if not self.texts:
+            return [body]
+        lines, rest, room_bytes = [body], [], PASSAGE_BYTES
+        for label in dict.fromkeys(filter(self.texts.__contains__, _REFERENCE.findall(body))):
+            note = self._format(label, self.texts[label][: PASSAGE_BYTES + 1])
+            if len(self.texts[label]) <= PASSAGE_BYTES and len(note.encode()) < room_bytes:
+                lines.append(note)
+                room_bytes -= len(note.encode()) + 1
+            elif label not in self._shown_apart:
+                self._shown_apart.add(label)
+                rest.append(self._format(label, self.texts[label]))
+        return ["\n".join(lines), *_split_lines("\n".join(rest))]
+
+    def _format(self, label: str, text: str) -> str:
+        return format_footnote(label, blocks.strip_inline_markup(text) if self._is_markdown else text)
+
+
+def _read_blocks(name: str, page: str, file_format: str) -> Iterator[Block]:
+    page = page.replace("\N{NO-BREAK SPACE}", " ")
+    if file_format == "text":
+        return blocks.read_plain(page, parse_suffix(name))
+    return blocks.read_markdown(page) if file_format == "markdown" else blocks.read_converted(page)
+
+
+def _split_section(section: Iterable[Block]) -> Iterator[str]:
+    """Yield the passages of a section. A table joins the text around it where both fit."""
     lines: list[str] = []
-    is_code = False
-    for raw_line in [*markdown.split("\n"), None]:
-        is_code ^= raw_line is not None and raw_line.lstrip().startswith("```") and raw_line.count("```") == 1
-        line = raw_line if is_code or raw_line is None else _MARKUP.sub(r"\1\2", raw_line)
-        match = None if is_code or line is None else _HEADING.fullmatch(line)
-        if line is not None and match is None:
-            lines.append(line)
+    pending = ""
+    for block in (*section, None):
+        if isinstance(block, Text):
+            lines += filter(None, map(str.rstrip, block.text.split("\n")))
             continue
-        level = 0 if match is None else len(match[1])
-        if path and level <= path[-1][0] and not any(map(str.strip, lines)):
-            lines = [path[-1][1]]
-        yield tuple(title for _, title in path), lines
-        title = "" if match is None else " ".join(match[2].split())
-        path = [*(each for each in path if each[0] < level), (level, title[:HEADING_CHARACTERS_MAX])]
-        lines = [title] if len(title) > HEADING_CHARACTERS_MAX else []
+        for part in _split_lines("\n".join(lines)):
+            pending = yield from _append(pending, part, "")
+        if isinstance(block, Table):
+            caption = find_caption(lines)
+            for part in split_table(block, caption, PASSAGE_BYTES):
+                pending = yield from _append(pending, part, caption)
+        lines = []
+    if pending:
+        yield pending
+
+
+def _append(pending: str, part: str, caption: str) -> Generator[str, None, str]:
+    """Return the passage that ends with `part`, after yielding `pending` unless that is in it."""
+    start = pending.removesuffix(caption).removesuffix("\n")
+    if not start or len(start.encode()) + len(part.encode()) < PASSAGE_BYTES:
+        return f"{start}\n{part}" if start else part
+    yield pending
+    return part
+
+
+def _split_lines(text: str) -> Iterator[str]:
+    """Yield parts of about one length, with no tiny rest. Each line keeps its indentation."""
+    size_bytes = len(text.encode())
+    part_bytes = min(PASSAGE_BYTES, size_bytes // max(1, ceil(size_bytes / PASSAGE_BYTES)) + PASSAGE_BYTES // 4)
+    start = 0
+    while start < len(text):
+        end = start + split_text(text[start : start + part_bytes + 1], part_bytes)[0].end
+        line_start = text.rfind("\n", start, end) + 1
+        if start < line_start < end < len(text) and _is_cut_at_line_start(text, line_start, end):
+            end = line_start
+        if part := text[start:end].rstrip().lstrip("\n"):
+            yield part if text[start - 1 : start] in {"", "\n"} or text[start] == "\n" else part.lstrip()
+        start = end
+
+
+def _is_cut_at_line_start(text: str, line_start: int, end: int) -> bool:
+    line = text[line_start : line_start + SHORT_LINE_CHARACTERS + 1]
+    return "\n" in line or len(line) <= SHORT_LINE_CHARACTERS or text[line_start:end].isspace()

@@ -12,6 +12,9 @@ from engram.limits import FILE_BYTES_MAX, FILE_JSON_BYTES_MAX, FILE_TEXT_BYTES_M
 from engram.projections.primary.rows import RecordRow
 from engram.session_ids import files_session_id
 
+READER_VERSION: Final = 2
+"""Of the parsers and the cuts together. Raise it when they read a file better: the same bytes are then read anew."""
+
 PAGE_END: Final = "\f"
 
 PART_BYTES: Final = 128_000
@@ -22,6 +25,10 @@ PARTS_MAX: Final = 25
 
 EMPTY_PART: Final = '{"text":""}'
 """The value of a part that only an earlier version needed."""
+
+
+_UnreadKind = Annotated[str, msgspec.Meta(pattern=r"\A[a-z_]{1,32}\Z")]
+_UnreadCount = Annotated[int, msgspec.Meta(ge=1, le=2**31)]
 
 
 class FileOwner(NamedTuple):
@@ -72,6 +79,9 @@ class FileContent(msgspec.Struct, frozen=True, kw_only=True):
     format: Annotated[str, msgspec.Meta(pattern=r"\A[a-z]{1,32}\Z")]
     size_bytes: Annotated[int, msgspec.Meta(ge=0, le=FILE_BYTES_MAX)]
     sha256: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+    reader_version: Annotated[int, msgspec.Meta(ge=1, le=1_000_000)] = 1
+    """The follower that read the upload may be older than the leader."""
+    unread: Annotated[dict[_UnreadKind, _UnreadCount], msgspec.Meta(max_length=32)] = {}
 
 
 class FileHead(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -84,6 +94,8 @@ class FileHead(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     parts: int
     pages: int | None = None
     pages_without_text: int = 0
+    reader_version: int = 1
+    unread: dict[str, int] = {}
     origin: str | None = None
     is_superseded: bool = False
     """The file goes on under another spelling of its name. This head has no text, and only keeps the earlier versions."""
@@ -128,7 +140,9 @@ def build_file_drafts(
         text_bytes=text_bytes,
         parts=len(parts),
         pages=len(pages) or None,
-        pages_without_text=sum(not page.strip() for page in pages),
+        pages_without_text=sum(not page.strip() for page in pages) + content.unread.get("stamped_scans", 0),
+        reader_version=content.reader_version,
+        unread=content.unread,
         origin=origin,
     )
     return _build_drafts(name, head, parts, previous)

@@ -1,22 +1,31 @@
 """Cutting files into passages."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.files.passages import PASSAGE_BYTES, TextPassage, split_passages
+from engram.file_formats.markup import format_row, format_table
+from engram.files.blocks import WINDOW_LINES
+from engram.files.passages import PASSAGE_BYTES, TextPassage, format_searched_text, split_passages
 from engram.files.records import FileContent
 
 WORDS = st.sampled_from(["cat", "Ünï", "猫" * 40, "a" * 900, "word " * 90, "Done. "])
 MARKUP = st.sampled_from(["\n", "\n\n", "# ", "\n## ", "\n```\n", "`", "\f", " ", "\t", "[", "]", "\u2028"])
+TABLES = st.sampled_from(["\n| ", " | ", " |\n| --- | --- |\n| ", ",", '"', "[^1]", "\n[^1]: ", "\n===\n", "\n~~~\n"])
+ROWS = [["Article", "Cost", "Stock"], *([f"Bracket no. {number}", "", str(number)] for number in range(200))]
 
 
-def split(text: str, file_format: str = "markdown") -> list[TextPassage]:
-    content = FileContent(text=text, format=file_format, size_bytes=0, sha256="")
-    return list(split_passages("file", text, content))
+def split(text: str, file_format: str = "markdown", name: str = "file", reader_version: int = 2) -> list[TextPassage]:
+    content = FileContent(text=text, format=file_format, size_bytes=0, sha256="", reader_version=reader_version)
+    return list(split_passages(name, text, content))
+
+
+def split_texts(text: str, file_format: str = "markdown", name: str = "file") -> list[str]:
+    return [passage.text for passage in split(text, file_format, name)]
 
 
 def test_a_passage_has_the_headings_above_it() -> None:
-    text = "Intro\n# House\n## Pets\n\nCats  only.\n\nNo dogs.\n## Rent\n900\n# Garden\nRoses"
+    text = "Intro\n# House\n## Pets\n\nCats only.\n\nNo dogs.\n## Rent\n900\n# Garden\nRoses"
 
     assert split(text) == [
         TextPassage("Intro", None, ()),
@@ -27,7 +36,7 @@ def test_a_passage_has_the_headings_above_it() -> None:
 
 
 def test_pages_keep_their_numbers_after_an_empty_one() -> None:
-    assert [(each.text, each.page) for each in split("One\f \f# Three\f", "pdf")] == [("One", 1), ("# Three", 3)]
+    assert [(each.text, each.page) for each in split("One\f \f\\# Three\f", "pdf")] == [("One", 1), ("# Three", 3)]
 
 
 def test_a_heading_without_text_is_a_passage() -> None:
@@ -47,10 +56,119 @@ def test_links_lose_their_targets_and_code_stays() -> None:
     assert passage.text == r"See [the rules], 2*3 and `a\*[0](b)`."
 
 
-@given(st.lists(WORDS | MARKUP, max_size=30).map("".join), st.sampled_from(["text", "markdown"]))
-def test_passages_are_short_and_lose_no_word(text: str, file_format: str) -> None:
-    passages = split(text, file_format)
+def test_text_that_only_looks_like_markup_stays() -> None:
+    text = "---\ntitle: Ops\n---\nBackups\n===\n~~~sh\n# remove all\n~~~\n<!--\n# Draft\n\nold\n-->\nIf x<a and y>b."
 
-    assert all(0 < len(each.text.encode()) <= PASSAGE_BYTES and each.text == each.text.strip() for each in passages)
+    assert split(text) == [
+        TextPassage("---\ntitle: Ops\n---", None, ()),
+        TextPassage("~~~sh\n# remove all\n~~~\nIf x<a and y>b.", None, ("Backups",)),
+    ]
+
+
+def test_code_that_is_longer_than_a_window_of_the_parser_has_no_headings() -> None:
+    text = "# One\n" + "a\n\n" * 400 + "```\n" + "# comment\n\n" * WINDOW_LINES + "```\n# Two\nb"
+
+    assert {passage.headings for passage in split(text)} == {("One",), ("Two",)}
+
+
+@pytest.mark.parametrize("file_format", ["text", "markdown", "word"])
+def test_each_line_keeps_its_indentation_and_is_not_cut(file_format: str) -> None:
+    lines = [f"{'  ' * (number % 3)}- see no. {number} of the list. It is due" for number in range(100)]
+
+    texts = split_texts("\n".join(lines), file_format)
+
+    assert len(texts) > 1
+    assert "\n".join(texts).split("\n") == lines
+
+
+def test_headings_go_on_across_pages() -> None:
+    assert split("# Dose\nAdults\f## Children\f100 mg\f", "pdf")[-1] == TextPassage("100 mg", 3, ("Dose", "Children"))
+
+
+@pytest.mark.parametrize(
+    ("name", "file_format", "text"),
+    [
+        ("a.csv", "text", "Prices,,\n" + "\n".join(map(",".join, ROWS))),
+        ("a.CSV", "text", "sep=;\nPrices\n" + "\n".join(";".join(f'"{cell}"' for cell in row) for row in ROWS)),
+        ("a.tsv", "text", "Prices\n" + "\n".join(map("\t".join, ROWS))),
+        ("a.txt", "text", "Prices\t\t\n" + "\n".join(map("\t".join, ROWS))),
+        ("a.md", "markdown", "Prices\n\n" + "\n".join(map(" | ".join, [ROWS[0], [":-", "-:", "---"], *ROWS[1:]]))),
+        ("a.xlsx", "excel", format_table([["Prices"], *ROWS])),
+    ],
+    ids=lambda value: value[:8],
+)
+def test_whole_rows_stand_below_their_caption_and_header(name: str, file_format: str, text: str) -> None:
+    passages = [each.split("\n") for each in split_texts(text, file_format, name)]
+
+    assert {tuple(lines[:2]) for lines in passages} == {("Prices", "| Article | Cost | Stock |")}
+    assert [line for lines in passages for line in lines[2:]] == [format_row(row) for row in ROWS[1:]]
+
+
+def test_a_csv_file_with_an_open_quote_is_read_as_lines() -> None:
+    assert split_texts('a,b\n1,"2\n3,4', "text", "a.csv") == ['a,b\n1,"2\n3,4']
+
+
+def test_rows_keep_the_label_of_their_group() -> None:
+    table = format_table([ROWS[0], ["Metal"], *ROWS[1:100], ["Wood"], *ROWS[100:]])
+
+    assert split_texts(table, "word")[-1].split("\n")[:2] == ["| Article | Cost | Stock |", "| Wood |"]
+
+
+def test_in_a_wide_table_each_value_follows_its_name_and_a_long_row_repeats_its_subject() -> None:
+    table = format_table([["Shop", *(f"Week {n}" for n in range(99))], ["Oslo", "", *map(str, range(1, 99))]])
+
+    texts = split_texts(table, "excel")
+
+    assert len(texts) > 1
+    assert [value for text in texts for value in text.split("; ")[1:]] == [f"Week {n}: {n}" for n in range(1, 99)]
+    assert all(text.startswith("Shop: Oslo; ") for text in texts)
+
+
+@pytest.mark.parametrize("file_format", ["markdown", "word"])
+def test_a_footnote_moves_to_each_passage_that_refers_to_it(file_format: str) -> None:
+    text = "# Bikes\nCovered.[^1]\n# Bags\nCovered[^1]: all.\n# Hotline\nCall us.\n\n[^1]: Indoors.\n[^2]: Unused."
+
+    assert split_texts(text, file_format) == [
+        "Covered.[^1]\n[^1]: Indoors.", "Covered[^1]: all.\n[^1]: Indoors.", "Call us.\n[^2]: Unused.",
+    ]  # fmt: skip
+
+
+def test_a_footnote_is_that_of_its_own_page() -> None:
+    assert split_texts("A[^1]\n[^1]: One\fB[^1]\n[^1]: Two\f", "pdf") == ["A[^1]\n[^1]: One", "B[^1]\n[^1]: Two"]
+
+
+def test_a_long_footnote_follows_under_the_heading_of_its_clause() -> None:
+    passages = split("# Bikes\nCovered.[^1]\n# Hotline\nCall us.\n\n[^1]: " + "Not at night. " * 100, "word")
+
+    assert sum(each.text.count("night") for each in passages if each.headings == ("Bikes",)) == 100
+
+
+def test_a_raised_digit_does_not_hide_its_word_from_a_search() -> None:
+    assert format_searched_text("a", TextPassage("theft¹² 19⁹⁹ km²", None, ())) == "a\ntheft ¹² 19 ⁹⁹ km²"
+
+
+def test_a_file_of_the_first_reader_keeps_its_cuts() -> None:
+    text = "# Ops\n~~~\n# remove\n    rm  x\n~~~\n" + "| no. 1 | a |\n" * 70
+
+    passages = split(text, reader_version=1)
+
+    assert [(each.headings, len(each.text)) for each in passages] == [
+        (("Ops",), 3),
+        (("remove",), 686),
+        (("remove",), 301),
+    ]
+    assert passages[1].text.startswith("rm x\n")
+
+
+@given(
+    st.lists(WORDS | MARKUP | TABLES, max_size=30).map("".join),
+    st.sampled_from(["text", "markdown", "word"]),
+    st.sampled_from([1, 2]),
+)
+def test_passages_are_short_and_lose_no_word(text: str, file_format: str, reader_version: int) -> None:
+    passages = split(text, file_format, "a.csv", reader_version)
+
+    bytes_max = PASSAGE_BYTES * (2 if "[^1]: " in text else 1)
+    assert all(0 < len(each.text.encode()) <= bytes_max and each.text == each.text.rstrip() for each in passages)
     kept = "".join(part for each in passages for part in (*each.headings, each.text))
     assert all(kept.count(letter) >= text.count(letter) for letter in "acÜ猫D")

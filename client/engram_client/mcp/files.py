@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from engram_client.display import describe_file, describe_passage
+from engram_client.display import describe_file
 from engram_client.errors import DeniedError, InvalidError, NotFoundError
 from engram_client.mcp.arguments import ALL_TIME, TimeRange
 from engram_client.mcp.formatting import format_local_date, format_text_page, split_id_and_offset
@@ -23,8 +23,8 @@ from engram_hooks.git import GitError, is_ignored
 ID_PREFIX: Final = "file:"
 LISTED_FILES_MAX: Final = 30
 
-_AFTER_NAME: Final = re.compile(r"(?P<place>, (?:page (?P<page>\d{1,9})|.*?))?(?:\](?:\s.*)?)?", re.DOTALL)
-"""The rest of a label: a page or a heading, and maybe the rest of the line."""
+_AFTER_NAME: Final = re.compile(r"(?P<place>, (?:page (?P<page>\d{1,9})(?:, .*?)?|.*?))?(?:\](?:\s.*)?)?", re.DOTALL)
+"""The rest of a label: a page, headings or both, and maybe the rest of the line."""
 
 
 class FileReference(NamedTuple):
@@ -77,7 +77,7 @@ class FileTools:
         """Return a page or a file; of a long one a part, and the id that continues it."""
         file, client = reference.file, await self._storage.get_client()
         content = await client.files(user_id=file.user_id, agent_id=file.agent_id).read(file, page=reference.page)
-        label = describe_passage(file.name, reference.page)
+        label = file.name if reference.page is None else f"{file.name}, page {reference.page}"
         return format_text_page(f"[{label}] ", label, content.text, reference.start)
 
     async def forget(self, reference: FileReference) -> str:

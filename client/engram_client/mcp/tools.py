@@ -651,9 +651,7 @@ def _record_from_message(session_id: str, message: MessageView) -> MemoryRecord:
 def _record_from_hit(hit: HitView) -> MemoryRecord:
     location = MemoryLocation(hit.session_id or USER_SCOPE, hit.id)
     if hit.file is not None:
-        return MemoryRecord(
-            location, hit.timestamp, "", hit.text, passage_label=describe_passage(hit.file, hit.page, hit.heading)
-        )
+        return MemoryRecord(location, hit.timestamp, "", hit.text, passage_label=describe_passage(hit))
     if hit.kind == "statements":
         validity = format_validity(hit.timestamp, hit.valid_to, local_now(), is_current=hit.current)
         return MemoryRecord(location, hit.timestamp, validity, hit.text, is_statement=True)
@@ -664,7 +662,7 @@ def _record_from_hit(hit: HitView) -> MemoryRecord:
 def _record_from_item(item: Item) -> MemoryRecord:
     location = MemoryLocation(item.session_id or USER_SCOPE, item.id)
     if item.file is not None:
-        label = describe_passage(item.file, item.page, item.heading)
+        label = describe_passage(item)
         return MemoryRecord(location, item.timestamp, "", item.text or "", passage_label=label)
     text = item.excerpt or ""
     is_cut = item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS

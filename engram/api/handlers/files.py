@@ -25,7 +25,7 @@ from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, R
 from engram.api.schemas.files import FileList, FileStored, FileText, FileView
 from engram.errors import ForbiddenError, InvalidError
 from engram.files.names import normalize_name
-from engram.files.records import FileContent, FileOwner, StoredFile, split_pages
+from engram.files.records import READER_VERSION, FileContent, FileOwner, StoredFile, split_pages
 from engram.limits import FILE_BYTES_MAX
 
 EXTRACTED_TYPE: Final = "application/vnd.engram.extracted-file+json"
@@ -93,7 +93,7 @@ class FileTextQuery(FileReadQuery, frozen=True, kw_only=True):
 async def put_file(context: QueryContext[FilePutQuery]) -> Reply:
     """Store the text of a file, in place of the one with the same name. The response is sent when it can be found.
 
-    The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF or EPUB. Its format is
+    The body is the file: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF, EPUB or mail. Its format is
     told by its content and its name, whatever `Content-Type` says. The limits are 50 MiB for the upload, 3 MiB for its
     text, and 16 MiB for the text of all files of an owner. After an error, the previous version stays.
     """
@@ -182,7 +182,14 @@ async def read_upload(context: RequestContext) -> AsyncIterator[tuple[bytes, str
 async def extract_content(context: RequestContext, name: str, data: bytes, digest: str) -> FileContent:
     """Return what is kept of an upload; raises like `TextExtractor.extract`."""
     extracted = await context.node.text_extractor.extract(name, data)
-    return FileContent(text=extracted.text, format=extracted.format, size_bytes=len(data), sha256=digest)
+    return FileContent(
+        text=extracted.text,
+        format=extracted.format,
+        size_bytes=len(data),
+        sha256=digest,
+        reader_version=READER_VERSION,
+        unread=dict(extracted.unread.items()),
+    )
 
 
 def _parse_owner(query: FileWriteQuery | FileReadQuery) -> FileOwner:
@@ -203,6 +210,7 @@ def _view_fields(owner: FileOwner, file: StoredFile) -> dict[str, Any]:
     head = msgspec.structs.asdict(file.head)
     del head["parts"], head["is_superseded"]
     return head | {
+        "outdated": file.head.reader_version < READER_VERSION,
         "name": file.name,
         "user_id": owner.user_id,
         "agent_id": owner.agent_id,

@@ -267,6 +267,7 @@ def _view_hit(hit: SearchHit) -> HitView:
         view.valid_to = None if line.valid_to_ms is None else format_time(line.valid_to_ms)
         if isinstance(line, Passage):
             view.file, view.page, view.heading = line.file, line.page, line.heading
+            view.headings = list(line.headings) or None
     return view
 
 

@@ -19,6 +19,7 @@ from engram.events import FILES_COLLECTION, FILES_LEVEL, record_name
 from engram.files.names import has_one_spelling, normalize_name
 from engram.files.passages import split_passages
 from engram.files.records import (
+    READER_VERSION,
     FileContent,
     FileHead,
     FileOwner,
@@ -104,7 +105,7 @@ class TenantFiles(MemoryWriter):
 
     async def find_unchanged(self, owner: FileOwner, name: str, sha256: str) -> StoredFile | None:
         """Return the file if an upload with this hash would change nothing, and the key may know that."""
-        return self._get_unchanged(await self._plan_replacement(owner, name, None), sha256)
+        return self._get_unchanged(await self._plan_replacement(owner, name, None), sha256, READER_VERSION)
 
     async def read(self, owner: FileOwner, name: str) -> tuple[StoredFile, str]:
         """Return a file and its text.
@@ -141,7 +142,7 @@ class TenantFiles(MemoryWriter):
         self._services.check_cluster_level(FILES_LEVEL, "store files")
         for _ in range(WRITE_ATTEMPTS_MAX):
             replacement = await self._plan_replacement(owner, name, old_name)
-            if (unchanged := self._get_unchanged(replacement, content.sha256)) is not None:
+            if (unchanged := self._get_unchanged(replacement, content.sha256, content.reader_version)) is not None:
                 return WrittenFile(unchanged, "unchanged")
             build = partial(replacement.build_drafts, content, origin)
             drafts = build() if len(content.text) <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(build)
@@ -210,11 +211,11 @@ class TenantFiles(MemoryWriter):
         erased = [] if old_name is None else await self._read_spellings(owner, old_name)
         return _Replacement(name if previous is None else previous.name, previous, duplicates, erased)
 
-    def _get_unchanged(self, replacement: _Replacement, sha256: str) -> StoredFile | None:
+    def _get_unchanged(self, replacement: _Replacement, sha256: str, reader_version: int) -> StoredFile | None:
         file = replacement.previous
         if file is None or replacement.duplicates or replacement.erased or not self._may_read:
             return None
-        return file if file.head.sha256 == sha256 else None
+        return file if file.head.sha256 == sha256 and file.head.reader_version >= reader_version else None
 
     async def _write_file(
         self, owner: FileOwner, drafts: Sequence[RecordDraft], replacement: _Replacement

@@ -26,6 +26,17 @@ class FileView(Struct, kw_only=True):
     updated_at: Annotated[str, Meta(description="when this version was stored")]
     index: LogIndex
     origin: Annotated[str, Meta(description="the label for where it came from, if an upload had one")] | None = None
+    unread: Annotated[
+        dict[str, int],
+        Meta(description="how many parts of each kind were not read, such as `pictures` or `attachments`"),
+    ] = {}
+    reader_version: Annotated[
+        int, Meta(ge=1, description="the version of the reader that made its text and passages")
+    ] = 1
+    outdated: Annotated[
+        bool,
+        Meta(description="true: this node has a better reader, which reads the same bytes anew if you add them again"),
+    ] = False
 
 
 class FileStored(FileView, kw_only=True):
@@ -33,7 +44,9 @@ class FileStored(FileView, kw_only=True):
 
     status: Annotated[
         FileStatus,
-        Meta(description="`unchanged`: the file had these bytes already. A key without `read` always gets `created`"),
+        Meta(
+            description="`unchanged`: the file had these bytes already, and is not `outdated`. A key without `read` always gets `created`"
+        ),
     ]
 
 

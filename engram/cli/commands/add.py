@@ -236,12 +236,15 @@ class _FolderSync:
         self._counts[verb] += 1
         if view.pages_without_text:
             self._lines.append(f"incomplete {view.name}: no text on {view.pages_without_text} of {view.pages} pages")
+        if view.unread and verb != "unchanged":
+            counts = ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in view.unread.items())
+            self._lines.append(f"not read in {view.name}: {counts}")
 
     async def _try_send(self, file: LocalFile, old: FileView | None) -> Omission | None:
         """Store a file if it has changed, and erase `old` in the same write."""
         is_rename = old is not None and old.sha256 == file.sha256
         try:
-            if self._is_unchanged(file):
+            if self._is_unchanged(file) and not self._stored[file.key].outdated:
                 self._record_stored("unchanged", self._stored[file.key])
             elif self._options.is_dry_run:
                 self._counts["replaced" if file.key in self._stored else "added"] += 1
@@ -264,6 +267,8 @@ class _FolderSync:
             raise InvalidError("it has changed during this run")
         if old is not None and old.origin is None and old.sha256 == file.sha256:
             origin = None  # it takes room, and a rename must fit a full quota
+        if file.key in self._origins.foreign_keys and self._is_unchanged(file):
+            origin = None  # it is only read anew, and stays the other folder's
         # An older node knows only the stored spelling. Of several, that of the folder is kept.
         name = self._stored[file.key].name if self._spelling_counts[file.key] == 1 else file.name
         stored = await self._remote.put(name, data, origin=origin, old_name=None if old is None else old.name)

@@ -11,7 +11,7 @@ import msgspec
 
 from engram import commands
 from engram.events import NOTES_COLLECTION, TENANT_DEFAULT, Event, encode
-from engram.files.records import FileContent, build_file_drafts
+from engram.files.records import READER_VERSION, FileContent, build_file_drafts
 from engram.import_export.import_offline import TERM
 from engram.ingest import TextPreparer
 from engram.knowledge.statements import COLLECTION, Statement
@@ -156,5 +156,11 @@ def _draft_records(sample: SampleSession) -> Iterator[tuple[str, list[commands.R
         yield namespace_session_id(("users", sample.user_id)), [draft]
     for name, text in sample.files.items():
         data = text.encode()
-        content = FileContent(text=text, format="markdown", size_bytes=len(data), sha256=sha256(data).hexdigest())
+        content = FileContent(
+            text=text,
+            format="markdown",
+            size_bytes=len(data),
+            sha256=sha256(data).hexdigest(),
+            reader_version=READER_VERSION,
+        )
         yield files_session_id("user", sample.user_id), build_file_drafts(name, content)

@@ -7,7 +7,7 @@ Only that ranking uses the vectors of the node's embedder: the fit is calibrated
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import accumulate, chain
 from typing import Final, NamedTuple
 
@@ -18,6 +18,7 @@ from engram.files.names import normalize_name
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.files.index import PassageBlock
+from engram.recall.files.references import FileEntry, find_referenced_files
 from engram.recall.index.builtin_vectors import embed_query
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
@@ -98,6 +99,10 @@ class PassageQuery(NamedTuple):
     """False: the best passages are chosen even if they do not fit the question."""
     is_broad: bool = False
     """Whether guesses are wanted."""
+    request: str | None = None
+    """The user's last words, if `text` has earlier turns, too."""
+    topic_index: int = 0
+    """The conversation has moved on from the files that were added up to this log index: "this" means none of them."""
 
 
 class ChosenPassage(NamedTuple):
@@ -140,6 +145,11 @@ def select_passages(
     blocks = [block for _, block in scope.blocks]
     starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
     named, rest = _find_named_files(blocks, starts, query.text)
+    if not named:
+        files, words = find_referenced_files(
+            _list_files(scope, starts), query.request or query.text, query.now_ms, query.topic_index
+        )
+        named, rest = [file.positions for file in files], words if files else rest
     scores = _score_passages(blocks, rest, query.now_ms, embedder, vectors_of)
     is_about_files = scores.fits[top_k_positions(scores.ranks, LEADING)].max() >= LEADING_FIT_MIN
     is_match = ((scores.fits >= FIT_MIN) & is_about_files) | (not query.is_filtered)
@@ -214,6 +224,15 @@ def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:
     chances = np.log(np.maximum(file_sizes * len(file_sizes), CHANCE_PASSAGES_MIN))
     fits: Floats = SUBJECT_WEIGHT * subjects - CHANCE_WEIGHT * chances
     return fits
+
+
+def _list_files(scope: FileScope, starts: Sequence[int]) -> Iterator[FileEntry]:
+    for (session, block), start in zip(scope.blocks, starts, strict=False):
+        for name, span in block.file_spans.items():
+            first, positions = block.passages[span.start], range(start + span.start, start + span.stop)
+            yield FileEntry(
+                normalize_name(name), positions, first.when_ms, first.log_index, session.user_id is not None
+            )
 
 
 def _find_named_files(blocks: Sequence[PassageBlock], starts: Sequence[int], question: str) -> tuple[list[range], str]:

@@ -456,6 +456,9 @@ export interface FileStored {
   updated_at: string;
   index: number;
   origin?: string | null;
+  unread?: Record<string, number>;
+  reader_version?: number;
+  outdated?: boolean;
   status: "created" | "replaced" | "unchanged";
 }
 
@@ -473,6 +476,9 @@ export interface FileText {
   updated_at: string;
   index: number;
   origin?: string | null;
+  unread?: Record<string, number>;
+  reader_version?: number;
+  outdated?: boolean;
   page: number | null;
   text: string;
 }
@@ -491,6 +497,9 @@ export interface FileView {
   updated_at: string;
   index: number;
   origin?: string | null;
+  unread?: Record<string, number>;
+  reader_version?: number;
+  outdated?: boolean;
 }
 
 export interface FilesQuery {
@@ -605,6 +614,7 @@ export interface HitView {
   file?: string | null;
   page?: number | null;
   heading?: string | null;
+  headings?: string[] | null;
   times?: number;
   explain?: HitExplained | null;
 }
@@ -647,6 +657,7 @@ export interface Item {
   file?: string | null;
   page?: number | null;
   heading?: string | null;
+  headings?: string[] | null;
   text?: string | null;
   user_id?: string | null;
   agent_id?: string | null;

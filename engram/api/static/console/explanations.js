@@ -114,7 +114,7 @@ export function explainItem(context, section, item, position, count) {
     case "files": {
       if (item.guess) return GUESS_REASON;
       const words = quoteWords(
-        findSharedWords(getQuestion(context), `${item.file} ${item.heading ?? ""} ${item.text}`),
+        findSharedWords(getQuestion(context), `${item.file} ${item.headings?.join(" ") ?? ""} ${item.text}`),
       );
       const short = words ? `shares ${words}` : "near the question";
       return {

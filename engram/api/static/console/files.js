@@ -44,10 +44,18 @@ export function renderForgetFile({ file, user_id, agent_id }) {
 }
 
 /** @param {FileView} file */
-function describeFile({ format, pages, pages_without_text: blank, size_bytes: bytes, updated_at: updatedAt }) {
+function describeFile(file) {
+  const { format, pages, pages_without_text: blank, size_bytes: bytes, updated_at: updatedAt } = file;
   const size = bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : `${formatNumber(bytes / 1e6)} MB`;
   const length = pages && formatCount(pages, "page") + (blank ? ` (${blank} without text)` : "");
-  return [format, length, size, formatDate(updatedAt)].filter(Boolean).join(" · ");
+  const advice = file.outdated && "add it again for a better reading";
+  return [format, length, size, formatDate(updatedAt), describeUnread(file), advice].filter(Boolean).join(" · ");
+}
+
+/** @param {FileView} file */
+function describeUnread({ unread = {} }) {
+  const counts = Object.entries(unread).map(([kind, count]) => `${kind.replaceAll("_", " ")} (${count})`);
+  return counts.length ? `not read: ${counts.join(", ")}` : "";
 }
 
 /**
@@ -110,7 +118,8 @@ function renderDropZone(owner, refresh) {
         const stored = await request(["files", file.name], { method: "PUT", parameters: owner, body: file });
         await refresh();
         const blank = stored.pages_without_text;
-        setChildren(status, [stored.status, blank > 0 && `; no text was found on ${formatCount(blank, "page")}`]);
+        const warnings = [blank > 0 && `no text was found on ${formatCount(blank, "page")}`, describeUnread(stored)];
+        setChildren(status, [[stored.status, ...warnings].filter(Boolean).join("; ")]);
       } catch (error) {
         setChildren(status, [renderError(error)]);
         if (!results.isConnected) showToast(`\u2068${file.name}\u2069 was not added: ${status.textContent}`);

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from engram.projections.primary.rows import MessageRow
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.layout.render import (
     FILES_HEADING,
@@ -29,6 +30,10 @@ GUESSES_TOKENS_MAX: Final = 500
 
 GUESSES_SHARE: Final = 1 / 3
 """Of what the conversation and the fitting passages leave: the share of guessed messages if a passage fits, else of guessed passages."""
+
+TOPIC_MESSAGES: Final = 3
+PASTED_TOKENS_MIN: Final = 200
+"""A file is "this" in so many of the user's messages after its upload, unless one of them is a long text itself."""
 
 
 class FilesSection(NamedTuple):
@@ -61,7 +66,13 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
     if not sessions or inputs.question is None or request.max_tokens <= 0:
         return FilesSection()
     query = PassageQuery(
-        inputs.question.text, inputs.now_ms, request.max_tokens, request.files == "relevant", inputs.guess_tokens > 0
+        inputs.question.text,
+        inputs.now_ms,
+        request.max_tokens,
+        is_filtered=request.files == "relevant",
+        is_broad=inputs.guess_tokens > 0,
+        request=inputs.question.own_text,
+        topic_index=_find_topic_index(inputs.sources.recent),
     )
     selection = await searcher.select_passages(sessions, query)
     if not selection.passages:
@@ -88,6 +99,13 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
     return FilesSection((section,), selection.degraded)
 
 
+def _find_topic_index(recent: Sequence[MessageRow]) -> int:
+    """Return the log index before which a file is no longer what the user calls "this"."""
+    messages = [row for row in recent if row.role == "user"]
+    later_topics = [*messages[:-TOPIC_MESSAGES], *(row for row in messages if row.tokens >= PASTED_TOKENS_MIN)]
+    return max((row.log_index for row in later_topics), default=0)
+
+
 def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, tokens_max: int) -> tuple[int, int]:
     """Return the tokens that the section may take before messages, which guesses do not raise, and those that it may have in all."""
     matches = [piece for piece in pieces if not piece.chosen.is_guess]
@@ -110,8 +128,9 @@ def _choose_heading(pieces: Sequence[_PassagePiece]) -> str:
 
 def _format_prefix(piece: _PassagePiece) -> str:
     passage = piece.chosen.passage
-    place = passage.heading if passage.page is None else f"page {passage.page}"
-    source = passage.file if place is None else f"{passage.file}, {place}"
+    source = ", ".join(
+        filter(None, [passage.file, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)])
+    )
     return f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
 
 
@@ -126,6 +145,7 @@ def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
         file=passage.file,
         page=passage.page,
         heading=passage.heading,
+        headings=passage.headings or None,
         text=passage.text,
         user_id=session.user_id,
         agent_id=session.agent_id,

@@ -1,5 +1,6 @@
 """The items of a context response: the id and the origin of each piece. Pure."""
 
+from collections.abc import Sequence
 from typing import Annotated, Protocol
 
 import msgspec
@@ -49,6 +50,9 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     file: Annotated[str, Meta(description="for a passage: the name of its file")] | None = None
     page: Annotated[int, Meta(description="for a passage of a file with pages: its page, from 1")] | None = None
     heading: Annotated[str, Meta(description="for a passage: the nearest heading above it")] | None = None
+    headings: (
+        Annotated[Sequence[str], Meta(description="for a passage: all headings above it, the outermost first")] | None
+    ) = None
     text: Annotated[str, Meta(description="for a passage: its text")] | None = None
     user_id: Annotated[str, Meta(description="for a passage: the user who has the file")] | None = None
     agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
