@@ -100,7 +100,7 @@ async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, 
             await may_go_on.wait()
         return result
 
-    for name in ("recall_delta", "message_labels", "record_changes"):
+    for name in ("recall_delta", "message_labels", "record_changes", "file_head_changes"):
         monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
     if isinstance(cache, LineIndexCache | KeyIndexCache):  # they are given their data
         monkeypatch.setattr(node.searcher.indexes, "run", partial(hold_first_result, node.searcher.indexes.run))

@@ -17,6 +17,7 @@ from engram.projections.primary.record_vectors import EmbeddedRecord
 from engram.projections.primary.rows import EmbeddingSpace, RecordChanges, RecordRow
 from engram.recall.files.index import BLOCK_PASSAGES, FileIndex, IndexTools, apply_changes, build_model_rows
 from engram.recall.files.selection import FileScope, PassageQuery, _score_passages, select_passages
+from engram.recall.files.turns import finish_steps
 
 DECEMBER_MS = 1_796_083_200_000
 LEASE = "# Rent\nThe rent is due monthly.\n# Pets\nCats are allowed. Dogs need written consent."
@@ -36,7 +37,7 @@ def put(index: FileIndex, files: Mapping[str, str]) -> FileIndex:
         for name, text in files.items()
         for draft in build_file_drafts(name, build_content(text))
     ]  # fmt: skip
-    return apply_changes(index, RecordChanges(rows, ()), load_tools())
+    return finish_steps(apply_changes(index, RecordChanges(rows, ()), load_tools()))
 
 
 def select(index: FileIndex, question: str, *, is_filtered: bool = True) -> list[tuple[str, str]]:
@@ -84,7 +85,7 @@ def test_updates_give_what_a_new_index_has_and_leave_earlier_ones_alone(steps: l
     for name, kind in steps:
         files.pop(name, None)
         if kind is None:
-            index = apply_changes(index, RecordChanges((), list_record_names(name)), load_tools())
+            index = finish_steps(apply_changes(index, RecordChanges((), list_record_names(name)), load_tools()))
         else:
             index, files[name] = put(index, {name: TEXTS[kind]}), TEXTS[kind]
 

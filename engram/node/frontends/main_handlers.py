@@ -15,6 +15,7 @@ from engram.node.frontends import rpc_methods
 from engram.observability import tracing
 from engram.processes.rpc_method import DeferredResponse, RpcHandler
 from engram.projections.feeds.rpc_methods import NEAREST
+from engram.projections.primary.file_indexes import FileIndexBlob
 from engram.projections.primary.rows import RecallBlob
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recall.scope_pruning import NearestNeighbourSearch
@@ -39,6 +40,7 @@ class MainHandlers:
             rpc_methods.EMBED_QUERY.bind_handler(self._embed_query),
             rpc_methods.RERANK.bind_handler(self._rerank),
             rpc_methods.SAVE_INDEX.bind_handler(self._save_index),
+            rpc_methods.SAVE_FILE_INDEXES.bind_handler(self._save_file_indexes),
             rpc_methods.REPORT_RECALL.bind_handler(self._services.add_recall),
             rpc_methods.REPORT_KEY_USAGE.bind_handler(self._services.authenticator.mark_keys_used),
             rpc_methods.GET_ISSUER_KEYS.bind_handler(self._get_issuer_keys),
@@ -79,6 +81,11 @@ class MainHandlers:
         save = self._services.searcher.indexes.persist
         if save is not None:
             await save(*request)
+
+    async def _save_file_indexes(self, blobs: Sequence[FileIndexBlob]) -> None:
+        save = self._services.searcher.files.builder.save
+        if save is not None:
+            await save(blobs)
 
     def _get_issuer_keys(self) -> LoadedKeys:
         issuer = self._services.authenticator.issuer

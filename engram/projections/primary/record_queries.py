@@ -47,7 +47,7 @@ SELECT text_bytes, (
 """
 _NON_ASCII_KEYS: Final = """
 SELECT key FROM records
-WHERE session_key = ? AND collection = ? AND collection <> '' AND length(key) <> length(CAST(key AS BLOB))
+WHERE session_key = ? AND collection = ? AND collection <> '' AND slot > ? AND length(key) <> length(CAST(key AS BLOB))
 """
 _SLOT_MAX: Final = 2**63 - 1
 
@@ -102,9 +102,9 @@ def stored_bytes(connection: Connection, session_key: int, names: Sequence[str])
     return (0, 0) if row is None else (row[0], row[1])
 
 
-def non_ascii_keys(connection: Connection, session_key: int, collection: str) -> list[str]:
-    """Return the keys of a session's records of one collection that have other characters than ASCII."""
-    return [key for (key,) in connection.execute(_NON_ASCII_KEYS, (session_key, collection)).fetchall()]
+def non_ascii_keys(connection: Connection, session_key: int, collection: str, after: int = 0) -> list[str]:
+    """Return the keys of a session's records of one collection, after the slot `after`, that have other characters than ASCII."""
+    return [key for (key,) in connection.execute(_NON_ASCII_KEYS, (session_key, collection, after)).fetchall()]
 
 
 def records_by_slot(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:

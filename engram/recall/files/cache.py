@@ -1,21 +1,23 @@
-"""Keeps the indexes of files up to date, in memory only. Only the event loop may use it."""
+"""Keeps the indexes of files in memory, and has them brought up to date. Only the event loop may use it."""
 
 import asyncio
 from collections.abc import Sequence
-from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
 from engram.events import FILES_COLLECTION
+from engram.files.names import normalize_name
 from engram.inference.tokens import TokenCounter
 from engram.projections.as_of.reads import PastReads
-from engram.projections.primary.queries import NO_LIMIT
+from engram.projections.primary import record_queries
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import EmbeddingSpace, RecordChanges, SessionRow
+from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.caches import Build, SessionCache
-from engram.recall.files.index import FileIndex, IndexTools, apply_changes, build_model_rows, remove_files
+from engram.recall.files.builder import FileIndexBuilder
+from engram.recall.files.index import FileIndex, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
+from engram.recall.files.turns import finish_steps
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
@@ -27,15 +29,14 @@ CONTEXT_WAIT_S: Final = 2.0
 SEARCH_WAIT_S: Final = 20.0
 """The same for a search, an upload and a read of the past: enough for all that an owner may have."""
 
-BUILDER_THREADS: Final = 2
-"""So that a small file does not wait for another owner's large one. More would only take the interpreter from requests."""
+SAVE_WAIT_S: Final = 0.5
+"""How long an update that a deletion has overtaken waits for its files to be saved, so that the next need not build them again."""
 
 
 class _Update(NamedTuple):
-    """An index that a thread is building."""
+    """An index that is being brought up to date. That goes on when no request waits any more."""
 
-    result: asyncio.Future[FileIndex]
-    applied_index: int
+    task: asyncio.Task[FileIndex]
     build: Build
 
 
@@ -46,19 +47,18 @@ class FileIndexCache(SessionCache[FileIndex]):
         self, reads: PrimaryReads, embedder: LazyBuiltinEmbedder, tokens: TokenCounter | None, cache_bytes_max: int
     ) -> None:
         """`tokens`: the counter of contexts, which then knows the passages already. None: one of its own."""
-        self._tokens = tokens
         self._reads = reads
-        self._embedder = embedder
         super().__init__(cache_bytes_max)
+        self.builder = FileIndexBuilder(reads, embedder, tokens)
+        """Public for the node, which saves what it builds."""
         self._updates: dict[int, _Update] = {}
         """By session key."""
-        self._threads = ThreadPoolExecutor(BUILDER_THREADS, thread_name_prefix="engram-files")
-        self._is_closed = False
 
     def close(self) -> None:
-        """End the threads after their current step. Does not block the loop."""
-        self._is_closed = True
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        """End all updates. Does not block the loop."""
+        for update in self._updates.values():
+            update.task.cancel()
+        self.builder.close()
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         return max(cache_bytes_max, CACHE_BYTES_MIN)
@@ -66,11 +66,11 @@ class FileIndexCache(SessionCache[FileIndex]):
     async def _remove_deleted(self, key: int, value: FileIndex) -> bool:
         """Remove deleted and replaced files."""
         build = self._begin_build(key)
-        changes = await self._read_changes(key, value)
+        changes = await self.builder.read_changes(key, value)
         stale = value.slots.keys() & {*changes.deleted_names, *(row.name for row in changes.added)}
         if not stale:
             return True
-        index = await asyncio.to_thread(remove_files, value, stale)
+        index = await asyncio.to_thread(finish_steps, remove_files(value, stale))
         return bool(index.slots) and self._keep(key, build, index, index.size_bytes)
 
     async def load(
@@ -87,10 +87,7 @@ class FileIndexCache(SessionCache[FileIndex]):
         """
         indexes = {session.session_key: self._get_if_current(session, past) for session in sessions}
         if None in indexes.values():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(wait_s):
-                    for session in sessions:
-                        indexes[session.session_key] = await self._load_index(session, past)
+            await self._load_missing(sessions, indexes, wait_s, past)
         ready = [(session, index) for session in sessions if (index := indexes[session.session_key]) is not None]
         degraded = len(ready) < len(sessions) or any(index.unreadable for _, index in ready)
         if space is not None:
@@ -98,6 +95,34 @@ class FileIndexCache(SessionCache[FileIndex]):
         blocks = [(session, block) for session, index in ready for block in index.blocks]
         is_complete = blocks and all(block.model_rows and block.model_rows.space == space for _, block in blocks)
         return FileScope(blocks, degraded, space if is_complete else None)
+
+    async def find_spellings(self, session_key: int, normalized_name: str) -> list[str]:
+        """Return the stored names of a session's files that have this normal form but differ from it; perhaps deleted ones, too."""
+        index = self.get(session_key) or FileIndex()
+        query = partial(
+            record_queries.non_ascii_keys, session_key=session_key, collection=FILES_COLLECTION, after=index.last_slot
+        )
+        later_names = await self._reads.run_query(query, is_small=bool(index.last_slot))
+        return [
+            *index.spellings.get(normalized_name, ()),
+            *(name for name in later_names if normalize_name(name) == normalized_name != name),
+        ]
+
+    async def _load_missing(
+        self,
+        sessions: Sequence[SessionRow],
+        indexes: dict[int, FileIndex | None],
+        wait_s: float,
+        past: PastReads | None,
+    ) -> None:
+        """Fill the gaps in `indexes`, all at the same time: an owner's small files do not wait for the large ones of another."""
+
+        async def load_one(session: SessionRow) -> None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(wait_s):
+                    indexes[session.session_key] = await self._load_index(session, past)
+
+        await asyncio.gather(*(load_one(session) for session in sessions if indexes[session.session_key] is None))
 
     async def _add_model_rows(self, session: SessionRow, index: FileIndex, space: EmbeddingSpace) -> FileIndex:
         """Return the index with the stored vectors of `space`, up to the first block that lacks some."""
@@ -129,52 +154,28 @@ class FileIndexCache(SessionCache[FileIndex]):
         index = self._get_if_current(session, None)
         while index is None:
             update = await self._start_update(session)
-            built = await asyncio.shield(update.result)
-            index = built if update.applied_index >= session.updated_index else None
+            is_valid = self._is_valid(session.session_key, update.build)  # else it may have what was deleted by now
+            built = await asyncio.shield(update.task)
+            index = built if is_valid and built.applied_index >= session.updated_index else None
         if past is None or index.applied_index <= past.horizon:
             return index
-        rows = await past.record_rows(session.session_key, limit=NO_LIMIT)
-        changes = RecordChanges(
-            [row for row in rows if index.slots.get(row.name) != row.slot],
-            index.slots.keys() - {row.name for row in rows},
-        )
-        return await self._build(index, changes, await self._load_tools())
+        return await self.builder.rewind(session.session_key, index, past)
 
     async def _start_update(self, session: SessionRow) -> _Update:
-        """Return the update of a session's index that is running, or a new one."""
+        """Return the update of a session's index that is running, or a new one. So an owner never gets two turns in a round."""
         key = session.session_key
         async with self._lock(key):
-            if key not in self._updates or not self._is_valid(key, self._updates[key].build):
+            if key not in self._updates:
                 build = self._begin_build(key)
-                tools = await self._load_tools()
-                index = self.get(key) or FileIndex()
-                changes = await self._read_changes(key, index)
-                changed_indexes = (row.log_index for row in changes.added[-1:])
-                index = index._replace(applied_index=max(index.applied_index, session.updated_index, *changed_indexes))
-                update = self._updates[key] = _Update(self._build(index, changes, tools), index.applied_index, build)
-                update.result.add_done_callback(partial(self._finish_update, session))
+                update = self._update(session, self.get(key) or FileIndex(), build)
+                self._updates[key] = _Update(asyncio.get_running_loop().create_task(update), build)
             return self._updates[key]
 
-    def _finish_update(self, session: SessionRow, result: asyncio.Future[FileIndex]) -> None:
-        update = self._updates.get(session.session_key)
-        if update is None or update.result is not result:
-            return
-        del self._updates[session.session_key]
-        if not result.cancelled() and result.exception() is None:
-            self._keep(session.session_key, update.build, result.result(), result.result().size_bytes, session.tenant)
-
-    async def _read_changes(self, session_key: int, index: FileIndex) -> RecordChanges:
-        last_slot = max(index.slots.values(), default=0)
-        return await self._reads.record_changes(session_key, after=last_slot, previous_names=index.slots.keys())
-
-    async def _load_tools(self) -> IndexTools:
-        if self._tokens is None:
-            self._tokens = await asyncio.to_thread(TokenCounter)
-        return IndexTools(await self._embedder.load(), self._tokens, self._check_running)
-
-    def _build(self, index: FileIndex, changes: RecordChanges, tools: IndexTools) -> asyncio.Future[FileIndex]:
-        return asyncio.get_running_loop().run_in_executor(self._threads, apply_changes, index, changes, tools)
-
-    def _check_running(self) -> None:
-        if self._is_closed:
-            raise CancelledError
+    async def _update(self, session: SessionRow, index: FileIndex, build: Build) -> FileIndex:
+        try:
+            index = await self.builder.update(session, index)
+            if not self._keep(session.session_key, build, index, index.size_bytes, session.tenant):
+                await self.builder.wait_saved(SAVE_WAIT_S)
+        finally:
+            del self._updates[session.session_key]
+        return index

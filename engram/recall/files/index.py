@@ -2,8 +2,8 @@
 
 import sys
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
-from itertools import accumulate, compress, islice, pairwise, starmap
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import accumulate, chain, compress, islice, pairwise, starmap
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -11,13 +11,15 @@ import numpy.typing as npt
 
 from engram.events import FILES_COLLECTION, record_name
 from engram.files.names import normalize_name
-from engram.files.passages import TextPassage, format_searched_text, split_passages
+from engram.files.passages import format_searched_text, split_passages
 from engram.files.records import StoredFile, join_parts, parse_file
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.record_vectors import EmbeddedRecord
-from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges
+from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges, RecordRow
+from engram.recall.files.turns import Steps
 from engram.recall.index.builtin_vectors import embed_rows
+from engram.recall.index.concatenation import concatenate_indexes
 from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import RowVectors
@@ -31,7 +33,10 @@ FOLD_PASSAGES: Final = 64
 """Passages that are indexed at once, in some 20 ms."""
 
 PASSAGE_OVERHEAD_BYTES: Final = 300
-RECORD_OVERHEAD_BYTES: Final = 200
+FILE_OVERHEAD_BYTES: Final = 400
+
+PassageFields = tuple[str, int | None, tuple[str, ...], int]
+"""The text, page, headings and tokens of a passage."""
 
 
 class PassageBlock(NamedTuple):
@@ -45,8 +50,8 @@ class PassageBlock(NamedTuple):
     """The number of passages of each of these files."""
     base_names: Sequence[str]
     """Their names without folders, normalized and in lower case."""
-    size_bytes: int
-    """Without `model_rows`."""
+    text_bytes: int
+    """Memory that the passages hold."""
     model_rows: ModelRows | None = None
 
 
@@ -55,21 +60,24 @@ class FileIndex(NamedTuple):
 
     blocks: Sequence[PassageBlock] = ()
     slots: Mapping[str, int] = {}
-    """The version of each record that it has seen, by the record's name."""
+    """The version of each head that it has seen, by the head's name."""
     file_names: Mapping[str, str] = {}
     """By the name of the head."""
     unreadable: frozenset[str] = frozenset()
     """The heads of versions whose text is not kept any more."""
     applied_index: int = 0
     """It has all changes up to this log index."""
+    last_slot: int = 0
+    """The slot of the latest head that it has seen."""
+    spellings: Mapping[str, Sequence[str]] = {}
+    """The names of files that are not in normal form, by that form."""
 
     @property
     def size_bytes(self) -> int:
         """Memory held."""
         model_bytes = sum(block.model_rows.rows.size_bytes for block in self.blocks if block.model_rows)
-        return (
-            model_bytes + sum(block.size_bytes for block in self.blocks) + RECORD_OVERHEAD_BYTES * (1 + len(self.slots))
-        )
+        block_bytes = sum(block.text_bytes + block.rows.size_bytes for block in self.blocks)
+        return model_bytes + block_bytes + FILE_OVERHEAD_BYTES * (1 + len(self.slots))
 
 
 class IndexTools(NamedTuple):
@@ -77,49 +85,84 @@ class IndexTools(NamedTuple):
 
     embedder: LocalEmbedder
     tokens: TokenCounter
-    check_running: Callable[[], None] = lambda: None
-    """Called between steps; it can end the work with an exception."""
 
 
-def remove_files(index: FileIndex, record_names: Collection[str]) -> FileIndex:
-    """Return the index without these records, and without the files whose heads are among them."""
-    slots, file_names = dict(index.slots), dict(index.file_names)
+def remove_files(index: FileIndex, record_names: Collection[str]) -> Steps[FileIndex]:
+    """Return the index without the files whose heads are among these records."""
+    slots, file_names, blocks = dict(index.slots), dict(index.file_names), []
     for name in record_names:
         slots.pop(name, None)
     removed = {file_names.pop(name) for name in record_names if name in file_names}
-    blocks = [
-        _remove_from_block(block, removed) if any(name in block.file_spans for name in removed) else block
-        for block in index.blocks
-    ]
-    kept = [block for block in blocks if block.passages]
-    return FileIndex(kept, slots, file_names, index.unreadable.difference(record_names), index.applied_index)
+    spellings = dict(index.spellings)
+    for form in spellings.keys() & map(normalize_name, removed):
+        if kept := [name for name in spellings.pop(form) if name not in removed]:
+            spellings[form] = kept
+    for block in index.blocks:
+        if removed.isdisjoint(block.file_spans):
+            blocks.append(block)
+        elif not removed.issuperset(block.file_spans):
+            yield
+            blocks.append(_remove_from_block(block, removed))
+    return index._replace(
+        blocks=blocks,
+        slots=slots,
+        file_names=file_names,
+        unreadable=index.unreadable.difference(record_names),
+        spellings=spellings,
+    )
 
 
-def apply_changes(index: FileIndex, changes: RecordChanges, tools: IndexTools) -> FileIndex:
-    """Return the index after some changes."""
-    added = {row.name: row for row in changes.added}
-    index = remove_files(index, {*changes.deleted_names, *added})
-    heads = [row for row in changes.added if row.collection == FILES_COLLECTION]
-    blocks, unreadable = list(index.blocks), set(index.unreadable)
-    open_block = blocks.pop() if blocks and len(blocks[-1].passages) < BLOCK_PASSAGES else None
-    builder = _BlockBuilder(open_block, tools)
+def index_files(
+    heads: Sequence[RecordRow], parts: Mapping[str, RecordRow], tools: IndexTools
+) -> Steps[dict[str, PassageBlock]]:
+    """Return a block for each file whose text is in `parts`, by the name of its head."""
+    blocks = {}
     for head in heads:
         file = parse_file(head)
-        text = None if file is None else join_parts(file, added)
-        if file is None or text is None:
-            unreadable.add(head.name)
-            continue
-        builder.add_file(file, text)
-        if len(builder.passages) >= BLOCK_PASSAGES:
-            blocks.append(builder.build())
-            builder = _BlockBuilder(None, tools)
+        if file is not None and (text := join_parts(file, parts)) is not None:
+            blocks[head.name] = yield from _index_file(head, file, text, tools)
+    return blocks
+
+
+def add_files(index: FileIndex, heads: Sequence[RecordRow], files: Mapping[str, PassageBlock]) -> Steps[FileIndex]:
+    """Return the index with files that it does not have, given by the names of their heads. A head without one is unreadable."""
+    blocks = list(index.blocks)
+    pending = [blocks.pop()] if blocks and len(blocks[-1].passages) < BLOCK_PASSAGES else []
+    passage_count = sum(len(block.passages) for block in pending)
+    for head in heads:
+        if (block := files.get(head.name)) is not None and block.passages:
+            pending.append(block)
+            passage_count += len(block.passages)
+        if pending and (passage_count >= BLOCK_PASSAGES or head is heads[-1]):
+            yield
+            blocks.append(_concatenate_blocks(pending))
+            pending, passage_count = [], 0
     return FileIndex(
-        [*blocks, builder.build()] if builder.passages else blocks,
-        {**index.slots, **{name: row.slot for name, row in added.items()}},
+        [*blocks, *pending],
+        {**index.slots, **{head.name: head.slot for head in heads}},
         {**index.file_names, **{head.name: head.key for head in heads}},
-        frozenset(unreadable),
-        index.applied_index,
+        index.unreadable.union(head.name for head in heads if head.name not in files),
+        max([index.applied_index, *(head.log_index for head in heads)]),
+        max([index.last_slot, *(head.slot for head in heads)]),
+        _add_spellings(index.spellings, [head.key for head in heads]),
     )
+
+
+def _add_spellings(spellings: Mapping[str, Sequence[str]], names: Sequence[str]) -> Mapping[str, Sequence[str]]:
+    spellings = dict(spellings)
+    for name in names:
+        if (form := normalize_name(name)) != name:
+            spellings[form] = [*spellings.get(form, ()), name]
+    return spellings
+
+
+def apply_changes(index: FileIndex, changes: RecordChanges, tools: IndexTools) -> Steps[FileIndex]:
+    """Return the index after some changes, which have the parts of their files, too."""
+    added = {row.name: row for row in changes.added}
+    heads = [row for row in changes.added if row.collection == FILES_COLLECTION]
+    index = yield from remove_files(index, {*changes.deleted_names, *added})
+    files = yield from index_files(heads, added, tools)
+    return (yield from add_files(index, heads, files))
 
 
 def build_model_rows(block: PassageBlock, space: EmbeddingSpace, heads: Sequence[EmbeddedRecord]) -> ModelRows | None:
@@ -134,59 +177,79 @@ def build_model_rows(block: PassageBlock, space: EmbeddingSpace, heads: Sequence
     return ModelRows(space, SessionIndex(rows.rows, rows.seal_postings(), {space: vectors.chunks}, list(rows.speakers)))
 
 
-class _BlockBuilder:
-    """Adds files to a copy of a block."""
+def build_passages(head: RecordRow, fields: Iterable[PassageFields], first_number: int = 0) -> list[Passage]:
+    """Return passages of the file of a head. Those under the same headings share them."""
+    file_hash = record_name(FILES_COLLECTION, head.key)[:16]
+    paths: dict[tuple[str, ...], tuple[str, ...]] = {}
+    return [
+        Passage(
+            kind="files",
+            line_id=f"{file_hash}-{number}",
+            text=text,
+            when_ms=head.at_ms,
+            log_index=head.log_index,
+            file=head.key,
+            page=page,
+            headings=paths.setdefault(headings, headings),
+            tokens=tokens,
+        )
+        for number, (text, page, headings, tokens) in enumerate(fields, first_number)
+    ]
 
-    def __init__(self, block: PassageBlock | None, tools: IndexTools) -> None:
-        self.passages = [] if block is None else list(block.passages)
-        self._rows = SessionIndex.empty() if block is None else seal_line_index(block.rows, block.passages)
-        self._tools = tools
 
-    def add_file(self, file: StoredFile, text: str) -> None:
-        passages, first = split_passages(file.name, text, file.head), len(self.passages)
-        while batch := list(islice(passages, FOLD_PASSAGES)):
-            self._tools.check_running()
-            self._add_batch(file, batch, len(self.passages) - first)
+def _index_file(head: RecordRow, file: StoredFile, text: str, tools: IndexTools) -> Steps[PassageBlock]:
+    """Index passages together with their file's name and their headings."""
+    cuts, indexes = split_passages(file.name, text, file.head), []
+    passages: list[Passage] = []
+    while batch := list(islice(cuts, FOLD_PASSAGES)):
+        counts = tools.tokens.count_all([cut.text for cut in batch])
+        fields = ((cut.text, cut.page, cut.headings, tokens) for cut, tokens in zip(batch, counts, strict=True))
+        added = build_passages(head, fields, len(passages))
+        rows = [
+            view_as_message(passage, 0, ordinal)._replace(text=format_searched_text(file.name, cut))
+            for ordinal, (passage, cut) in enumerate(zip(added, batch, strict=True))
+        ]
+        vectors = embed_rows({row.ordinal: [row.text] for row in rows}, tools.embedder)
+        index = SessionIndex.empty()
+        index.fold(
+            RecallDelta(rows, vectors), with_dates=False, with_repeats=False
+        )  # the day of an upload says nothing
+        indexes.append(index)
+        passages += added
+        yield
+    return build_block(passages, seal_line_index(concatenate_indexes(indexes or [SessionIndex.empty()]), passages))
 
-    def build(self) -> PassageBlock:
-        return _build_block(self.passages, self._rows)
 
-    def _add_batch(self, file: StoredFile, batch: Sequence[TextPassage], first_number: int) -> None:
-        """Index passages together with their file's name and their headings."""
-        file_hash, rows = record_name(FILES_COLLECTION, file.name)[:16], []
-        counts = self._tools.tokens.count_all([passage.text for passage in batch])
-        for number, ((text, page, headings), tokens) in enumerate(zip(batch, counts, strict=True), start=first_number):
-            passage = Passage(
-                kind="files",
-                line_id=f"{file_hash}-{number}",
-                text=text,
-                when_ms=file.at_ms,
-                log_index=file.log_index,
-                file=file.name,
-                page=page,
-                headings=headings,
-                tokens=tokens,
-            )
-            searched_text = format_searched_text(file.name, batch[number - first_number])
-            rows.append(view_as_message(passage, 0, len(self.passages))._replace(text=searched_text))
-            self.passages.append(passage)
-        vectors = embed_rows({row.ordinal: [row.text] for row in rows}, self._tools.embedder)
-        self._rows.fold(RecallDelta(rows, vectors), with_dates=False)  # the day of the upload says nothing about a text
+def _concatenate_blocks(blocks: Sequence[PassageBlock]) -> PassageBlock:
+    if len(blocks) == 1:
+        return blocks[0]
+    rows = concatenate_indexes([block.rows for block in blocks])
+    spans, start = dict(blocks[0].file_spans), len(blocks[0].passages)
+    for block in blocks[1:]:
+        spans |= {name: range(start + span.start, start + span.stop) for name, span in block.file_spans.items()}
+        start += len(block.passages)
+    return PassageBlock(
+        list(chain.from_iterable(block.passages for block in blocks)),
+        rows,
+        spans,
+        np.concatenate([block.file_sizes for block in blocks]),
+        list(chain.from_iterable(block.base_names for block in blocks)),
+        sum(block.text_bytes for block in blocks),
+    )
 
 
 def _remove_from_block(block: PassageBlock, file_names: Collection[str]) -> PassageBlock:
     is_kept = np.repeat([name not in file_names for name in block.file_spans], block.file_sizes)
     rows = remove_rows(block.rows, np.flatnonzero(~is_kept).tolist())
     assert rows is not None, "passages have no speakers"
-    return _build_block(list(compress(block.passages, is_kept.tolist())), rows)
+    passages = list(compress(block.passages, is_kept.tolist()))
+    return build_block(passages, seal_line_index(rows, passages))
 
 
-def _build_block(passages: Sequence[Passage], rows: SessionIndex) -> PassageBlock:
+def build_block(passages: Sequence[Passage], rows: SessionIndex) -> PassageBlock:
+    """Return the block of passages and their sealed index."""
     counts = Counter(passage.file for passage in passages)
     spans = dict(zip(counts, starmap(range, pairwise(accumulate(counts.values(), initial=0))), strict=True))
-    rows = seal_line_index(rows, passages)
     text_bytes = sum(sys.getsizeof(passage.text) + PASSAGE_OVERHEAD_BYTES for passage in passages)
     base_names = [normalize_name(name).rpartition("/")[2].lower() for name in spans]
-    return PassageBlock(
-        passages, rows, spans, np.array(list(counts.values()), np.intp), base_names, rows.size_bytes + text_bytes
-    )
+    return PassageBlock(passages, rows, spans, np.array(list(counts.values()), np.intp), base_names, text_bytes)

@@ -1,7 +1,8 @@
 """The recall index of a session: derived data in flat NumPy arrays, without any text.
 
 * `session` is the index itself, one row per message. It is made of `postings` (terms to rows) and `vectors` (int8), which
-  `embedding_spaces` keeps apart by model. It grows by folding deltas; `removal` takes rows out without reading a text again.
+  `embedding_spaces` keeps apart by model. It grows by folding deltas; `removal` takes rows out without reading a text again, and
+  `concatenation` joins indexes.
 * `as_of_index` is a view of an index at an earlier log index. Ranking reads both through `protocol`.
 * `cache` keeps indexes in an LRU and brings one up to date before each search: from memory, else from its stored blob, else from the
   messages.

@@ -380,6 +380,7 @@ async def test_a_context_is_degraded_until_the_index_is_built(
 
     assert (cold["context"], cold["degraded"]) == ("", True)
     assert (warm["context"], warm.get("degraded")) == (f"Files:\n{CATS}", None)
+    assert "\nengram_contexts_degraded_total 1\n" in await (await http.get("/metrics")).text()
 
 
 async def test_files_wait_for_all_members_to_know_them(cluster: FakeCluster, http: ClientSession) -> None:
