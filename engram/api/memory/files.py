@@ -198,8 +198,7 @@ class TenantFiles(MemoryWriter):
         spellings = {normalized}
         if not has_one_spelling(normalized):
             # The present names also serve `as_of`: what was deleted is gone from the past.
-            query = partial(record_queries.non_ascii_keys, session_key=session.session_key, collection=FILES_COLLECTION)
-            spellings.update(key for key in await self._reads.run_query(query) if normalize_name(key) == normalized)
+            spellings.update(await self._services.searcher.files.find_spellings(session.session_key, normalized))
         head_names = [record_name(FILES_COLLECTION, spelling) for spelling in sorted(spellings)]
         heads = [await self._reads.record_row(session.session_key, head_name) for head_name in head_names]
         return [file for head in heads if head is not None and (file := parse_file(head)) is not None]

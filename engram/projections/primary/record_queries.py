@@ -102,7 +102,7 @@ def stored_bytes(connection: Connection, session_key: int, names: Sequence[str])
     return (0, 0) if row is None else (row[0], row[1])
 
 
-def non_ascii_keys(connection: Connection, session_key: int, collection: str, after: int = 0) -> list[str]:
+def non_ascii_keys(connection: Connection, session_key: int, collection: str, after: int) -> list[str]:
     """Return the keys of a session's records of one collection, after the slot `after`, that have other characters than ASCII."""
     return [key for (key,) in connection.execute(_NON_ASCII_KEYS, (session_key, collection, after)).fetchall()]
 
