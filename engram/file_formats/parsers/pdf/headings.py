@@ -1,0 +1,149 @@
+"""Finds headings, by their size or by the bookmarks. In doubt a line is none: each heading ends a passage."""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from engram.file_formats.markup import format_heading
+from engram.file_formats.parsers.pdf.layout import Box, Segment, join_text
+from engram.file_formats.parsers.pdf.tables import IsBold
+
+_CHARACTERS_MAX: Final = 120
+_LINES_MAX: Final = 3
+_PER_PAGE_MAX: Final = 6
+_LETTERS_MIN: Final = 3
+_NUMBERED: Final = re.compile(
+    r"(?:§ ?|(?:Article|Section|Chapter|Item|Part) )?(\d{1,2}(?:\.\d{1,2}){0,3})[A-Z]?\.? +[^\W\d]", re.IGNORECASE
+)
+_NO_LETTERS: Final = re.compile(r"[\W\d_]+")
+
+
+class Heading(NamedTuple):
+    """A heading, and the segments that it takes from the running text."""
+
+    segments: list[Segment]
+    markdown: str
+
+
+class Outline:
+    """Follows the headings of a document from page to page."""
+
+    def __init__(self, bookmarks: Iterable[tuple[int, int, str]]) -> None:
+        """`bookmarks` have the index of their page, their depth and their title."""
+        self.body_size = self._page_size = 0.0
+        self._characters_by_size: Counter[float] = Counter()
+        self._bookmarks: dict[int, dict[str, int]] = defaultdict(dict)
+        for page_index, depth, title in bookmarks:
+            self._bookmarks[page_index][_to_letters(title)] = depth
+        self._ranks: list[tuple[float, int]] = []
+        """Of the open headings: the size, and for headings of one size the negative depth."""
+        self._last_pages: dict[tuple[str, int], int] = {}
+
+    def measure(self, segments: Iterable[Segment]) -> None:
+        """Learn the size of ordinary text from one more page."""
+        sizes: dict[float, int] = defaultdict(int)
+        for segment in segments:
+            sizes[segment.size] += len(segment.text)
+        for size, count in sizes.items():
+            self._characters_by_size[round(size * 2) / 2] += count
+        self.body_size = max(self._characters_by_size, key=self._characters_by_size.__getitem__, default=0)
+        self._page_size = max(sizes, key=sizes.__getitem__, default=0)
+
+    def find_headings(self, segments: Sequence[Segment], page_index: int, page: Box, is_bold: IsBold) -> list[Heading]:
+        """Return the headings among the segments that are in no table."""
+        bookmarks, size_min = (
+            self._bookmarks.get(page_index, {}),
+            1.14 * max(self.body_size, min(self._page_size, 1.3 * self.body_size)),
+        )
+        found = []
+        end = 0
+        for index, segment in enumerate(segments):
+            if index < end or not (
+                segment.size >= size_min or bookmarks or segment.text[0].isdigit() or segment.text[0] in "§ASCIP"
+            ):
+                continue
+            if segment.size < size_min and not bookmarks and not is_bold(segment):
+                continue
+            lines = _read_lines(segments, index, is_bold)
+            end = index + len(lines)
+            text = join_text(lines)
+            depth = (
+                self._find_depth(lines, text, bookmarks, size_min, is_bold)
+                if _can_be_heading(segments, index, end, text)
+                else None
+            )
+            if depth is not None and not self._is_running(segment, text, page_index, page):
+                found.append((lines, text, (round(segment.size * 2) / 2, -depth)))
+        if len(found) > _PER_PAGE_MAX:
+            largest = max(rank for _, _, rank in found)
+            found = [each for each in found if each[2] == largest or _NUMBERED.match(each[1])][: 2 * _PER_PAGE_MAX]
+        return [Heading(lines, format_heading(self._open(rank), text)) for lines, text, rank in found]
+
+    def _find_depth(
+        self, lines: Sequence[Segment], text: str, bookmarks: dict[str, int], size_min: float, is_bold: IsBold
+    ) -> int | None:
+        """Return how deep the heading is among those of its size; None if it is no heading."""
+        number = _NUMBERED.match(text)
+        stands_out = lines[0].size >= size_min or is_bold(lines[0])
+        if (depth := bookmarks.get(_to_letters(text))) is not None and (
+            stands_out or lines[0].size > 1.03 * self.body_size
+        ):
+            return depth
+        if number and stands_out and lines[0].size >= 0.95 * self.body_size and not text.endswith((",", ";")):
+            return number[1].count(".")
+        return 0 if lines[0].size >= size_min and not text.endswith((".", ",", ";")) and not text[0].islower() else None
+
+    def _is_running(self, segment: Segment, text: str, page_index: int, page: Box) -> bool:
+        """Return whether the line is in the margin, or stood at the same height on one of the last two pages."""
+        key = (text, round(segment.baseline / 4))
+        is_repeated = page_index - self._last_pages.get(key, -9) <= 1 + 1
+        self._last_pages[key] = page_index
+        margin = 0.06 * (page.top - page.bottom)
+        is_in_margin = not page.bottom + margin < segment.baseline < page.top - margin
+        return is_repeated or (is_in_margin and segment.size < 1.35 * self.body_size)
+
+    def _open(self, rank: tuple[float, int]) -> int:
+        while self._ranks and self._ranks[-1] <= rank:
+            self._ranks.pop()
+        self._ranks.append(rank)
+        return len(self._ranks)
+
+
+def _read_lines(segments: Sequence[Segment], index: int, is_bold: IsBold) -> list[Segment]:
+    """Return the segment and those after it that go on in its style."""
+    lines = [segments[index]]
+    for position in range(index + 1, len(segments)):
+        segment, previous = segments[position], lines[-1]
+        drop = previous.baseline - segment.baseline
+        is_beside = abs(drop) < 0.3 * segment.size and 0 < segment.left - previous.right < 4 * segment.size
+        is_below = 0 < drop < 1.5 * segment.size and segment.left < previous.right and not _NUMBERED.match(segment.text)
+        if (
+            abs(segment.size - previous.size) > 0.03 * segment.size
+            or not (is_beside or is_below)
+            or is_bold(segment) != is_bold(previous)
+        ):
+            break
+        lines.append(segment)
+    return lines
+
+
+def _can_be_heading(segments: Sequence[Segment], start: int, end: int, text: str) -> bool:
+    first, last = segments[start], segments[end - 1]
+    if (
+        len(text) > _CHARACTERS_MAX
+        or first.baseline - last.baseline > _LINES_MAX * 1.2 * first.size
+        or not first.is_upright
+    ):
+        return False
+    letter_count = sum(map(str.isalpha, text))
+    shares_line = any(
+        abs(other.baseline - own.baseline) < 0.5 * own.size
+        for own, others in ((first, segments[max(0, start - 1) : start]), (last, segments[end : end + 1]))
+        for other in others
+    )
+    return letter_count >= max(_LETTERS_MIN, len(text) / 2.5) and not shares_line and first.start >= 0
+
+
+def _to_letters(text: str) -> str:
+    return _NO_LETTERS.sub("", text).casefold()

@@ -1,0 +1,113 @@
+"""Asks PDFium about many characters or objects at once.
+
+A call through pypdfium2 takes about a microsecond, most of it to check the arguments. These functions are called for each word, so they
+skip the checks, and loop in `map`.
+"""
+
+import ctypes
+from collections import deque
+from collections.abc import Iterable, Sequence
+from itertools import repeat
+from typing import Any, Final
+
+from pypdfium2 import raw
+
+
+class Handle(ctypes.c_void_p):
+    """A pointer of PDFium. ctypes would turn a plain `c_void_p` into an `int`, and cut that to 32 bits in the next call."""
+
+
+def _bind(function: object, result: type[Any] = ctypes.c_int) -> Any:
+    return ctypes.PYFUNCTYPE(result)(ctypes.cast(function, ctypes.c_void_p).value)  # type: ignore[arg-type]
+
+
+get_code_point: Final = _bind(raw.FPDFText_GetUnicode)
+has_no_unicode: Final = _bind(raw.FPDFText_HasUnicodeMapError)
+get_text_object: Final = _bind(raw.FPDFText_GetTextObject, Handle)
+get_page_object: Final = _bind(raw.FPDFPage_GetObject, Handle)
+get_form_object: Final = _bind(raw.FPDFFormObj_GetObject, Handle)
+count_form_objects: Final = _bind(raw.FPDFFormObj_CountObjects)
+get_object_type: Final = _bind(raw.FPDFPageObj_GetType)
+get_render_mode: Final = _bind(raw.FPDFTextObj_GetTextRenderMode)
+count_path_points: Final = _bind(raw.FPDFPath_CountSegments)
+get_path_point: Final = _bind(raw.FPDFPath_GetPathSegment, Handle)
+get_point_type: Final = _bind(raw.FPDFPathSegment_GetType)
+
+_get_loose_box: Final = _bind(raw.FPDFText_GetLooseCharBox)
+_get_origin: Final = _bind(raw.FPDFText_GetCharOrigin)
+_get_font_size: Final = _bind(raw.FPDFText_GetFontSize, ctypes.c_double)
+_get_text_matrix: Final = _bind(raw.FPDFText_GetMatrix)
+_get_object_matrix: Final = _bind(raw.FPDFPageObj_GetMatrix)
+_get_bounds: Final = _bind(raw.FPDFPageObj_GetBounds)
+_get_fill_color: Final = _bind(raw.FPDFPageObj_GetFillColor)
+_get_draw_mode: Final = _bind(raw.FPDFPath_GetDrawMode)
+_get_point: Final = _bind(raw.FPDFPathSegment_GetPoint)
+
+
+def read_character_boxes(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
+    """Return the lefts, tops, rights and bottoms of characters, each as high as its font."""
+    return _read_columns(_get_loose_box, [repeat(text_page), indexes], len(indexes), ctypes.c_float, 4, is_struct=True)
+
+
+def read_origins(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
+    """Return the x and the y at which characters begin on their baseline."""
+    return _read_columns(_get_origin, [repeat(text_page), indexes], len(indexes), ctypes.c_double, 2)
+
+
+def read_text_matrices(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
+    """Return the a, b, c, d, e and f of the matrices of characters."""
+    arguments = [repeat(text_page), indexes]
+    return _read_columns(_get_text_matrix, arguments, len(indexes), ctypes.c_float, 6, is_struct=True)
+
+
+def read_font_sizes(text_page: object, indexes: Sequence[int]) -> list[float]:
+    """Return the font sizes of characters, before their matrices scale them."""
+    return list(map(_get_font_size, repeat(text_page), indexes))
+
+
+def read_object_matrix(page_object: Handle) -> list[float]:
+    """Return a, b, c, d, e and f."""
+    matrix = (ctypes.c_float * 6)()
+    _get_object_matrix(page_object, matrix)
+    return matrix[:]
+
+
+def read_bounds(objects: Sequence[Handle]) -> list[list[float]]:
+    """Return the lefts, bottoms, rights and tops of objects, in the space of the page or form that has them."""
+    return _read_columns(_get_bounds, [objects], len(objects), ctypes.c_float, 4)
+
+
+def read_fill_colors(objects: Sequence[Handle]) -> list[list[float]]:
+    """Return the red, green, blue and opacity of objects, from 0 to 255; all are 0 for a pattern."""
+    return _read_columns(_get_fill_color, [objects], len(objects), ctypes.c_uint, 4)
+
+
+def read_stroke_flags(paths: Sequence[Handle]) -> list[float]:
+    """Return for each path whether its outline is drawn."""
+    return _read_columns(_get_draw_mode, [paths], len(paths), ctypes.c_int, 2)[1]
+
+
+def read_points(points: Sequence[Handle]) -> list[list[float]]:
+    """Return the x and the y of the points of a path, before its matrix moves them."""
+    return _read_columns(_get_point, [points], len(points), ctypes.c_float, 2)
+
+
+def _read_columns(
+    function: Any,
+    arguments: Sequence[Iterable[object]],
+    call_count: int,
+    item: type[Any],
+    item_count: int,
+    *,
+    is_struct: bool = False,
+) -> list[list[float]]:
+    """Call a function that writes `item_count` numbers to one struct or to as many pointers. Return a list for each of those numbers."""
+    buffer = (item * (call_count * item_count))()
+    item_bytes, total_bytes = ctypes.sizeof(item), ctypes.sizeof(buffer)
+    pointers = [
+        map(ctypes.byref, repeat(buffer), range(position * item_bytes, total_bytes, item_count * item_bytes))
+        for position in range(1 if is_struct else item_count)
+    ]
+    deque(map(function, *arguments, *pointers), maxlen=0)
+    numbers: list[Any] = memoryview(buffer).cast("B").cast(item._type_).tolist()
+    return [numbers[position::item_count] for position in range(item_count)]

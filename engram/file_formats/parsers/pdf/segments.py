@@ -1,0 +1,291 @@
+"""Cuts the text of a page into segments, in the order in which the page draws them, and marks what is raised or lowered."""
+
+import re
+from bisect import bisect_left
+from collections.abc import Sequence
+from itertools import count, groupby, pairwise, repeat
+from math import hypot
+from operator import attrgetter, itemgetter, ne, sub
+from typing import Final, NamedTuple
+
+from pypdfium2 import raw
+
+from engram.file_formats.markup import format_subscript, format_superscript
+from engram.file_formats.parsers.pdf import native
+from engram.file_formats.parsers.pdf.characters import Characters, find_direction
+from engram.file_formats.parsers.pdf.layout import Rules, Segment, remove_segments, turn_boxes
+
+_LEADER: Final = re.compile(r"[._…](?:(?<=_)_{2,}|(?<=\.)(?: ?\.){3,}|(?<=…)[….]+)")
+"""Dots that lead to a value, or a line to write on. They are a gap."""
+_LINE: Final = re.compile(r"[^\s\ufffe](?:[^\r\n\ufffe]*[^\s\ufffe])?")
+# A word ends after a number, so that a raised digit is always at one end of a word, even in "H2O" and "(105)".
+_WORD: Final = re.compile(r"[^\s\d\ufffe]+(?:\d+(?:[.,]\d+)*)?|\d+(?:[.,]\d+)*")
+_CURRENCY_BEFORE_NUMBER: Final = re.compile(r"[$£¥](?<=[\d)%—–] .) ?[\d(—–-]")  # noqa: RUF001
+_NUMBER_END: Final = re.compile(r"\d[)%]?$")
+_NUMBER_START: Final = re.compile(r"[-−+($£€]?\.?\d")  # noqa: RUF001
+_RIGHT_TO_LEFT: Final = re.compile("[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
+
+_SCRIPT_CHARACTERS_MAX: Final = 12
+_LATE_MARK_CHARACTERS_MAX: Final = 4
+_SAME_SIZE_SCRIPT: Final = re.compile(r"[-−+]?\d{1,3}")  # noqa: RUF001
+
+
+class _Words(NamedTuple):
+    starts: Sequence[int]
+    ends: Sequence[int]
+    firsts: Sequence[list[float]]
+    """The lefts, bottoms, rights and tops of their first characters."""
+    lasts: Sequence[list[float]]
+
+
+def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_fields: bool) -> list[Segment]:
+    """Return the segments. With their endings, they have all text of the page."""
+    text = characters.text
+    if "..." in text or "___" in text or ". . ." in text or "…" in text:
+        text = _LEADER.sub(lambda match: " " * len(match[0]), text)
+    elif not has_fields and not verticals.all and (lines := _read_plain_lines(characters, turns)):
+        return lines
+    words = _measure(characters, list(map(re.Match.span, _WORD.finditer(text))), turns)
+    if not words.starts:
+        return []
+    if uneven := _find_uneven(words):
+        spans = [
+            span
+            for index, (start, end) in enumerate(zip(words.starts, words.ends, strict=True))
+            for span in (
+                zip(range(start, end), range(start + 1, end + 1), strict=True) if index in uneven else [(start, end)]
+            )
+        ]
+        words = _measure(characters, spans, turns)
+    borders = _find_borders(text, words, verticals)
+    pieces = _build_pieces(characters, words, sorted({0, *_find_breaks(words), *borders}), turns)
+    return _join_pieces(pieces, {words.starts[index] for index in borders})
+
+
+def has_right_to_left(text: str) -> bool:
+    """Return whether the text has letters that are read from right to left."""
+    return not text.isascii() and bool(_RIGHT_TO_LEFT.search(text))
+
+
+def _read_plain_lines(characters: Characters, turns: int) -> list[Segment] | None:
+    """Return a segment for each line, if each is one text object, and too narrow for its letters to have a gap. That saves measuring words."""
+    rectangle_count = raw.FPDFText_CountRects(characters.text_page, 0, -1)
+    if rectangle_count > characters.text.count("\n") + characters.text.count("\ufffe") + 1:
+        return None
+    spans = list(map(re.Match.span, _LINE.finditer(characters.text)))
+    if not spans or rectangle_count > len(spans):
+        return None
+    lines = _build_pieces(characters, _measure(characters, spans, turns), range(len(spans)), turns)
+    is_dense = all(line.right - line.left < (0.5 * len(line.text) + 1) * line.size for line in lines)
+    return lines if is_dense else None
+
+
+def _measure(characters: Characters, spans: Sequence[tuple[int, int]], turns: int) -> _Words:
+    starts, ends = list(map(itemgetter(0), spans)), list(map(itemgetter(1), spans))
+    boxes = []
+    for indexes in (starts, list(map(sub, ends, repeat(1)))):
+        lefts, tops, rights, bottoms = native.read_character_boxes(characters.text_page, indexes)
+        boxes.append(turn_boxes([lefts, bottoms, rights, tops], turns))
+    return _Words(starts, ends, *boxes)
+
+
+def _find_uneven(words: _Words) -> set[int]:
+    """Return the words that end at another height than they begin, on the same line."""
+    _, bottoms, _, tops = words.firsts
+    return {
+        index
+        for index, bottom, top, last_bottom, last_top in zip(
+            range(len(tops)), bottoms, tops, words.lasts[1], words.lasts[3], strict=True
+        )
+        if bottom != last_bottom
+        and abs(bottom - last_bottom) + abs(top - last_top) > 0.15 * (top - bottom)
+        and words.firsts[0][index] < words.lasts[0][index]
+    }
+
+
+def _find_breaks(words: _Words) -> list[int]:
+    """Return the words that follow a gap or a step up or down."""
+    lefts, bottoms, _, tops = (side[1:] for side in words.firsts)
+    gaps = list(map(sub, lefts, words.lasts[2]))
+    return [
+        index
+        for index, gap, bottom, top, last_bottom, last_top in zip(
+            range(1, len(gaps) + 1), gaps, bottoms, tops, words.lasts[1], words.lasts[3], strict=False
+        )
+        if not bottom - top < gap < 0.38 * (top - bottom)
+        or (bottom != last_bottom and abs(bottom - last_bottom) + abs(top - last_top) > 0.15 * (top - bottom))
+    ]
+
+
+def _find_borders(text: str, words: _Words, verticals: Rules) -> list[int]:
+    """Return the words that begin a cell, however narrow the gap before them is."""
+    signs = _CURRENCY_BEFORE_NUMBER.finditer(text) if "$" in text or "£" in text or "¥" in text else ()
+    lefts, bottoms, rights, tops = words.firsts
+    borders = [
+        index
+        for index in (bisect_left(words.starts, sign.start()) for sign in signs)
+        if words.ends[index] == words.starts[index] + 1 and lefts[index] > words.lasts[2][index - 1]
+    ]
+    if verticals.all:
+        before = map(bisect_left, repeat(verticals.positions), words.lasts[0])
+        after = map(bisect_left, repeat(verticals.positions), rights[1:])
+        borders += [
+            index
+            for index, differs in enumerate(map(ne, before, after), 1)
+            if differs
+            and words.ends[index - 1] < words.starts[index]
+            and verticals.separate(words.lasts[2][index - 1] - 1, lefts[index] + 1, (bottoms[index] + tops[index]) / 2)
+        ]
+    return borders
+
+
+def _build_pieces(characters: Characters, words: _Words, firsts: Sequence[int], turns: int) -> list[Segment]:
+    """Return a segment for the words from each of `firsts` to the next."""
+    text, text_page = characters.text, characters.text_page
+    lasts = [*map(sub, firsts[1:], repeat(1)), len(words.starts) - 1]
+    starts, ends = [words.starts[index] for index in firsts], [words.ends[index] for index in lasts]
+    characters.count_unmapped(starts, ends)
+    xs, ys = native.read_origins(text_page, starts)
+    baselines = turn_boxes([xs, ys, xs, ys], turns)[1]
+    sizes, matrices = native.read_font_sizes(text_page, starts), native.read_text_matrices(text_page, starts)[:4]
+    lefts, bottoms, _, tops = words.firsts
+    rights, pieces = words.lasts[2], []
+    for first, last, start, end, following, baseline, font_size, a, b, c, d in zip(
+        firsts, lasts, starts, ends, [*starts[1:], len(text)], baselines, sizes, *matrices, strict=True
+    ):
+        size, height = abs(font_size) * hypot(c, d), tops[first] - bottoms[first]
+        if not 0.25 * height < size < 3 * height:  # a Type 3 font has a scale of its own
+            size = max(height, 1)
+        piece = Segment(text[start:end], lefts[first], rights[last], baseline, size, start, text[end:following])
+        if b or turns or a < 0:
+            piece.is_upright = find_direction(a * font_size, b * font_size) == turns
+        if piece.right < piece.left or not piece.is_upright:
+            piece.left, piece.right = min(piece.left, words.lasts[0][last]), max(piece.right, words.firsts[2][first])
+        pieces.append(piece)
+    return pieces
+
+
+def _join_pieces(pieces: Sequence[Segment], border_starts: set[int]) -> list[Segment]:
+    segments: list[Segment] = []
+    stretched = _find_stretched(pieces)
+    base = pieces[0]
+    parts = [(0, base)]
+    for previous, piece in pairwise(pieces):
+        level = None
+        if piece in stretched and piece.start not in border_starts:
+            level = 0
+        elif piece.start not in border_starts and (
+            abs(piece.left - previous.right) < base.size * 2 or not piece.is_upright
+        ):
+            level = _find_level(base, previous, piece)
+            if level is None and len(parts) == 1 and _is_raised_prefix(base, piece):
+                parts, base, level = [(1, base)], piece, 0
+        if level is None:
+            segments.append(_build_segment(base, parts) if len(parts) > 1 else base)
+            parts, base = [(0, piece)], piece
+        else:
+            parts.append((level, piece))
+    return _attach_late_marks([*segments, _build_segment(base, parts) if len(parts) > 1 else base])
+
+
+def _find_stretched(pieces: Sequence[Segment]) -> set[Segment]:
+    """Return the words of justified lines that follow a wide space. Unlike the gaps between cells, these are all equal."""
+    gaps = [piece.left - previous.right for previous, piece in pairwise(pieces)]
+    stretched: set[Segment] = set()
+    for index, first, second, third in zip(count(), gaps, gaps[1:], gaps[2:], strict=False):
+        if first > 0 and abs(first - second) + abs(second - third) < 0.06 * first:
+            words = pieces[index : index + 4]
+            if (
+                first < 3 * words[0].size
+                and sum(each.text[0].isalpha() for each in words) > 1 + 1
+                and len({len(each.text) for each in words}) > 1 + 1
+            ):
+                stretched.update(words[1:] if len({each.baseline for each in words}) == 1 else ())
+    return stretched
+
+
+def _attach_late_marks(segments: list[Segment]) -> list[Segment]:
+    """Return the segments with the raised and lowered ones, which some programs draw apart from their line, at the end of their word."""
+    size_max = 0.9 * max(map(attrgetter("size"), segments))
+    marks = [each for each in segments if each.size < size_max and len(each.text) <= _LATE_MARK_CHARACTERS_MAX]
+    if not marks:
+        return segments
+    ends = {(round(each.right / 4), round(each.baseline / 8)): each for each in segments}
+    attached = set()
+    for mark in marks:
+        x, y = round(mark.left / 4), round(mark.baseline / 8)
+        for key in ((x, y), (x - 1, y), (x, y - 1), (x - 1, y - 1)):
+            base = ends.get(key)
+            if (
+                base
+                and base not in attached
+                and mark.size < 0.9 * base.size
+                and (level := _find_level(base, base, mark))
+            ):
+                base.text += format_superscript(mark.text) if level > 0 else format_subscript(mark.text)
+                base.marks += (mark.text,) * (level > 0)
+                base.parts = ()
+                attached.add(mark)
+                break
+    return remove_segments(segments, attached) if attached else segments
+
+
+def _find_level(base: Segment, previous: Segment, piece: Segment) -> int | None:
+    """Return 1 if the piece goes on raised, -1 if lowered, 0 if on the baseline, and None if it begins a segment."""
+    gap, shift, size = piece.left - previous.right, piece.baseline - base.baseline, base.size
+    if not (piece.is_upright and base.is_upright):
+        is_same_line = piece.is_upright == base.is_upright and abs(piece.center - previous.center) < 0.4 * size
+        return (
+            0
+            if is_same_line and abs(piece.baseline - previous.baseline) < (0.7 * len(previous.text) + 1) * size
+            else None
+        )
+    if not -0.6 * size < gap < 0.8 * size:
+        return None
+    if gap < 0.35 * size and _can_be_script(base, piece, gap):
+        if 0.17 * size < shift < 0.75 * size:
+            return 1
+        if -0.45 * size < shift < -0.07 * size and piece.size < 0.9 * size:
+            return -1
+    are_two_numbers = gap > 0.4 * size and _NUMBER_START.match(piece.text) and _NUMBER_END.search(previous.text[-2:])
+    return 0 if abs(shift) < 0.3 * size and not are_two_numbers else None
+
+
+def _can_be_script(base: Segment, piece: Segment, gap: float) -> bool:
+    if len(piece.text) > _SCRIPT_CHARACTERS_MAX or has_right_to_left(piece.text):
+        return False
+    if piece.size < 0.9 * base.size:
+        return piece.size > 0.3 * base.size
+    is_high = piece.baseline - base.baseline > 0.25 * base.size
+    return is_high and abs(gap) < 0.1 * base.size and bool(_SAME_SIZE_SCRIPT.fullmatch(piece.text))
+
+
+def _is_raised_prefix(first: Segment, piece: Segment) -> bool:
+    """Return whether `first` is the mark at the start of a footnote, or the 14 of ¹⁴C."""
+    size = piece.size
+    return (
+        first.size < 0.9 * size
+        and 0.17 * size < first.baseline - piece.baseline < 0.75 * size
+        and -0.2 * size < piece.left - first.right < 0.8 * size
+        and len(first.text) <= _LATE_MARK_CHARACTERS_MAX
+        and first.is_upright
+    )
+
+
+def _build_segment(base: Segment, parts: Sequence[tuple[int, Segment]]) -> Segment:
+    pieces = [piece for _, piece in parts]
+    first, last = pieces[0], pieces[-1]
+    left, right = min([each.left for each in pieces]), max([each.right for each in pieces])
+    baseline = base.baseline if base.is_upright else (first.baseline + last.baseline) / 2
+    segment = Segment("", left, right, baseline, base.size, first.start, last.ending, is_upright=base.is_upright)
+    for piece, following in pairwise(pieces):
+        if "\n" in piece.ending:  # PDFium takes a step up or down for a new line
+            piece.ending = " " if following.left - piece.right > 0.12 * base.size or not piece.is_upright else ""
+    last.ending = ""
+    for level, group in groupby(parts, itemgetter(0)):
+        text = "".join([piece.text + piece.ending for _, piece in group])
+        segment.text += format_superscript(text) if level > 0 else format_subscript(text) if level else text
+        segment.marks += (text.strip(),) * (level > 0)
+    if not any(map(itemgetter(0), parts)) and all(each.ending == " " for each in pieces[:-1]):
+        segment.parts = pieces
+    return segment
