@@ -13,6 +13,8 @@ from importlib import import_module
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from engram.file_formats.markup import format_row
+
 if TYPE_CHECKING:
     from markdown_it import MarkdownIt
     from markdown_it.token import Token
@@ -60,7 +62,7 @@ class Text(NamedTuple):
 
 
 class Table(NamedTuple):
-    """Cells have no line breaks. A row may be shorter or longer than the header."""
+    """It has rows, and none is empty. Cells have no line breaks. A row may be shorter or longer than the header."""
 
     header: Sequence[str]
     rows: Iterable[Sequence[str]]
@@ -85,7 +87,7 @@ def read_converted(text: str) -> Iterator[Block]:
         if match["marks"]:
             yield Heading(len(match["marks"]), match["title"])
         elif match["header"]:
-            yield Table(_split_cells(match["header"]), map(_split_cells, match["rows"].split("\n")[1:]))
+            yield _build_table(_split_cells(match["header"]), map(_split_cells, match["rows"].split("\n")[1:]))
         else:
             yield Footnote(match["label"], match["note"]) if match["label"] else Text(match[0])
     yield Text(_CONVERTED_ESCAPE.sub("", text[end:]))
@@ -100,9 +102,8 @@ def read_markdown(text: str) -> Iterator[Block]:
     while start < len(lines):
         window = lines[start : start + size]
         tokens = _parse_markdown("\n".join(window))
-        if start + size < len(lines):  # the last block may go on
-            starts = [token.map[0] for token in tokens if token.level == 0 and token.map]
-            window = window[: starts[-1]] if starts else window
+        if start + size < len(lines):
+            window = window[: _find_open_block(tokens)]
         yield from _read_window(window, tokens)
         start, size = start + len(window), WINDOW_LINES if window else 4 * size
 
@@ -115,8 +116,9 @@ def read_plain(text: str, suffix: str) -> Iterator[Block]:
     if header_position is None:
         yield Text(text)
         return
-    yield Text("\n".join(" ".join(filter(None, row)) for row in rows[:header_position]))
-    yield Table(rows[header_position], rows[header_position + 1 :])
+    titles = rows[:header_position]  # one with several cells names groups of columns
+    yield Text("\n".join(format_row(row) if sum(map(bool, row)) > 1 else "".join(row) for row in titles))
+    yield _build_table(rows[header_position], rows[header_position + 1 :])
 
 
 def find_footnotes(text: str) -> dict[str, str]:
@@ -139,6 +141,15 @@ def _load_markdown_parser() -> "MarkdownIt":
 def _parse_markdown(text: str) -> list["Token"]:
     parser = _load_markdown_parser()
     return parser.block.parse(text, parser, {}, []) or []
+
+
+def _find_open_block(tokens: Sequence["Token"]) -> int | None:
+    """Return the first line of the last block or item, which may go on after the window; None if nothing is lost by cutting it."""
+    blocks = [token for token in tokens if token.map and token.level == (token.type == "list_item_open")]
+    if not blocks or blocks[-1].map is None:
+        return None
+    is_container = blocks[-1].type in {"list_item_open", "blockquote_open"}
+    return None if is_container and blocks[-1].map[0] == 0 else blocks[-1].map[0]
 
 
 def _read_window(lines: Sequence[str], tokens: Sequence["Token"]) -> Iterator[Block]:
@@ -173,7 +184,14 @@ def _read_prose(markdown: str) -> Iterator[Block]:
         if position + 1 < len(parts):
             lines = chain([parts[position + 1]], parts[position + 2].split("\n")[1:])
             rows = (list(map(strip_inline_markup, _split_cells(line))) for line in lines)
-            yield Table(next(rows), rows)
+            yield _build_table(next(rows), rows)
+
+
+def _build_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> Table | Text:
+    filled = filter(any, rows)
+    if first := next(filled, None):
+        return Table(header, chain([first], filled))
+    return Text(format_row(header) if any(header) else "")
 
 
 def _split_cells(line: str) -> list[str]:

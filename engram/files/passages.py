@@ -50,11 +50,11 @@ def split_passages(name: str, text: str, file: FileHead | FileContent) -> Iterat
         yield from map(TextPassage._make, legacy_passages.split_passages(text, file.format))
         return
     pages: Sequence[tuple[int | None, str]] = list(enumerate(split_pages(text), start=1)) or [(None, text)]
-    outline, all_notes = _Outline(), _Footnotes("" if file.format == "text" else text, file.format)
+    outline, all_notes = _Outline(), _Footnotes(text, file.format)
     for number, page in pages:
         notes = all_notes if number is None else _Footnotes(page, file.format, all_notes)
-        for headings, section in outline.split_sections(_read_blocks(name, page, file.format)):
-            for body in _split_section(map(notes.resolve, section)):
+        for headings, section in outline.split_sections(map(notes.resolve, _read_blocks(name, page, file.format))):
+            for body in _split_section(section):
                 yield from (TextPassage(each, number, headings) for each in notes.attach(body))
 
 
@@ -97,7 +97,7 @@ class _Footnotes:
     """The footnotes of a page or a file. Those that a passage refers to move there."""
 
     def __init__(self, text: str, file_format: str, outer: "_Footnotes | None" = None) -> None:
-        own = blocks.find_footnotes(text)
+        own = {} if file_format == "text" else blocks.find_footnotes(text)
         self._is_markdown = file_format == "markdown"
         self.texts: ChainMap[str, str] = ChainMap(own) if outer is None else outer.texts.new_child(own)
         self._referenced = set(_REFERENCE.findall(blocks.FOOTNOTE.sub("", text))) if own else set()
@@ -126,7 +126,7 @@ class _Footnotes:
         return ["\n".join(lines), *_split_lines("\n".join(rest))]
 
     def _format(self, label: str, text: str) -> str:
-        return format_footnote(label, blocks.strip_inline_markup(text) if self._is_markdown else text)
+        return format_footnote(label, blocks.strip_inline_markup(text) if self._is_markdown else text).rstrip()
 
 
 def _read_blocks(name: str, page: str, file_format: str) -> Iterator[Block]:

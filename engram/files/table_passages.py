@@ -1,7 +1,7 @@
 """Cuts a table into texts that can be understood alone: whole rows, below the caption, the header and the label of their group."""
 
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
+from itertools import chain, repeat
 from typing import Final
 
 from engram.file_formats.markup import format_row
@@ -25,37 +25,62 @@ def find_caption(lines_above: Sequence[str]) -> str:
         if len("\n".join([line, *lines]).encode()) > CAPTION_BYTES_MAX or line.startswith(("```", "~~~")):
             break
         lines.insert(0, line)
-    return "\n".join(lines)
+    return "\n".join(lines) if any(map(str.isalnum, "".join(lines))) else ""
 
 
 def split_table(table: Table, caption: str, bytes_max: int) -> Iterator[str]:
     """Yield texts of at most `bytes_max`, each of which begins with `caption`. Only a row that is too long alone is cut."""
-    header = format_row(table.header) if any(table.header) else ""
-    is_wide = bool(header) and (len(table.header) > COLUMNS_MAX or _count_bytes(header) > HEADER_BYTES_MAX)
-    top = [line for line in (caption, "" if is_wide else header) if line]
-    lines: list[str] = []
-    size_bytes, group, has_rows = 0, list[str](), False
-    for row in filter(any, table.rows):
-        line = "; ".join(_name_values(table.header, row)) if is_wide else format_row(row)
+    cutter = _TableCutter(table.header, [caption] if caption else [], bytes_max)
+    for row in table.rows:
+        yield from cutter.add(row)
+    yield from cutter.finish()
+
+
+class _TableCutter:
+    def __init__(self, header: Sequence[str], caption: Sequence[str], bytes_max: int) -> None:
+        self._header = header
+        self._caption = caption
+        self._bytes_max = bytes_max
+        line = format_row(header)
+        self._is_wide = any(header) and (len(header) > COLUMNS_MAX or _count_bytes(line) > HEADER_BYTES_MAX)
+        self._header_lines = [line] if any(header) and not self._is_wide else []
+        self._unshown_columns = {column for column, name in enumerate(header) if name}
+        self._group: list[str] = []
+        self._lines: list[str] = []
+        self._size_bytes = 0
+
+    def add(self, row: Sequence[str]) -> Iterator[str]:
+        """Yield the texts that are complete with this row."""
+        line = "; ".join(_name_values(self._header, row)) if self._is_wide else format_row(row)
+        line_bytes = _count_bytes(line)
         is_label = len(row) > 1 and not any(row[1:]) and _count_bytes(row[0]) <= LABEL_BYTES_MAX
-        line_bytes, has_rows = _count_bytes(line), True
-        if lines and size_bytes + line_bytes > bytes_max:
-            yield "\n".join(lines)
-            lines = []
-        if not lines:
-            lines = [*top, *(() if is_label else group)]
-            size_bytes = sum(map(_count_bytes, lines))
-        if size_bytes + line_bytes > bytes_max:
-            yield from _split_row(table.header, row, [*filter(None, [caption]), *group], bytes_max)
-            lines = []
+        if self._lines and self._size_bytes + line_bytes > self._bytes_max:
+            yield "\n".join(self._lines)
+            self._lines = []
+        if not self._lines:
+            self._lines = [*self._caption, *self._header_lines, *(() if is_label else self._group)]
+            self._size_bytes = sum(map(_count_bytes, self._lines))
+        if self._size_bytes + line_bytes > self._bytes_max:
+            yield from _split_row(self._header, row, [*self._caption, *self._group], self._bytes_max)
+            self._lines = []
         else:
-            lines.append(line)
-            size_bytes += line_bytes
-        group = [format_row(row[:1])] if is_label else group
-    if lines:
-        yield "\n".join(lines)
-    if not has_rows and header:
-        yield from _split_row((), table.header, [*filter(None, [caption])], bytes_max)
+            self._lines.append(line)
+            self._size_bytes += line_bytes
+        self._mark_shown(row)
+        self._group = [format_row(row[:1])] if is_label else self._group
+
+    def finish(self) -> Iterator[str]:
+        """Yield the last rows, and the names of the columns that no text had, as those of a blank form."""
+        if self._lines:
+            yield "\n".join(self._lines)
+        if names := [self._header[column] for column in sorted(self._unshown_columns)]:
+            yield from _split_row((), ["Empty columns", *names], self._caption, self._bytes_max)
+
+    def _mark_shown(self, row: Sequence[str]) -> None:
+        if self._header_lines and self._lines:
+            self._unshown_columns.clear()
+        elif self._unshown_columns:
+            self._unshown_columns -= {column for column, value in enumerate(row) if value}
 
 
 def _split_row(header: Sequence[str], row: Sequence[str], top: Sequence[str], bytes_max: int) -> Iterator[str]:
@@ -82,7 +107,11 @@ def _split_row(header: Sequence[str], row: Sequence[str], top: Sequence[str], by
 
 
 def _name_values(header: Sequence[str], row: Sequence[str]) -> list[str]:
-    return [f"{name}: {value}" if name else value for name, value in zip_longest(header, row, fillvalue="") if value]
+    return [
+        f"{name}: {value}" if name else value
+        for name, value in zip(chain(header, repeat("")), row, strict=False)
+        if value
+    ]
 
 
 def _shorten(text: str) -> str:

@@ -115,12 +115,12 @@ def test_rows_keep_the_label_of_their_group() -> None:
 
 
 def test_in_a_wide_table_each_value_follows_its_name_and_a_long_row_repeats_its_subject() -> None:
-    table = format_table([["Shop", *(f"Week {n}" for n in range(99))], ["Oslo", "", *map(str, range(1, 99))]])
+    table = format_table([["Shop", *(f"Week {n}" for n in range(99))], ["Oslo", *map(str, range(99))]])
 
     texts = split_texts(table, "excel")
 
     assert len(texts) > 1
-    assert [value for text in texts for value in text.split("; ")[1:]] == [f"Week {n}: {n}" for n in range(1, 99)]
+    assert [value for text in texts for value in text.split("; ")[1:]] == [f"Week {n}: {n}" for n in range(99)]
     assert all(text.startswith("Shop: Oslo; ") for text in texts)
 
 
@@ -168,7 +168,13 @@ def test_a_file_of_the_first_reader_keeps_its_cuts() -> None:
 def test_passages_are_short_and_lose_no_word(text: str, file_format: str, reader_version: int) -> None:
     passages = split(text, file_format, "a.csv", reader_version)
 
-    bytes_max = PASSAGE_BYTES * (2 if "[^1]: " in text else 1)
+    bytes_max = PASSAGE_BYTES * (2 if "[^1]:" in text else 1)
     assert all(0 < len(each.text.encode()) <= bytes_max and each.text == each.text.rstrip() for each in passages)
     kept = "".join(part for each in passages for part in (*each.headings, each.text))
     assert all(kept.count(letter) >= text.count(letter) for letter in "acÜ猫D")
+
+
+def test_a_wide_table_keeps_the_names_of_its_empty_columns() -> None:
+    table = format_table([list("ABCDEFGHIJKL"), [*"0123456789", "", ""]])
+
+    assert split_texts(table, "excel")[0].endswith("J: 9\nEmpty columns; K; L")

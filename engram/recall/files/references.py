@@ -27,7 +27,8 @@ REQUEST_CHARACTERS_MAX: Final = 200
 _NOUN: Final = r"(?:file|document|doc|pdf|attachment|upload|spreadsheet|workbook|presentation|deck)(?P<plural>s)?"
 _ADDED: Final = "(?:uploaded|attached|added|sent|shared|gave|given)"
 _MENTION: Final = re.compile(
-    rf"\b(?:the|this|that|these|those|my|attached|(?P<question>what|which))(?: (?:{_ADDED}|new|latest|last))? {_NOUN}\b"
+    r"\b(?:this|that|these|those|attached|(?P<article>the|my)|(?P<question>what|which))"
+    rf"(?P<adjective> (?:{_ADDED}|new|latest|last))? {_NOUN}\b"
     rf"(?P<clause>(?: that)? i(?:['\u2019]ve| have)?(?: just)? {_ADDED}(?: you)?\b)?",
     re.IGNORECASE,
 )
@@ -68,10 +69,7 @@ def find_referenced_files(
     """
     if mention := _MENTION.search(request, 0, QUERY_CHARS_MAX):
         rest = f"{request[: mention.start()]} {request[mention.end() :]}"
-        if mention["question"]:
-            return [] if _list_subject_words(rest) else nlargest(FILES_MAX, files, attrgetter("log_index")), rest
-        newest = _list_newest(files, 0 if mention["clause"] else now_ms - NOUN_AGE_MS_MAX)
-        return newest[: FILES_MAX if mention["plural"] else 1], rest
+        return _find_by_noun(files, mention, now_ms, has_subject=bool(_list_subject_words(rest))), rest
     if len(request) > REQUEST_CHARACTERS_MAX:
         return [], request
     if _READING_WORDS.isdisjoint(words := split_words(request)) and not _ABOUT.search(request):
@@ -80,6 +78,20 @@ def find_referenced_files(
         return _find_by_name(files, subject), ""
     newest = [file for file in _list_newest(files, now_ms - PRONOUN_AGE_MS_MAX) if file.log_index > topic_index]
     return newest[: 1 if {"these", "them", "both"}.isdisjoint(words) else FILES_MAX], ""
+
+
+def _find_by_noun(
+    files: Iterable[FileEntry], mention: re.Match[str], now_ms: int, *, has_subject: bool
+) -> list[FileEntry]:
+    """In a question with a subject, "the document" is whichever has the answer, and "this document" any that was just added."""
+    if has_subject and (
+        mention["question"] or (mention["article"] and not mention["adjective"] and not mention["clause"])
+    ):
+        return []
+    if mention["question"]:
+        return nlargest(FILES_MAX, files, attrgetter("log_index"))
+    newest = _list_newest(files, 0 if mention["clause"] else now_ms - NOUN_AGE_MS_MAX)
+    return newest if mention["plural"] or has_subject else newest[:1]
 
 
 def _list_subject_words(request: str) -> list[str]:

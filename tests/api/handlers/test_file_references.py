@@ -27,7 +27,8 @@ def find(request: str, later_ms: int = 0) -> list[str]:
         ("tl;dr please", ["scan.pdf"]),
         ("What's this about?", ["scan.pdf"]),
         ("Can you give me the key points of it?", ["scan.pdf"]),
-        ("What is the deposit in the attached PDF?", ["scan.pdf"]),
+        ("What is the deposit in the attached PDF?", ["scan.pdf", "one.txt"]),
+        ("What is the deposit according to the document?", []),
         ("Compare these documents", ["scan.pdf", "one.txt"]),
         (
             "Which files do you have?",
