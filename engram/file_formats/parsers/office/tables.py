@@ -1,0 +1,295 @@
+"""Finds the tables in a grid of texts, and their titles and headers. No format says reliably which rows name the columns."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import chain, pairwise, takewhile
+from typing import Final
+
+from engram.file_formats import markup
+from engram.file_formats.parsers.office.source import check_text_size
+
+HEADER_ROWS_MAX: Final = 4
+PREAMBLE_ROWS_MAX: Final = 12
+SAMPLE_ROWS: Final = 20
+NAME_LENGTH_MAX: Final = 120
+GUTTER_WORK_MAX: Final = 300_000
+"""Rows times the square of the columns. Larger sheets are lists, and not tables side by side."""
+
+_VALUE: Final = re.compile(r"\W{0,4}(?:[A-Z]{1,3}\W{1,2})?\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?")
+_PERIOD: Final = re.compile(r"(?:19|20)\d\d(?:[-/\N{EN DASH}]\d{2,4}){0,2}(?: ?[^\W\d]{1,2}|\W{1,3})?")
+_NO_VALUE: Final = re.compile(r"[-.*\N{EN DASH}\N{EM DASH}…$€£ ]*|n[./]?a\.?|tb[cd]", re.IGNORECASE)
+_BOX: Final = re.compile(r"\[[ x]\]|[☐☑☒✓✗]")
+
+Row = list[str]
+
+
+class Cell(str):
+    """The text of a cell that is bold or merged. A merged cell is the same object in each of its positions."""
+
+    __slots__ = ("is_bold",)
+    is_bold: bool
+
+
+@dataclass
+class _Table:
+    """The rows of one table, after the lines above it."""
+
+    titles: list[Row] = field(default_factory=list)
+    header: list[Row] = field(default_factory=list)
+    body: list[Row] = field(default_factory=list)
+
+
+def format_grid(rows: Sequence[Row], header_count: int = 0) -> Iterator[str]:
+    """Yield the blocks for rows of equal length. `header_count` is what the file declares, or else anydoc's guess."""
+    while gutter := _find_gutter(rows):
+        yield from _format_column([row[:gutter] for row in rows], 0)
+        rows, header_count = [_cut_left(row, gutter) for row in rows], 0
+    yield from _format_column(rows, header_count)
+
+
+def _cut_left(row: Row, start: int) -> Row:
+    return ["" if _is_merged(row[start - 1], cell) else cell for cell in row[start:]]
+
+
+def _find_gutter(rows: Sequence[Row]) -> int | None:
+    """Return the first empty column between two tables that stand side by side. Within one table, it is only a space."""
+    if not rows or len(rows) * len(rows[0]) ** 2 > GUTTER_WORK_MAX:
+        return None
+    for index in range(2, len(rows[0]) - 2):
+        if all(not row[index] or _is_merged(row[index - 1], row[index]) for row in rows):
+            left, right = [list_cells(row[:index]) for row in rows], [list_cells(_cut_left(row, index)) for row in rows]
+            if _has_own_labels(left) and _are_apart(left, right):
+                return index
+    return None
+
+
+def _are_apart(left: Sequence[Row], right: Sequence[Row]) -> bool:
+    """Return whether two sides have their headers in different rows, or each has labels, and rows that the other lacks."""
+    left_headers, right_headers = (
+        {
+            index
+            for index, (row, below) in enumerate(pairwise(side))
+            if len(row) > 1 and _has_only_names(row) and len(below) == len(row) and is_value(below[-1])
+        }
+        for side in (left, right)
+    )
+    if left_headers and right_headers and not any(len(left[index]) > 1 for index in right_headers):
+        return True
+    lone_sides = {bool(first) for first, second in zip(left, right, strict=True) if bool(first) != bool(second)}
+    return lone_sides == {True, False} and _has_own_labels(right)
+
+
+def _has_own_labels(rows: Sequence[Row]) -> bool:
+    filled = [row for row in rows if any(map(is_value, row))]
+    labels = {row[0] for row in filled if not is_value(row[0]) and len(row[0]) > len("pcs")}
+    return len(labels) > 1 and 3 * len(labels) >= 2 * len(filled)
+
+
+def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
+    """Yield the blocks for tables that stand below each other."""
+    table, sections = _Table(), list(_split_sections(rows))
+    for index, (titles, body, follows_gap) in enumerate(sections):
+        is_first = not table.header and not table.body
+        later = [row for _, each, _ in sections[index + 1 : index + 4] for row in each[:SAMPLE_ROWS]]
+        start, end = _find_header(body, later, table, header_count - len(titles) if is_first else 0)
+        if start == end and (_continues(table, body) or not (follows_gap or is_first)):
+            table.body += titles + body
+            continue
+        yield from _format_table(table)
+        if start:
+            yield from _format_table(_Table(titles, [], body[:start]))
+        table = _Table([] if start else titles, body[start:end], body[end:])
+    yield from _format_table(table)
+
+
+def is_value(text: str) -> bool:
+    """Return whether a text is a number, an amount, a date or a time."""
+    return _VALUE.fullmatch(text) is not None
+
+
+def _is_merged(left: str, right: str) -> bool:
+    return left is right and isinstance(left, Cell)
+
+
+def _is_bold(row: Row) -> bool:
+    return all(isinstance(cell, Cell) and cell.is_bold for cell in row if cell)
+
+
+def _find_columns(rows: Sequence[Row]) -> set[int]:
+    return {index for row in rows for index, cell in enumerate(row) if cell}
+
+
+def list_cells(row: Row) -> list[str]:
+    """Return the texts of a row, a merged one only once."""
+    return [cell for left, cell in pairwise(["", *row]) if cell and not _is_merged(left, cell)]
+
+
+def _split_sections(rows: Sequence[Row]) -> Iterator[tuple[list[Row], list[Row], bool]]:
+    """Yield the stretches between blank rows and titles: their titles, their other rows, and whether a blank row came first."""
+    titles: list[Row] = []
+    body: list[Row] = []
+    above: Row = []
+    follows_gap = False
+    for row in rows:
+        texts = set(row) - {""}
+        is_title = len(texts) == 1 and len(list_cells(row)) == 1 and _is_title(row, body[-1] if body else None)
+        if body and (is_title or not texts):
+            yield titles, body, follows_gap
+            titles, body, follows_gap = [], [], False
+        follows_gap |= not texts
+        if is_title and not any(map(_is_merged, row, above)):
+            first = next(index for index, cell in enumerate(row) if cell)
+            titles.append([cell if index == first else "" for index, cell in enumerate(row)])
+        elif texts and not is_title:
+            body.append(row)
+        above = row
+    if titles or body:
+        yield titles, body, follows_gap
+
+
+def _is_title(row: Row, above: Row | None) -> bool:
+    """Return whether the only text of a row is a title or a note. Further right, it is a value or names some columns."""
+    index, text = next((index, cell) for index, cell in enumerate(row) if cell)
+    if above is not None:
+        return not is_value(text) and not any(above[:index]) and not _is_merged(text, above[index])
+    is_group = index > 0 and row.count(text) > 1 and len(text) < NAME_LENGTH_MAX // 3
+    return index == 0 or not (is_group or (is_value(text) and not _PERIOD.fullmatch(text)))
+
+
+def _has_only_names(row: Row) -> bool:
+    """Return whether a row could name columns. Years, dates and a count such as 1, 2, 3 can."""
+    cells = list_cells(row)
+    if any(len(cell) > NAME_LENGTH_MAX * (1 + 2 * _is_bold(row)) or _BOX.search(cell) for cell in cells):
+        return False
+    if sum(cell.endswith(":") for cell in cells) in range(1, len(cells)) and cells[0].endswith(":"):
+        return False
+    values = [cell for cell in cells if is_value(cell)]
+    if len(values) > 2 and all(map(str.isdecimal, values)) and max(map(len, values)) < 3:  # noqa: PLR2004
+        return all(int(right) - int(left) == 1 for left, right in pairwise(values))
+    is_series = len(values) > 1 and len(values) * 2 >= len(cells)
+    return all(map(_PERIOD.fullmatch, values)) and (is_series or all(len(each) < len("2000-01-01") for each in values))
+
+
+def _count_named_values(row: Row, others: Sequence[Row]) -> int:
+    """Return how many of the texts in a row stand in a column of values, and are not like them."""
+    count = 0
+    for index, name in enumerate(row):
+        if not _NO_VALUE.fullmatch(name) and (
+            cells := [each[index] for each in others if not _NO_VALUE.fullmatch(each[index])]
+        ):
+            if is_value(name):
+                kinds = [is_value(cell) and not _PERIOD.fullmatch(cell) for cell in cells]
+            else:
+                kinds = [is_value(cell) or bool(_BOX.match(cell)) for cell in cells]
+            count += 2 * sum(kinds) > len(kinds)
+    return count
+
+
+def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared: bool) -> bool:
+    columns, cells = _find_columns(below), list_cells(row)
+    named = _find_columns([row])
+    if not below or 2 * len(named & columns) < len(columns) or not _has_only_names(row):
+        return False
+    is_bold = _is_bold(row) and not all(map(_is_bold, below[:HEADER_ROWS_MAX]))
+    count = _count_named_values(row, below)
+    if previous.header and named <= _find_columns(previous.header):  # so it may be one more row of that table
+        is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(named) >= len(columns) - 1
+        return is_varied and (is_bold or count >= 2 or 2 * count >= len(cells) or row == previous.header[-1])  # noqa: PLR2004
+    if is_bold:
+        return True
+    has_bold_labels = _is_bold(cells[:1]) and not _is_bold(row)
+    if len(cells) <= 2:  # noqa: PLR2004 - perhaps a label and its value
+        values = [list_cells(each)[-1] for each in below]
+        return not has_bold_labels and count > 0 and all(is_value(each) or _BOX.match(each) for each in values[:3])
+    return count > 0 or (not has_bold_labels and (is_declared or len(named) >= len(columns) - 1))
+
+
+def _find_header(rows: Sequence[Row], later: Sequence[Row], previous: _Table, declared_count: int) -> tuple[int, int]:
+    """Return where the header of a section begins and ends; twice 0 if it has none. `later` has rows of the next sections."""
+    if 1 < declared_count < min(len(rows), HEADER_ROWS_MAX + 1):  # anydoc guesses at most one
+        return 0, declared_count
+    sample = list(rows[: PREAMBLE_ROWS_MAX + SAMPLE_ROWS])
+    if not (later and 0 < len(rows) <= PREAMBLE_ROWS_MAX and _has_only_names(rows[-1])):
+        later = []  # they count only if a blank row or the title of a group may follow the header
+    for index, row in enumerate(rows[:PREAMBLE_ROWS_MAX]):
+        below = [*sample, *later][index + 1 : index + 1 + SAMPLE_ROWS]
+        is_bare = index > 0 and not _is_bold(row) and _count_named_values(row, below) < 2  # noqa: PLR2004
+        is_wider = all(len(list_cells(each)) < len(list_cells(row)) for each in rows[:index])
+        if (is_wider or not is_bare) and _is_header(row, below, previous, is_declared=index < declared_count):
+            if index and not is_wider and _continues(previous, rows[:index]):
+                break
+            start = index - len(list(takewhile(_is_group_row, reversed(rows[max(index - 2, 0) : index]))))
+            return start, min(_find_header_end([*sample, *later], start, index + 1), len(rows))
+    return 0, 0
+
+
+def _is_group_row(row: Row) -> bool:
+    """Return whether a row above a header can name groups of its columns."""
+    return _has_only_names(row) and (not row[0] or any(map(_is_merged, row, row[1:])))
+
+
+def _find_header_end(rows: Sequence[Row], start: int, end: int) -> int:
+    while end < min(len(rows), start + HEADER_ROWS_MAX) and _has_only_names(row := rows[end]):
+        above, below = rows[end - 1], rows[end + 1 : end + 1 + SAMPLE_ROWS]
+        splits_group = any(
+            _is_merged(*pair) and all(names) and not _is_merged(*names)
+            for pair, names in zip(pairwise(above), pairwise(row), strict=True)
+        )
+        label = next(index for index, cell in enumerate(row) if cell or above[index])
+        has_own_label = row[label] and above[label] and not _is_merged(row[label], above[label])
+        count = _count_named_values(row, below)
+        is_continued = not has_own_label and (count > 0 or _is_bold(row) or not below)
+        if not (splits_group or is_continued or (count > 1 and 2 * count >= len(set(row) - {""}))):
+            break
+        end += 1
+    return end
+
+
+def _continues(table: _Table, rows: Sequence[Row]) -> bool:
+    """Return whether rows without a header of their own belong to the table above."""
+    if not table.header or not rows:
+        return False
+    named, used = _find_columns(table.header), _find_columns(rows[:SAMPLE_ROWS])
+    inner = {index for index in used if index >= min(named)}
+    if not table.body:
+        return 2 * len(inner & named) >= len(inner)
+    known = named | _find_columns(table.body[-SAMPLE_ROWS:])
+    is_pair = len(used) == 2 and used == set(sorted(known)[:2]) and len(known) > 2  # noqa: PLR2004 - labels and values
+    return len(inner - known) * 4 <= len(inner) and not is_pair
+
+
+def _fill_groups(header: list[Row]) -> list[Row]:
+    """Return a header in which the name of a group is above all its columns, also where it only looks merged."""
+    names = [name for name in header[-1] if name] if header else []
+    if len(set(names)) == len(names):
+        return header
+    filled = [list(row) for row in header]
+    for row, below in pairwise(filled):
+        for index in range(1, len(row)):
+            if not row[index] and below[index] and names.count(header[-1][index]) > 1 and index > 1:
+                row[index] = row[index - 1]
+    return filled
+
+
+def _format_table(table: _Table) -> Iterator[str]:
+    if table.titles:
+        yield markup.format_text("\n".join(" ".join("".join(row).split()) for row in table.titles))
+    rows = _fill_groups(table.header) + table.body
+    if any(isinstance(cell, Cell) for cell in chain.from_iterable(rows)):
+        rows = _remove_repeats(rows, has_header=bool(table.header))
+    check_text_size(sum(map(len, chain.from_iterable(rows))) // 2)  # a merged cell multiplies its text
+    if rows:
+        yield markup.format_table(rows, len(table.header) if table.body else 0)
+
+
+def _remove_repeats(rows: list[Row], *, has_header: bool) -> list[Row]:
+    """Return the rows without the columns that only merged cells reach into. Without a header, no column needs a repeat."""
+    if not has_header:
+        return [["" if _is_merged(left, cell) else cell for left, cell in pairwise(["", *row])] for row in rows]
+    kept = [
+        index
+        for index in range(len(rows[0]))
+        if index == 0 or any(row[index] and not _is_merged(row[index - 1], row[index]) for row in rows)
+    ]
+    return rows if len(kept) == len(rows[0]) else [[row[index] for index in kept] for row in rows]
