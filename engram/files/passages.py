@@ -7,6 +7,7 @@ A passage's id and its stored vectors go by its number. So the cuts of a stored 
 import re
 from collections import ChainMap
 from collections.abc import Generator, Iterable, Iterator, Sequence
+from itertools import starmap
 from math import ceil
 from typing import Final, NamedTuple
 
@@ -42,12 +43,14 @@ class TextPassage(NamedTuple):
     page: int | None
     headings: tuple[str, ...]
     """Those above it, the outermost first."""
+    inherited_count: int = 0
+    """How many of those are from earlier pages."""
 
 
 def split_passages(name: str, text: str, file: FileHead | FileContent) -> Iterator[TextPassage]:
     """Yield the passages of the file `name` in order, without blank lines and the targets of links."""
     if file.reader_version == 1:
-        yield from map(TextPassage._make, legacy_passages.split_passages(text, file.format))
+        yield from starmap(TextPassage, legacy_passages.split_passages(text, file.format))
         return
     pages: Sequence[tuple[int | None, str]] = list(enumerate(split_pages(text), start=1)) or [(None, text)]
     outline, all_notes = _Outline(), _Footnotes(text, file.format)
@@ -55,14 +58,18 @@ def split_passages(name: str, text: str, file: FileHead | FileContent) -> Iterat
         notes = all_notes if number is None else _Footnotes(page, file.format, all_notes)
         for headings, section in outline.split_sections(map(notes.resolve, _read_blocks(name, page, file.format))):
             for body in _split_section(section):
-                yield from (TextPassage(each, number, headings) for each in notes.attach(body))
+                yield from (TextPassage(each, number, headings, outline.inherited_count) for each in notes.attach(body))
 
 
 def format_searched_text(file_name: str, passage: TextPassage) -> str:
-    """Return what is indexed and embedded of a passage: the words of its file's name, its headings, and its text."""
+    """Return what is indexed and embedded of a passage: the words of its file's name, its headings, and its text.
+
+    The headings of earlier pages are left out: a title would be in every passage, and put each scrap of a page among the best.
+    """
     stem = normalize_name(file_name.rpartition(".")[0] or file_name)
     text = passage.text if passage.text.isascii() else _RAISED_DIGITS.sub(" ", passage.text)
-    return "\n".join([_NOT_WORD.sub(" ", stem), *passage.headings, text])
+    text = text.replace("| ", "").replace(" |", "")  # the bars of a table would outweigh its words in a vector
+    return "\n".join([_NOT_WORD.sub(" ", stem), *passage.headings[passage.inherited_count :], text])
 
 
 class _Outline:
@@ -71,16 +78,19 @@ class _Outline:
     def __init__(self) -> None:
         self._path: list[Heading] = []
         self._has_content = True
+        self.inherited_count = 0
 
     def split_sections(self, page: Iterable[Block]) -> Iterator[tuple[tuple[str, ...], list[Block]]]:
         """Yield the headings above each section, and its blocks. A heading that has nothing below it is its own text."""
         section: list[Block] = []
+        self.inherited_count = len(self._path)
         for block in page:
             if not isinstance(block, Heading):
                 section.append(block)
             elif title := " ".join(block.title.split()):
                 yield self._end_section(section, block.level)
                 self._path = [each for each in self._path if each.level < block.level]
+                self.inherited_count = min(self.inherited_count, len(self._path))
                 self._path.append(Heading(block.level, title[:HEADING_CHARACTERS_MAX]))
                 self._has_content = False
                 section = [Text(title)] if len(title) > HEADING_CHARACTERS_MAX or _REFERENCE.search(title) else []

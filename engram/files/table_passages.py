@@ -67,7 +67,10 @@ class _TableCutter:
             self._lines.append(line)
             self._size_bytes += line_bytes
         self._mark_shown(row)
-        self._group = [format_row(row[:1])] if is_label else self._group
+        if is_label:
+            self._group = [format_row(row[:1])]
+        elif self._group and _is_total(row[0], self._group[0]):
+            self._group = []
 
     def finish(self) -> Iterator[str]:
         """Yield the last rows, and the names of the columns that no text had, as those of a blank form."""
@@ -104,6 +107,11 @@ def _split_row(header: Sequence[str], row: Sequence[str], top: Sequence[str], by
             size_bytes += len(value.encode()) + len("; ")
     if part:
         yield prefix + "; ".join(part)
+
+
+def _is_total(label: str, group: str) -> bool:
+    """Return whether a row ends its group, as "Total" and "Net assets" end "Assets"."""
+    return label.lower().startswith("total") or label.lower().endswith(group.strip("|: ").lower())
 
 
 def _name_values(header: Sequence[str], row: Sequence[str]) -> list[str]:

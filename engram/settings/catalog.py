@@ -378,7 +378,7 @@ FILE_FORMATS = Setting[FileFormats](
     parsers.choice_parser(FILE_FORMAT_CHOICES),
     group=Group.MEMORY,
     description="Which uploaded files the node reads.\n\n"
-    "* `all`: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF and EPUB. The parsers run in a "
+    "* `all`: text, Markdown, HTML, PDF, Word, PowerPoint, Excel, OpenDocument, RTF, EPUB and mail. The parsers run in a "
     "child process with limits, which contains a crash but is not a sandbox.\n"
     "* `text`: only plain text and Markdown. No parser runs, and other files are refused with 415.",
 )

@@ -82,7 +82,9 @@ def test_each_line_keeps_its_indentation_and_is_not_cut(file_format: str) -> Non
 
 
 def test_headings_go_on_across_pages() -> None:
-    assert split("# Dose\nAdults\f## Children\f100 mg\f", "pdf")[-1] == TextPassage("100 mg", 3, ("Dose", "Children"))
+    assert split("# Dose\nAdults\f## Children\f100 mg\f", "pdf")[-1] == TextPassage(
+        "100 mg", 3, ("Dose", "Children"), 2
+    )
 
 
 @pytest.mark.parametrize(
@@ -178,3 +180,15 @@ def test_a_wide_table_keeps_the_names_of_its_empty_columns() -> None:
     table = format_table([list("ABCDEFGHIJKL"), [*"0123456789", "", ""]])
 
     assert split_texts(table, "excel")[0].endswith("J: 9\nEmpty columns; K; L")
+
+
+def test_the_rows_after_a_total_are_in_no_group() -> None:
+    table = format_table([ROWS[0], ["Metal"], ROWS[1], ["All metal", "1", "2"], *ROWS[2:]])
+
+    assert "Metal" not in split_texts(table, "word")[-1]
+
+
+def test_a_search_has_only_the_headings_of_the_same_page() -> None:
+    passages = split("# Report\nOne\f## Dose\nTwo\f", "pdf")
+
+    assert [format_searched_text("a", each) for each in passages] == ["a\nReport\nOne", "a\nDose\nTwo"]
