@@ -578,9 +578,9 @@ async def test_a_damaged_file_is_built_afresh(tmp_path: Path, damage: str) -> No
 
 
 def damage(path: Path) -> None:
-    """Overwrite some pages in the middle."""
+    """Overwrite some pages of rows: they come after the first page of each table."""
     with path.open("r+b") as file:
-        file.seek(path.stat().st_size // 2 // 4096 * 4096)
+        file.seek(path.stat().st_size * 3 // 4 // 4096 * 4096)
         file.write(b"\xff" * 16 * 4096)
 
 
