@@ -4,6 +4,7 @@ PDFium gives the text in the order in which it is drawn, which keeps columns of 
 other modules take tables, fields, footnotes and headings out of it by position. What they leave stays in PDFium's lines.
 """
 
+import gc
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -48,6 +49,7 @@ def _read_pages(document: pypdfium2.PdfDocument, unread: Counter[UnreadKind]) ->
     form = raw.FPDFDOC_InitFormFillEnvironment(document, settings) if document.get_formtype() else None
     reader = PageReader(form, Outline(_read_bookmarks(document)), unread)
     page_count, size_bytes, is_measured = len(document), 0, False
+    gc.disable()  # nothing here has cycles, and looking for them among the words takes a tenth of the time
     try:
         for index in range(page_count):
             with _open_page(document, index) as (page, text_page):
@@ -58,6 +60,7 @@ def _read_pages(document: pypdfium2.PdfDocument, unread: Counter[UnreadKind]) ->
                 is_measured = True
                 _check_size(document, index + 1, size_bytes)
     finally:
+        gc.enable()
         raw.FPDFDOC_ExitFormFillEnvironment(form)
 
 

@@ -2,7 +2,7 @@
 
 import ctypes
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from itertools import repeat
 from typing import Final
@@ -19,8 +19,10 @@ _BOLD_NAME: Final = re.compile(r"bold|black|heavy|demi|-medi\b|medital|cmbx|sfbx
 _ODD_CHARACTER: Final = re.compile("[\0-\b\x0e-\x1f\ue000-\uf8ff\ufffd\ufffe]")
 # A symbol without Unicode mapping comes as the letter of its code: alone, or as the "m" of "50 µg".
 _POSSIBLE_SYMBOL: Final = re.compile(
-    r"[\uf020-\uf0ff\xa3\xa8\xb1\xb3\xb4\xfb-\xfe]|m(?<![A-Za-z]m)(?![a-z]{3})|[3-8oxnqPRST](?<!\S.)(?!\S)"
+    r"[\uf020-\uf0ff\xa3\xa8\xb1\xb3\xb4\xfb-\xfem3-8oxnqPRST]"
+    r"(?:(?<![m3-8oxnqPRST])|(?<!\S.)(?!\S)|(?<=m)(?<![A-Za-z]m)(?=(?:[glLmsFAVWM]|mol)\b))"
 )
+_LONE_CHARACTER: Final = re.compile(r"\n.(?:\r|\Z)")
 _SYMBOL: Final = {
     **dict(enumerate(" !∀#∃%&∋()∗+,−./0123456789:;<=>?≅ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ[∴]⊥_", 0x20)),  # noqa: RUF001
     **dict(enumerate("αβχδεφγηιϕκλµνοπθρστυϖωξψζ{|}∼", 0x61)),  # noqa: RUF001
@@ -45,13 +47,20 @@ class Characters:
         self.text_page = text_page
         self.text = _read_text(text_page)
         self.unknown_count = 0
+        line_count = self.text.count("\n") + self.text.count(LINE_BREAK_HYPHEN) + 1
+        self.object_count = raw.FPDFText_CountRects(text_page, 0, -1)
+        self.is_plain = self.object_count <= line_count
+        """Whether there is one text object for each line, so that no line changes its font or its height."""
         self._name_buffer = ctypes.create_string_buffer(_FONT_NAME_BYTES)
 
     def count_turns(self) -> int:
         """Return how many quarter turns clockwise make most of the text upright."""
         indexes = range(0, len(self.text), 1 + len(self.text) // _DIRECTION_SAMPLE_COUNT)
-        a, b, *_ = native.read_text_matrices(self.text_page, [each for each in indexes if self.text[each] > " "])
-        turns = list(map(find_direction, a, b))
+        turns = [
+            find_direction(*native.read_placement(self.text_page, each)[3][:2])
+            for each in indexes
+            if self.text[each] > " "
+        ]
         return max(range(4), key=turns.count)
 
     def hide(self, addresses: Collection[int | None]) -> bool:
@@ -65,7 +74,9 @@ class Characters:
 
     def map_symbols(self) -> None:
         """Replace the codes of symbol fonts by what they show, and count the characters that stay unknown."""
-        self.text = _ODD_CHARACTER.sub(self._replace_odd, _POSSIBLE_SYMBOL.sub(self._replace_symbol, self.text))
+        if not self.is_plain or not self.text.isascii() or _LONE_CHARACTER.search(self.text):
+            self.text = _POSSIBLE_SYMBOL.sub(self._replace_symbol, self.text)
+        self.text = _ODD_CHARACTER.sub(self._replace_odd, self.text)
 
     def count_unmapped(self, starts: Sequence[int], ends: Sequence[int]) -> None:
         """Count the characters without Unicode mapping in those ranges that begin with one."""
@@ -87,8 +98,7 @@ class Characters:
         return self._name_buffer.value.decode("latin-1") if 0 < size <= _FONT_NAME_BYTES else ""
 
     def _replace_symbol(self, match: re.Match[str]) -> str:
-        font = _SYMBOL_FONT.search(self.read_font_name(match.start()).lower().replace(" ", "").replace("-", ""))
-        return _SYMBOLS_BY_FONT[font[0]].get(ord(match[0]) & 0xFF, match[0]) if font else match[0]
+        return _find_symbols(self.read_font_name(match.start())).get(ord(match[0]) & 0xFF, match[0])
 
     def _replace_odd(self, match: re.Match[str]) -> str:
         if raw.FPDFText_IsHyphen(self.text_page, match.start()) == 1:
@@ -102,6 +112,12 @@ def find_direction(a: float, b: float) -> int:
     if abs(a) >= abs(b):
         return 0 if a >= 0 else 2
     return 1 if b > 0 else 3
+
+
+@cache
+def _find_symbols(font_name: str) -> Mapping[int, str]:
+    font = _SYMBOL_FONT.search(font_name.lower().replace(" ", "").replace("-", ""))
+    return _SYMBOLS_BY_FONT[font[0]] if font else {}
 
 
 @cache

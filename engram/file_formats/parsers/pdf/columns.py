@@ -20,8 +20,10 @@ from engram.file_formats.parsers.pdf.tables import (
     has_values,
     is_amount,
     is_bold_row,
+    is_running_text,
     is_value,
     join_wrapped,
+    spread_labels,
 )
 
 _PREFIX: Final = re.compile(r"[$€£¥₹•●○■▪◦‣·➢❖❑]|\(?\$")
@@ -32,6 +34,8 @@ _HEADER_LINES_MAX: Final = 8
 _LONE_LINES_MAX: Final = 8
 """So many lines with one cell may stand between two rows."""
 _COLUMNS_MAX: Final = 100
+_RETRIED_LINES_MAX: Final = 40
+"""More lines that were no table are not tried again as a part of another, so that the time stays linear."""
 _FILLED_SHARE_MIN: Final = 0.3
 
 
@@ -54,6 +58,8 @@ def find_aligned_tables(segments: Sequence[Segment], horizontals: Rules, is_bold
             table.segments = [each for index in indexes for each in originals[index]]
             taken.update(indexes)
             tables.append(table)
+        elif candidate.last - candidate.first > _RETRIED_LINES_MAX:
+            taken.update(range(candidate.first, candidate.last + 1))
     return tables
 
 
@@ -104,7 +110,7 @@ class _Candidate:
 
     def build_table(self) -> Table | None:
         """Return the table, and extend the range to its header and its last wrapped line; None if it is no table."""
-        if len(self._lefts) <= 1:
+        if len(self._lefts) <= 1 or is_running_text(self._lines[self.first : self.last + 1]):
             return None
         upper = self._collect_header()
         self._extend_last_row()
@@ -235,13 +241,7 @@ class _Candidate:
 
     def _collect_header(self) -> list[Line]:
         """Return the lines above that can name columns. Names of groups between them and the first row join the body."""
-        index = self.first - 1
-        while (
-            self._is_close(index, self._find_reach(index))
-            and self._is_label(self._lines[index])
-            and self.first - index <= 1 + 1 + 1
-        ):
-            index -= 1
+        index = self._skip_groups()
         end = index + 1
         while (
             self._is_close(index, self._find_reach(index) if index == end - 1 else 2.2)
@@ -255,6 +255,24 @@ class _Candidate:
         if header:
             self.first = end
         return header
+
+    def _skip_groups(self) -> int:
+        """Return the lowest line that can be the header's: above the names of groups, which are labels or stand below its rule."""
+        lone = takewhile(
+            lambda index: self._is_close(index, self._find_reach(index)) and len(self._lines[index]) == 1,
+            range(self.first - 1, self.first - 4, -1),
+        )
+        lowest = self.first - 1
+        for index in lone:
+            is_below_header = (
+                self._is_free(index - 1)
+                and self._is_ruled_off(index - 1)
+                and any(len(line) > 1 for line in self._lines[max(0, index - 3) : index])
+            )
+            if is_below_header:
+                return index - 1
+            lowest -= index == lowest and self._is_label(self._lines[index])
+        return lowest
 
     def _find_reach(self, index: int) -> float:
         """Return how many font sizes may be between a header and the body."""
@@ -276,12 +294,13 @@ class _Candidate:
         line = self._divide(self._lines[index])
         first = line[0]
         if (
-            has_labels([[each] for each in line])
+            len(line) > _COLUMNS_MAX
+            or has_labels([[each] for each in line])
             or _CAPTION.match(first.text)
             or first.size > 1.3 * self._lines[self.first][0].size
         ):
             return False
-        if sum(is_amount(each.text) for each in line[1:]) > len(line) / 3 and first.left < self._rights[0]:
+        if sum(is_amount(each.text) for each in line[1:]) > min(1, len(line) / 3) and first.left < self._rights[0]:
             return False
         if first.left < self._rights[0] and first.right > self._lefts[1]:
             return len(line) > 1 and first.right < self._rights[1]
@@ -378,6 +397,8 @@ class _Candidate:
         rows = []
         for band in bands:
             joined = join_wrapped(band, self._is_bold)
+            for column in range(min(2, len(self._lefts) - 2)):
+                spread_labels(joined, column)
             labels = [row[0] for row in joined if row[0]]
             if (
                 ends

@@ -59,6 +59,7 @@ def _collect_marks(segments: Sequence[Segment]) -> dict[str, list[tuple[Segment,
 def _replace_mark(segment: Segment, mark: str, label: str) -> None:
     if (start := _find_mark(segment, mark)) > 0:
         end = start + len(format_superscript(mark))
+        segment.parts = ()
         segment.text = segment.text[:start] + format_footnote_reference(label) + segment.text[end:]
 
 

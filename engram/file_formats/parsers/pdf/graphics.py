@@ -1,7 +1,8 @@
 """Reads what a page draws beside its text: rules and pictures. That also tells which text cannot be seen."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import compress, pairwise, repeat
+from itertools import groupby, pairwise, repeat
 from typing import Final
 
 from pypdfium2 import raw
@@ -10,6 +11,8 @@ from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.layout import Box, Rule, Rules
 
 Matrix = Sequence[float]
+Sides = Sequence[float]
+"""Those of a `Box`, which takes longer to make."""
 
 _IDENTITY: Final = (1.0, 0.0, 0.0, 1.0, 0.0, 0.0)
 _RULE_WIDTH_MAX: Final = 4.0
@@ -18,6 +21,7 @@ _POINTS_MAX: Final = 20_000
 """A page with more is a drawing, in which rules are not looked for."""
 _TEXT_SAMPLE_COUNT: Final = 150
 """Some programs write each letter as an object. Of so many, only some are checked until one is hidden."""
+_LETTER_STEP: Final = 8
 _HIDDEN_CHECKS_MAX: Final = 200_000
 _WHITE_MIN: Final = 250
 
@@ -25,14 +29,15 @@ _WHITE_MIN: Final = 250
 class Graphics:
     """The objects of a page, also those in its forms (XObjects)."""
 
-    def __init__(self, page: object, turns: int) -> None:
+    def __init__(self, page: object, turns: int, *, step: int = 1) -> None:
+        """Between two text objects that are `step` apart, the others are taken for text unseen."""
         self.pictures: list[Box] = []
         self._turns = turns
         self._texts: list[tuple[list[native.Handle], Matrix]] = []
-        self._painted: list[Box] = []
+        self._painted: list[Sides] = []
         self._pieces: tuple[list[Rule], list[Rule]] = ([], [])
         self._point_count = 0
-        self._read(list(map(native.get_page_object, repeat(page), range(raw.FPDFPage_CountObjects(page)))), _IDENTITY)
+        self._read(_list_objects(page, step), _IDENTITY)
         self.horizontals, self.verticals = (Rules(each * (self._point_count <= _POINTS_MAX)) for each in self._pieces)
 
     def find_hidden_text(self) -> set[int | None]:
@@ -53,7 +58,7 @@ class Graphics:
         ]
         if len(faint) * len(self._painted) > _HIDDEN_CHECKS_MAX:
             return set()
-        return {text.value for text, box in faint if box.area and not self._is_painted(box)}
+        return {text.value for text, box in faint if Box(*box).area and not self._is_painted(Box(*box))}
 
     def _is_painted(self, box: Box) -> bool:
         return any(
@@ -63,7 +68,10 @@ class Graphics:
 
     def _read(self, objects: Sequence[native.Handle], matrix: Matrix) -> None:
         kinds = list(map(native.get_object_type, objects))
-        by_kind = {kind: list(compress(objects, map(kind.__eq__, kinds))) for kind in set(kinds)}
+        by_kind: dict[int, list[native.Handle]] = defaultdict(list)
+        start = 0
+        for kind, run in groupby(kinds):
+            by_kind[kind] += objects[start : (start := start + len(list(run)))]
         self._texts.append((by_kind.pop(raw.FPDF_PAGEOBJ_TEXT, []), matrix))
         for form in by_kind.pop(raw.FPDF_PAGEOBJ_FORM, []):
             children = map(native.get_form_object, repeat(form), range(native.count_form_objects(form)))
@@ -72,12 +80,12 @@ class Graphics:
             boxes = self._read_boxes(each, matrix)
             self._painted += boxes
             if kind == raw.FPDF_PAGEOBJ_IMAGE:
-                self.pictures += boxes
+                self.pictures += map(Box._make, boxes)
             elif kind == raw.FPDF_PAGEOBJ_PATH:
                 self._read_rules(each, boxes, matrix)
 
-    def _read_boxes(self, objects: Sequence[native.Handle], matrix: Matrix) -> list[Box]:
-        boxes = list(map(Box, *native.read_bounds(objects)))
+    def _read_boxes(self, objects: Sequence[native.Handle], matrix: Matrix) -> Sequence[Sides]:
+        boxes = list(zip(*native.read_bounds(objects), strict=True))
         if matrix is _IDENTITY and not self._turns:
             return boxes
         return [self._place(box, matrix) for box in boxes]
@@ -88,7 +96,7 @@ class Graphics:
         x0, y0, x1, y1 = a * x0 + c * y0 + e, b * x0 + d * y0 + f, a * x1 + c * y1 + e, b * x1 + d * y1 + f
         return Box(min(x0, x1), min(y0, y1), max(x0, x1), max(y0, y1))
 
-    def _read_rules(self, paths: Sequence[native.Handle], boxes: Sequence[Box], matrix: Matrix) -> None:
+    def _read_rules(self, paths: Sequence[native.Handle], boxes: Sequence[Sides], matrix: Matrix) -> None:
         for path, box, is_stroked in zip(paths, boxes, native.read_stroke_flags(paths), strict=True):
             if self._add_rule(box, _RULE_WIDTH_MAX):
                 continue
@@ -101,7 +109,7 @@ class Graphics:
                 for corners in _read_strokes(path, count) if is_stroked else _read_shapes(path, count):
                     self._add_rule(self._place(corners, path_matrix), _SLANT_MAX if is_stroked else _RULE_WIDTH_MAX)
 
-    def _add_rule(self, box: Box, width_max: float) -> bool:
+    def _add_rule(self, box: Sides, width_max: float) -> bool:
         """Return whether the box is thin enough for a rule."""
         left, bottom, right, top = box
         width, height = right - left, top - bottom
@@ -115,6 +123,30 @@ class Graphics:
 
 
 _QUARTER_TURNS: Final = (_IDENTITY, (0, -1, 1, 0, 0, 0), (-1, 0, 0, -1, 0, 0), (0, 1, -1, 0, 0, 0))
+
+
+def read_graphics(page: object, turns: int, character_count: int) -> tuple[Graphics, set[int | None]]:
+    """Return the graphics, and the addresses of the hidden text objects."""
+    has_letter_objects = raw.FPDFPage_CountObjects(page) > max(
+        _TEXT_SAMPLE_COUNT * _LETTER_STEP / 2, 0.6 * character_count
+    )
+    if has_letter_objects and not (graphics := Graphics(page, turns, step=_LETTER_STEP)).find_hidden_text():
+        return graphics, set()
+    graphics = Graphics(page, turns)
+    return graphics, graphics.find_hidden_text()
+
+
+def _list_objects(page: object, step: int) -> list[native.Handle]:
+    count = raw.FPDFPage_CountObjects(page)
+    objects = list(map(native.get_page_object, repeat(page), range(0, count, step)))
+    if step > 1:
+        kinds = [*map(native.get_object_type, objects), None]
+        for index, (kind, following) in enumerate(pairwise(kinds)):
+            if kind != raw.FPDF_PAGEOBJ_TEXT or following != kind:
+                objects += map(
+                    native.get_page_object, repeat(page), range(index * step + 1, min(count, (index + 1) * step))
+                )
+    return objects
 
 
 def _select_faint(texts: Sequence[native.Handle]) -> list[native.Handle]:

@@ -16,12 +16,14 @@ from engram.file_formats.parsers.pdf.tables import (
     has_values,
     is_amount,
     is_bold_row,
+    is_running_text,
     join_wrapped,
 )
 
 _RULES_MAX: Final = 600
 _CELLS_MAX: Final = 20_000
 _HEADER_ROWS_MAX: Final = 5
+_SAMPLE_COUNT: Final = 60
 _OUTER_HEADER_HEIGHT_MAX: Final = 70
 _REPEATED_CHARACTERS_MAX: Final = 200
 """A longer text of a merged cell stands only in its first position."""
@@ -57,7 +59,7 @@ def find_grids(
         if cells and _is_form(cells):
             boxes += cells.values()
             taken.update(inside)
-        elif table := grid.build_table(cells, is_bold):
+        elif not is_running_text(group_lines(inside[:_SAMPLE_COUNT])) and (table := grid.build_table(cells, is_bold)):
             _add_outer_header(table, select(grid, top, top + _OUTER_HEADER_HEIGHT_MAX), top)
             tables.append(table)
             taken.update(table.segments)
@@ -258,13 +260,14 @@ def _count_header(rows: Sequence[Row], is_bold: IsBold) -> tuple[int, bool]:
     body = rows[count:]
     if not body or has_labels(first):
         return 0, False
-    if is_bold_row(first, is_bold) and not all(is_bold_row(row, is_bold) for row in body[:_HEADER_ROWS_MAX]):
+    is_styled = is_bold_row(first, is_bold) and not all(is_bold_row(row, is_bold) for row in body[:_HEADER_ROWS_MAX])
+    if is_styled or (count > titles + 1 and not has_values(rows[count - 1])):
         return count, True
     if any(
         has_values([[], cell]) and has_values([[], below]) for cell, below in zip(first[1:], body[-1][1:], strict=True)
     ):
         return 0, False
-    is_certain = count > titles + 1 or (not has_values(first) and 2 * sum(map(has_values, body)) > len(body))
+    is_certain = not has_values(first) and 2 * sum(map(has_values, body)) > len(body)
     is_text = not has_values(first) and len(first) > 1 + 1 and not _has_bold_labels(first, is_bold)
     return (count, is_certain) if is_certain or is_text else (0, False)
 

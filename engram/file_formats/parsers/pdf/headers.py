@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from engram.file_formats.parsers.pdf.layout import Line, Rules, Segment, join_text
@@ -30,7 +30,8 @@ class Column:
 def name_columns(header: Sequence[Line], extents: Sequence[tuple[float, float]], horizontals: Rules) -> list[Column]:
     """Return the columns of the body, and one for each name that has no values."""
     columns = [Column(left, right, index) for index, (left, right) in enumerate(extents)]
-    for line in reversed(header):
+    lowest = [[part for each in header[-1] for part in _divide_name(each, columns)]] if header else []
+    for line in reversed([*header[:-1], *lowest]):
         groups = _find_repeated_groups(line, columns)
         for index, segment in reversed(list(enumerate(line))):
             covered = columns[:1] if len(line) == 1 and _UNIT_NOTE.fullmatch(segment.text) else groups.get(segment)
@@ -49,6 +50,24 @@ def name_columns(header: Sequence[Line], extents: Sequence[tuple[float, float]],
                 if not others:
                     column.left, column.right = min(column.left, segment.left), max(column.right, segment.right)
     return columns
+
+
+def _divide_name(segment: Segment, columns: Sequence[Column]) -> list[Segment]:
+    """Return the two names that a segment has if they are only a space apart, and that space is between their columns."""
+    overlapped = _find_overlapped(segment, columns)
+    spaces = [index for index, character in enumerate(segment.text) if character == " "]
+    if len(overlapped) != 1 + 1 or not spaces or segment.marks:
+        return [segment]
+    first, second = overlapped
+    pitch = (segment.right - segment.left) / len(segment.text)
+    index = min(spaces, key=lambda each: abs(segment.left + (each + 0.5) * pitch - first.right))
+    x = segment.left + (index + 0.5) * pitch
+    parts = [
+        replace(segment, text=segment.text[:index], right=min(x, second.left), ending=" "),
+        replace(segment, text=segment.text[index + 1 :], left=max(x, first.right)),
+    ]
+    is_between = first.right - 1.5 * segment.size < x < second.left + segment.size
+    return parts if is_between and not parts[1].text[0].islower() and parts[1].text[0].isalpha() else [segment]
 
 
 def _find_overlapped(segment: Segment, columns: Sequence[Column]) -> list[Column]:
@@ -91,7 +110,10 @@ def _find_covered(segment: Segment, neighbours: Line, columns: Sequence[Column])
     claimed = {column for each in neighbours for column in _find_overlapped(each, columns)}
     overlapped = _find_overlapped(segment, columns)
     if len(overlapped) == 1 and (
-        overlapped[0] is columns[0] or not overlapped[0].names or _is_aligned(segment, overlapped[0])
+        overlapped[0] is columns[0]
+        or segment.text.endswith("-")
+        or not overlapped[0].names
+        or _is_aligned(segment, overlapped[0])
     ):
         return overlapped
     free = [each for each in overlapped if each not in claimed]

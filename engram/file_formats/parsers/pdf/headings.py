@@ -3,6 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from math import inf
 from typing import Final, NamedTuple
 
 from engram.file_formats.markup import format_heading
@@ -13,10 +14,16 @@ _CHARACTERS_MAX: Final = 120
 _LINES_MAX: Final = 3
 _PER_PAGE_MAX: Final = 6
 _LETTERS_MIN: Final = 3
-_NUMBERED: Final = re.compile(
-    r"(?:§ ?|(?:Article|Section|Chapter|Item|Part) )?(\d{1,2}(?:\.\d{1,2}){0,3})[A-Z]?\.? +[^\W\d]", re.IGNORECASE
+_NUMBER: Final = re.compile(
+    r"(?:§ ?|(?:Article|Section|Chapter|Item|Part|Note)\s)?(\d{1,2}(?:\.\d{1,2}){0,3})[A-Z]?\.?(?!\w)", re.IGNORECASE
 )
+_NUMBERED: Final = re.compile(rf"{_NUMBER.pattern}[\s:—-]+[^\W\d]", re.IGNORECASE)
+_CHAPTER: Final = re.compile(r"(?!Page|Seite)\w+ \d+", re.IGNORECASE)
 _NO_LETTERS: Final = re.compile(r"[\W\d_]+")
+
+
+_Found = tuple[list[Segment], str, tuple[float, int]]
+"""The lines of a heading, its text and its rank."""
 
 
 class Heading(NamedTuple):
@@ -51,19 +58,15 @@ class Outline:
         self._page_size = max(sizes, key=sizes.__getitem__, default=0)
 
     def find_headings(self, segments: Sequence[Segment], page_index: int, page: Box, is_bold: IsBold) -> list[Heading]:
-        """Return the headings among the segments that are in no table."""
-        bookmarks, size_min = (
-            self._bookmarks.get(page_index, {}),
-            1.14 * max(self.body_size, min(self._page_size, 1.3 * self.body_size)),
-        )
-        found = []
-        end = 0
+        """Return the headings among the segments, in which a blank one stands for each table."""
+        bookmarks = self._bookmarks.get(page_index, {})
+        size_min = 1.14 * max(self.body_size, min(self._page_size, 1.3 * self.body_size))
+        bottom = min([each.baseline for each in segments], default=0)
+        found, end = [], 0
         for index, segment in enumerate(segments):
-            if index < end or not (
-                segment.size >= size_min or bookmarks or segment.text[0].isdigit() or segment.text[0] in "§ASCIP"
+            if index < end or (
+                segment.size < size_min and not bookmarks and not (_NUMBER.match(segment.text) and is_bold(segment))
             ):
-                continue
-            if segment.size < size_min and not bookmarks and not is_bold(segment):
                 continue
             lines = _read_lines(segments, index, is_bold)
             end = index + len(lines)
@@ -73,12 +76,14 @@ class Outline:
                 if _can_be_heading(segments, index, end, text)
                 else None
             )
-            if depth is not None and not self._is_running(segment, text, page_index, page):
+            is_footer = lines[-1].baseline <= bottom < page.bottom + 0.15 * (
+                page.top - page.bottom
+            ) and not _NUMBERED.match(text)
+            if depth is not None and not self._is_running(segment, text, page_index, page) and not is_footer:
                 found.append((lines, text, (round(segment.size * 2) / 2, -depth)))
-        if len(found) > _PER_PAGE_MAX:
-            largest = max(rank for _, _, rank in found)
-            found = [each for each in found if each[2] == largest or _NUMBERED.match(each[1])][: 2 * _PER_PAGE_MAX]
-        return [Heading(lines, format_heading(self._open(rank), text)) for lines, text, rank in found]
+        return [
+            Heading(lines, format_heading(self._open(rank), text)) for lines, text, rank in _thin_out(found, segments)
+        ]
 
     def _find_depth(
         self, lines: Sequence[Segment], text: str, bookmarks: dict[str, int], size_min: float, is_bold: IsBold
@@ -86,28 +91,44 @@ class Outline:
         """Return how deep the heading is among those of its size; None if it is no heading."""
         number = _NUMBERED.match(text)
         stands_out = lines[0].size >= size_min or is_bold(lines[0])
-        if (depth := bookmarks.get(_to_letters(text))) is not None and (
-            stands_out or lines[0].size > 1.03 * self.body_size
+        depth = bookmarks.get(_to_letters(text))
+        if depth is not None and (stands_out or lines[0].size > 1.03 * self.body_size):
+            return depth + 1
+        if (
+            number
+            and number[0][-1].isupper()
+            and stands_out
+            and lines[0].size >= 0.95 * self.body_size
+            and not text.endswith((",", ";"))
         ):
-            return depth
-        if number and stands_out and lines[0].size >= 0.95 * self.body_size and not text.endswith((",", ";")):
-            return number[1].count(".")
-        return 0 if lines[0].size >= size_min and not text.endswith((".", ",", ";")) and not text[0].islower() else None
+            return number[1].count(".") + text[0].isdigit()  # "1." is below "Part 1"
+        return 1 if lines[0].size >= size_min and not text.endswith((".", ",", ";")) and not text[0].islower() else None
 
     def _is_running(self, segment: Segment, text: str, page_index: int, page: Box) -> bool:
         """Return whether the line is in the margin, or stood at the same height on one of the last two pages."""
-        key = (text, round(segment.baseline / 4))
-        is_repeated = page_index - self._last_pages.get(key, -9) <= 1 + 1
+        is_numbered = bool(_NUMBERED.match(text))
+        key = (text if is_numbered else _to_letters(text), round(segment.baseline / 4))
+        is_repeated = self._last_pages.get(key, -inf) >= page_index - 2 and not _CHAPTER.fullmatch(text)
         self._last_pages[key] = page_index
         margin = 0.06 * (page.top - page.bottom)
         is_in_margin = not page.bottom + margin < segment.baseline < page.top - margin
-        return is_repeated or (is_in_margin and segment.size < 1.35 * self.body_size)
+        return is_repeated or (is_in_margin and not is_numbered and segment.size < 1.35 * self.body_size)
 
     def _open(self, rank: tuple[float, int]) -> int:
         while self._ranks and self._ranks[-1] <= rank:
             self._ranks.pop()
         self._ranks.append(rank)
         return len(self._ranks)
+
+
+def _thin_out(found: list[_Found], segments: Sequence[Segment]) -> list[_Found]:
+    """Return only the largest and the numbered ones of too many headings, as the values of a form in a larger font would be."""
+    if len(found) <= _PER_PAGE_MAX:
+        return found
+    largest = max(rank for _, _, rank in found)
+    kept = [each for each in found if each[2] == largest or _NUMBERED.match(each[1])]
+    has_text = 4 * sum(len(text) for _, text, _ in kept) < sum(len(each.text) for each in segments)
+    return kept if has_text or len(kept) == 1 else []
 
 
 def _read_lines(segments: Sequence[Segment], index: int, is_bold: IsBold) -> list[Segment]:
@@ -137,6 +158,8 @@ def _can_be_heading(segments: Sequence[Segment], start: int, end: int, text: str
     ):
         return False
     letter_count = sum(map(str.isalpha, text))
+    if start and not segments[start - 1].ends_line:
+        return False
     shares_line = any(
         abs(other.baseline - own.baseline) < 0.5 * own.size
         for own, others in ((first, segments[max(0, start - 1) : start]), (last, segments[end : end + 1]))

@@ -1,16 +1,19 @@
 """Asks PDFium about many characters or objects at once.
 
 A call through pypdfium2 takes about a microsecond, most of it to check the arguments. These functions are called for each word, so they
-skip the checks, and loop in `map`.
+skip the checks, and loop in `map`. Like PDFium, they are for one thread.
 """
 
 import ctypes
 from collections import deque
 from collections.abc import Iterable, Sequence
-from itertools import repeat
+from functools import cache
+from itertools import islice, repeat
 from typing import Any, Final
 
 from pypdfium2 import raw
+
+_BATCH_CALLS: Final = 1024
 
 
 class Handle(ctypes.c_void_p):
@@ -23,6 +26,7 @@ def _bind(function: object, result: type[Any] = ctypes.c_int) -> Any:
 
 get_code_point: Final = _bind(raw.FPDFText_GetUnicode)
 has_no_unicode: Final = _bind(raw.FPDFText_HasUnicodeMapError)
+count_rectangles: Final = _bind(raw.FPDFText_CountRects)
 get_text_object: Final = _bind(raw.FPDFText_GetTextObject, Handle)
 get_page_object: Final = _bind(raw.FPDFPage_GetObject, Handle)
 get_form_object: Final = _bind(raw.FPDFFormObj_GetObject, Handle)
@@ -49,20 +53,12 @@ def read_character_boxes(text_page: object, indexes: Sequence[int]) -> list[list
     return _read_columns(_get_loose_box, [repeat(text_page), indexes], len(indexes), ctypes.c_float, 4, is_struct=True)
 
 
-def read_origins(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
-    """Return the x and the y at which characters begin on their baseline."""
-    return _read_columns(_get_origin, [repeat(text_page), indexes], len(indexes), ctypes.c_double, 2)
-
-
-def read_text_matrices(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
-    """Return the a, b, c, d, e and f of the matrices of characters."""
-    arguments = [repeat(text_page), indexes]
-    return _read_columns(_get_text_matrix, arguments, len(indexes), ctypes.c_float, 6, is_struct=True)
-
-
-def read_font_sizes(text_page: object, indexes: Sequence[int]) -> list[float]:
-    """Return the font sizes of characters, before their matrices scale them."""
-    return list(map(_get_font_size, repeat(text_page), indexes))
+def read_placement(text_page: object, index: int) -> tuple[float, float, float, list[float]]:
+    """Return the x and y at which a character begins on its baseline, its font size, and the matrix that scales that size."""
+    x, y, matrix = ctypes.c_double(), ctypes.c_double(), (ctypes.c_float * 6)()
+    _get_origin(text_page, index, ctypes.byref(x), ctypes.byref(y))
+    _get_text_matrix(text_page, index, matrix)
+    return x.value, y.value, _get_font_size(text_page, index), matrix[:]
 
 
 def read_object_matrix(page_object: Handle) -> list[float]:
@@ -96,18 +92,28 @@ def _read_columns(
     function: Any,
     arguments: Sequence[Iterable[object]],
     call_count: int,
-    item: type[Any],
+    item: Any,
     item_count: int,
     *,
     is_struct: bool = False,
 ) -> list[list[float]]:
     """Call a function that writes `item_count` numbers to one struct or to as many pointers. Return a list for each of those numbers."""
-    buffer = (item * (call_count * item_count))()
-    item_bytes, total_bytes = ctypes.sizeof(item), ctypes.sizeof(buffer)
-    pointers = [
-        map(ctypes.byref, repeat(buffer), range(position * item_bytes, total_bytes, item_count * item_bytes))
-        for position in range(1 if is_struct else item_count)
-    ]
-    deque(map(function, *arguments, *pointers), maxlen=0)
-    numbers: list[Any] = memoryview(buffer).cast("B").cast(item._type_).tolist()
+    iterators = list(map(iter, arguments))
+    buffer, pointers = _allocate(item, item_count, 1 if is_struct else item_count)
+    numbers: list[Any] = []
+    for start in range(0, call_count, _BATCH_CALLS):
+        count = min(_BATCH_CALLS, call_count - start)
+        ctypes.memset(buffer, 0, count * item_count * ctypes.sizeof(item))  # a call that fails writes nothing
+        deque(map(function, *[islice(each, count) for each in iterators], *pointers), maxlen=0)
+        numbers += memoryview(buffer).cast("B").cast(item._type_)[: count * item_count].tolist()
     return [numbers[position::item_count] for position in range(item_count)]
+
+
+@cache
+def _allocate(item: Any, item_count: int, pointer_count: int) -> tuple[Any, list[list[object]]]:
+    """Return a buffer, and the pointers into it for each call, which take as long to make as the call takes."""
+    buffer, size = (item * (_BATCH_CALLS * item_count))(), ctypes.sizeof(item)
+    offsets = range(0, ctypes.sizeof(buffer), item_count * size)
+    return buffer, [
+        [ctypes.byref(buffer, each + position * size) for each in offsets] for position in range(pointer_count)
+    ]

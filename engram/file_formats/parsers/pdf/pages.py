@@ -14,7 +14,7 @@ from engram.file_formats.parsers.pdf.columns import find_aligned_tables
 from engram.file_formats.parsers.pdf.fields import read_fields
 from engram.file_formats.parsers.pdf.footnotes import extract_footnotes
 from engram.file_formats.parsers.pdf.forms import fill_labels
-from engram.file_formats.parsers.pdf.graphics import Graphics
+from engram.file_formats.parsers.pdf.graphics import Graphics, read_graphics
 from engram.file_formats.parsers.pdf.grids import find_grids
 from engram.file_formats.parsers.pdf.headings import Outline
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Segment, remove_segments
@@ -22,6 +22,7 @@ from engram.file_formats.parsers.pdf.reading_order import (
     gather_boxes,
     is_one_column,
     move_values_to_labels,
+    separate_columns,
     split_zones,
 )
 from engram.file_formats.parsers.pdf.segments import has_right_to_left, read_segments
@@ -54,8 +55,9 @@ class PageReader:
         previous_table, self._open_table = self._open_table, None
         if not fields and not characters.text.strip():
             return ""
-        box, graphics = _read_box(page).turn(turns), Graphics(page, turns)
-        if hidden := graphics.find_hidden_text():
+        box = _read_box(page).turn(turns)
+        graphics, hidden = read_graphics(page, turns, len(characters.text))
+        if hidden:
             self._unread["hidden_parts"] += characters.hide(hidden)
         characters.map_symbols()
         segments = read_segments(characters, turns, graphics.verticals, has_fields=bool(fields))
@@ -71,7 +73,7 @@ class PageReader:
             # A value of a field has its label, and must not get the name of a column as well.
             if tables := [table for table in tables if filled.isdisjoint(table.segments)]:
                 segments = self._take_tables(segments, tables, previous_table, blocks)
-            segments = segments if filled else move_values_to_labels(segments)
+            segments = segments if filled else move_values_to_labels(separate_columns(segments), boxes)
         if headings := self._outline.find_headings(
             [each for each in segments if each not in filled], page_index, box, characters.is_bold
         ):
@@ -83,12 +85,14 @@ class PageReader:
         self, segments: Sequence[Segment], tables: Sequence[Table], previous: Table | None, blocks: dict[Segment, str]
     ) -> list[Segment]:
         """Return the segments with a blank one in the place of each table, whose Markdown is added to `blocks`."""
-        first = max(tables, key=lambda table: max(each.baseline for each in table.segments))
-        last = min(tables, key=lambda table: min(each.baseline for each in table.segments))
-        top, bottom = max(each.baseline for each in first.segments), min(each.baseline for each in last.segments)
-        if previous and _count_lines(each for each in segments if each.baseline > top) <= _MARGIN_LINES_MAX:
+        tables = sorted(tables, key=lambda table: -table.box.top)
+        first, last = tables[0], min(tables, key=lambda table: table.box.bottom)
+        if previous and _count_lines(each for each in segments if each.baseline > first.box.top) <= _MARGIN_LINES_MAX:
             first.continue_from(previous)
-        if _count_lines(each for each in segments if each.baseline < bottom) <= _MARGIN_LINES_MAX:
+        for upper, lower in pairwise(tables):  # a subtotal or the name of a group has interrupted one table
+            if not lower.header_count and 0 < upper.box.bottom - lower.box.top < 8 * lower.segments[0].size:
+                lower.continue_from(upper)
+        if _count_lines(each for each in segments if each.baseline < last.box.bottom) <= _MARGIN_LINES_MAX:
             self._open_table = last
         owners = {segment: table for table in tables for segment in table.segments}
         result, written = [], set[int]()

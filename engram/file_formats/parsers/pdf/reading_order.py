@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import chain, groupby, pairwise
 from typing import Final
 
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Segment, group_lines, remove_segments
@@ -62,21 +62,49 @@ def _split_at_gutter(flow: list[Segment], paragraphs: Sequence[Box], width: floa
     return [[each for each in flow if each.left < gutter], [each for each in flow if each.left >= gutter]]
 
 
-def move_values_to_labels(segments: Sequence[Segment]) -> list[Segment]:
-    """Return the segments, with each short text that was drawn later than its label after that label."""
-    prose = {each for lines in _find_paragraphs(segments) for each in lines}
+def separate_columns(segments: list[Segment]) -> list[Segment]:
+    """Return the segments with columns of prose one after the other, if the page draws them line by line."""
+    lines: list[list[Segment]] = []
+    for segment in segments:
+        if lines and abs(lines[-1][-1].baseline - segment.baseline) < 0.4 * segment.size:
+            lines[-1].append(segment)
+        else:
+            lines.append([segment])
+    result: list[Segment] = []
+    for count, group in groupby(lines, len):
+        block = list(group)
+        columns = list(zip(*block, strict=True))
+        if (
+            count > 1
+            and all(map(is_prose, columns))
+            and all(
+                max(each.right for each in left) < min(each.left for each in right) for left, right in pairwise(columns)
+            )
+        ):
+            block = [[each] for column in columns for each in column]
+            for (segment,) in block:
+                segment.ending = segment.ending if segment.ends_line else "\n"
+        result += chain.from_iterable(block)
+    return result
+
+
+def move_values_to_labels(segments: Sequence[Segment], boxes: Sequence[list[Segment]]) -> list[Segment]:
+    """Return the segments, with each short text that was drawn apart from its label after that label."""
+    fixed = {each for lines in [*_find_paragraphs(segments), *boxes] if len(lines) > 1 for each in lines}
     order = {segment: index for index, segment in enumerate(segments)}
     labels = {
         value: label
         for line in group_lines(segments, tolerance=0.6)
         for label, value in pairwise(line)
-        if order[value] > order[label] + 1 and value not in prose and label not in prose and value.start >= 0
+        if order[value] != order[label] + 1 and value not in fixed and label not in fixed and value.start >= 0
     }
     tail = _find_overlay(segments)
     is_overlay = len(tail) > 1 and sum(each in labels and labels[each] not in tail for each in tail) >= 0.7 * len(tail)
     values: dict[Segment, list[Segment]] = defaultdict(list)
     for value, label in labels.items():
-        is_late = is_overlay and value in tail and len(label.text) <= _LABEL_CHARACTERS_MAX
+        is_late = (
+            is_overlay and value in tail and order[value] > order[label] and len(label.text) <= _LABEL_CHARACTERS_MAX
+        )
         if (awaits_value(label) or is_late) and not value.text.endswith(":"):
             values[label].append(value)
     return insert_after(remove_segments(segments, {each for moved in values.values() for each in moved}), values)

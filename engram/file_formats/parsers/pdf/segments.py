@@ -4,11 +4,9 @@ import re
 from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import count, groupby, pairwise, repeat
-from math import hypot
+from math import hypot, inf, isfinite
 from operator import attrgetter, itemgetter, ne, sub
 from typing import Final, NamedTuple
-
-from pypdfium2 import raw
 
 from engram.file_formats.markup import format_subscript, format_superscript
 from engram.file_formats.parsers.pdf import native
@@ -20,11 +18,16 @@ _LEADER: Final = re.compile(r"[._…](?:(?<=_)_{2,}|(?<=\.)(?: ?\.){3,}|(?<=…)
 _LINE: Final = re.compile(r"[^\s\ufffe](?:[^\r\n\ufffe]*[^\s\ufffe])?")
 # A word ends after a number, so that a raised digit is always at one end of a word, even in "H2O" and "(105)".
 _WORD: Final = re.compile(r"[^\s\d\ufffe]+(?:\d+(?:[.,]\d+)*)?|\d+(?:[.,]\d+)*")
+_PHRASE: Final = re.compile(r"[^\s\d*†‡](?:[^\d*†‡]*[^\s\d*†‡])?|\d+(?:[.,]\d+)*|[*†‡]+")
+_CHARACTER: Final = re.compile(r"\S")
 _CURRENCY_BEFORE_NUMBER: Final = re.compile(r"[$£¥](?<=[\d)%—–] .) ?[\d(—–-]")  # noqa: RUF001
 _NUMBER_END: Final = re.compile(r"\d[)%]?$")
 _NUMBER_START: Final = re.compile(r"[-−+($£€]?\.?\d")  # noqa: RUF001
 _RIGHT_TO_LEFT: Final = re.compile("[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
 
+_PROSE_CHARACTERS_MIN: Final = 40
+_PROSE_PITCH_MAX: Final = 0.5
+"""The mean width of a character, in heights of the font. A typewriter's is more."""
 _SCRIPT_CHARACTERS_MAX: Final = 12
 _LATE_MARK_CHARACTERS_MAX: Final = 4
 _SAME_SIZE_SCRIPT: Final = re.compile(r"[-−+]?\d{1,3}")  # noqa: RUF001
@@ -43,9 +46,13 @@ def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_f
     text = characters.text
     if "..." in text or "___" in text or ". . ." in text or "…" in text:
         text = _LEADER.sub(lambda match: " " * len(match[0]), text)
-    elif not has_fields and not verticals.all and (lines := _read_plain_lines(characters, turns)):
-        return lines
-    words = _measure(characters, list(map(re.Match.span, _WORD.finditer(text))), turns)
+    if has_fields or verticals.all:
+        words = _measure(characters, list(map(re.Match.span, _WORD.finditer(text))), turns)
+    else:
+        lines = _measure(characters, list(map(re.Match.span, _LINE.finditer(text))), turns)
+        if characters.is_plain and text == characters.text and (pieces := _read_plain_lines(characters, lines, turns)):
+            return pieces
+        words = _measure(characters, _split_lines(characters, text, lines), turns)
     if not words.starts:
         return []
     if uneven := _find_uneven(words):
@@ -53,7 +60,7 @@ def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_f
             span
             for index, (start, end) in enumerate(zip(words.starts, words.ends, strict=True))
             for span in (
-                zip(range(start, end), range(start + 1, end + 1), strict=True) if index in uneven else [(start, end)]
+                map(re.Match.span, _CHARACTER.finditer(text, start, end)) if index in uneven else [(start, end)]
             )
         ]
         words = _measure(characters, spans, turns)
@@ -67,17 +74,43 @@ def has_right_to_left(text: str) -> bool:
     return not text.isascii() and bool(_RIGHT_TO_LEFT.search(text))
 
 
-def _read_plain_lines(characters: Characters, turns: int) -> list[Segment] | None:
-    """Return a segment for each line, if each is one text object, and too narrow for its letters to have a gap. That saves measuring words."""
-    rectangle_count = raw.FPDFText_CountRects(characters.text_page, 0, -1)
-    if rectangle_count > characters.text.count("\n") + characters.text.count("\ufffe") + 1:
-        return None
-    spans = list(map(re.Match.span, _LINE.finditer(characters.text)))
-    if not spans or rectangle_count > len(spans):
-        return None
-    lines = _build_pieces(characters, _measure(characters, spans, turns), range(len(spans)), turns)
-    is_dense = all(line.right - line.left < (0.5 * len(line.text) + 1) * line.size for line in lines)
-    return lines if is_dense else None
+def _read_plain_lines(characters: Characters, lines: _Words, turns: int) -> list[Segment] | None:
+    """Return a segment for each line, if each is too narrow for its letters to have a gap."""
+    pieces = _build_pieces(characters, lines, range(len(lines.starts)), turns) if lines.starts else []
+    is_dense = all([line.right - line.left < (0.5 * len(line.text) + 1) * line.size for line in pieces])  # noqa: C419 - faster
+    return _attach_late_marks(pieces) if pieces and is_dense else None
+
+
+def _split_lines(characters: Characters, text: str, lines: _Words) -> list[tuple[int, int]]:
+    """Return the ranges to measure: words, but in the lines of a paragraph only what can be raised or stand apart."""
+    lefts, bottoms, _, tops = lines.firsts
+    pitches = [
+        (right - left) / (end - start) / (top - bottom)
+        if end - start >= _PROSE_CHARACTERS_MIN and top > bottom and right > left
+        else inf
+        for start, end, left, right, bottom, top in zip(
+            lines.starts, lines.ends, lefts, lines.lasts[2], bottoms, tops, strict=True
+        )
+    ]
+    long = sorted(filter(isfinite, pitches))
+    pitch_max = min(1.06 * long[len(long) // 2], _PROSE_PITCH_MAX) if long else 0
+    are_dense = [False, *(pitch < pitch_max for pitch in pitches), False]
+    # Where each word or letter is a text object, their number does not tell whether a line has something raised.
+    has_word_objects = characters.object_count > len(text) / 10
+    spans: list[tuple[int, int]] = []
+    for index, (start, end) in enumerate(zip(lines.starts, lines.ends, strict=True)):
+        is_prose = are_dense[index + 1] and (are_dense[index] or are_dense[index + 2])
+        if is_prose and has_word_objects:
+            spans += map(re.Match.span, _PHRASE.finditer(text, start, end))
+        elif (
+            is_prose
+            and not text[end - 1].isdigit()
+            and native.count_rectangles(characters.text_page, start, end - start) == 1
+        ):
+            spans.append((start, end))
+        else:
+            spans += map(re.Match.span, _WORD.finditer(text, start, end))
+    return spans
 
 
 def _measure(characters: Characters, spans: Sequence[tuple[int, int]], turns: int) -> _Words:
@@ -90,16 +123,25 @@ def _measure(characters: Characters, spans: Sequence[tuple[int, int]], turns: in
 
 
 def _find_uneven(words: _Words) -> set[int]:
-    """Return the words that end at another height than they begin, on the same line."""
-    _, bottoms, _, tops = words.firsts
+    """Return the words that end at another height than they begin, or too far away.
+
+    PDFium puts no space between single characters in different cells if it takes the page for vertical writing.
+    """
+    lefts, bottoms, _, tops = words.firsts
     return {
         index
-        for index, bottom, top, last_bottom, last_top in zip(
-            range(len(tops)), bottoms, tops, words.lasts[1], words.lasts[3], strict=True
+        for index, length, left, bottom, top, last_left, last_bottom, last_top in zip(
+            count(),
+            map(sub, words.ends, words.starts),
+            lefts,
+            bottoms,
+            tops,
+            *words.lasts[:2],
+            words.lasts[3],
+            strict=False,
         )
-        if bottom != last_bottom
-        and abs(bottom - last_bottom) + abs(top - last_top) > 0.15 * (top - bottom)
-        and words.firsts[0][index] < words.lasts[0][index]
+        if (bottom != last_bottom and abs(bottom - last_bottom) + abs(top - last_top) > 0.15 * (top - bottom))
+        or last_left - left > length * (top - bottom)
     }
 
 
@@ -141,28 +183,40 @@ def _find_borders(text: str, words: _Words, verticals: Rules) -> list[int]:
 
 def _build_pieces(characters: Characters, words: _Words, firsts: Sequence[int], turns: int) -> list[Segment]:
     """Return a segment for the words from each of `firsts` to the next."""
-    text, text_page = characters.text, characters.text_page
+    text = characters.text
     lasts = [*map(sub, firsts[1:], repeat(1)), len(words.starts) - 1]
     starts, ends = [words.starts[index] for index in firsts], [words.ends[index] for index in lasts]
     characters.count_unmapped(starts, ends)
-    xs, ys = native.read_origins(text_page, starts)
-    baselines = turn_boxes([xs, ys, xs, ys], turns)[1]
-    sizes, matrices = native.read_font_sizes(text_page, starts), native.read_text_matrices(text_page, starts)[:4]
     lefts, bottoms, _, tops = words.firsts
+    heights = [round((tops[index] - bottoms[index]) * 100) for index in firsts]
+    # Characters of one height have one font, so PDFium is asked about only one of them.
+    styles = {
+        height: _read_style(characters, words, index, turns)
+        for height, index in dict(zip(heights, firsts, strict=True)).items()
+    }
     rights, pieces = words.lasts[2], []
-    for first, last, start, end, following, baseline, font_size, a, b, c, d in zip(
-        firsts, lasts, starts, ends, [*starts[1:], len(text)], baselines, sizes, *matrices, strict=True
+    for first, last, start, end, following, height in zip(
+        firsts, lasts, starts, ends, [*starts[1:], len(text)], heights, strict=True
     ):
-        size, height = abs(font_size) * hypot(c, d), tops[first] - bottoms[first]
-        if not 0.25 * height < size < 3 * height:  # a Type 3 font has a scale of its own
-            size = max(height, 1)
-        piece = Segment(text[start:end], lefts[first], rights[last], baseline, size, start, text[end:following])
-        if b or turns or a < 0:
-            piece.is_upright = find_direction(a * font_size, b * font_size) == turns
-        if piece.right < piece.left or not piece.is_upright:
+        size, descent, is_upright = styles[height]
+        piece = Segment(
+            text[start:end], lefts[first], rights[last], bottoms[first] + descent, size, start, text[end:following]
+        )
+        if piece.right < piece.left or not is_upright:
             piece.left, piece.right = min(piece.left, words.lasts[0][last]), max(piece.right, words.firsts[2][first])
+            piece.is_upright = is_upright
         pieces.append(piece)
     return pieces
+
+
+def _read_style(characters: Characters, words: _Words, index: int, turns: int) -> tuple[float, float, bool]:
+    """Return a word's font size, how far its box reaches below the baseline, and whether it is upright."""
+    x, y, font_size, (a, b, c, d, _, _) = native.read_placement(characters.text_page, words.starts[index])
+    bottom, top = words.firsts[1][index], words.firsts[3][index]
+    size = abs(font_size) * hypot(c, d)
+    if not 0.25 * (top - bottom) < size < 5 * (top - bottom):  # a Type 3 font has a scale of its own
+        size = max(top - bottom, 1)
+    return size, (y, -x, -y, x)[turns] - bottom, find_direction(a * font_size, b * font_size) == turns
 
 
 def _join_pieces(pieces: Sequence[Segment], border_starts: set[int]) -> list[Segment]:
@@ -200,7 +254,7 @@ def _find_stretched(pieces: Sequence[Segment]) -> set[Segment]:
                 and sum(each.text[0].isalpha() for each in words) > 1 + 1
                 and len({len(each.text) for each in words}) > 1 + 1
             ):
-                stretched.update(words[1:] if len({each.baseline for each in words}) == 1 else ())
+                stretched.update(words[1:] if abs(words[0].baseline - words[-1].baseline) < 1 else ())
     return stretched
 
 
@@ -286,6 +340,10 @@ def _build_segment(base: Segment, parts: Sequence[tuple[int, Segment]]) -> Segme
         text = "".join([piece.text + piece.ending for _, piece in group])
         segment.text += format_superscript(text) if level > 0 else format_subscript(text) if level else text
         segment.marks += (text.strip(),) * (level > 0)
-    if not any(map(itemgetter(0), parts)) and all(each.ending == " " for each in pieces[:-1]):
-        segment.parts = pieces
+    starts = [
+        index for index in range(1, len(parts)) if pieces[index].left - pieces[index - 1].right > 0.35 * base.size
+    ]
+    if starts:
+        groups = [parts[start:end] for start, end in pairwise([0, *starts, len(parts)])]
+        segment.parts = [_build_segment(base, group) if len(group) > 1 else group[0][1] for group in groups]
     return segment

@@ -3,13 +3,13 @@
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from itertools import pairwise
 from math import inf
 from typing import Final
 
 from engram.file_formats.markup import format_table
-from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Segment
+from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Line, Segment
 
 IsBold = Callable[[Segment], bool]
 Cell = list[Segment]
@@ -20,9 +20,10 @@ _WRAP_GAP_MAX: Final = 1.7
 _OVERLAP_GAP_MAX: Final = 0.8
 """A line that is so near is beside the other, as a value beside the middle of its label."""
 _GAP_TOLERANCE: Final = 0.15
+_SAMPLE_COUNT: Final = 50
 
 _AMOUNT: Final = re.compile(
-    r"(?:[A-Z]{3} |[A-Z]{1,2}\$)?[-\u2212\u2013+±~≈<>≤≥($€£¥₹* ]{0,5}[.,]?\d"
+    r"(?:[A-Z]{3} |[A-Z]{1,2}\$|(?:Rs|[kK]r|Fr)\.? ?)?[-\u2212\u2013+±~≈<>≤≥($€£¥₹* ]{0,5}[.,]?\d"
     r"[-\u2212\u2013\u2019+±\d.,:/' ()%$€£*†‡⁰¹²³⁴-⁹⁽⁾]{0,40}+"
     r"(?:[A-Za-zµ]{1,3}\.?|\[\^\S{1,5}\]|\^\(\S{1,9}\))?"
 )
@@ -44,12 +45,18 @@ class Table:
     is_header_certain: bool = False
     """Whether the header looks like one, and is not merely the first row."""
 
+    @cached_property
+    def box(self) -> Box:
+        """From its first to its last baseline."""
+        baselines = [each.baseline for each in self.segments]
+        return Box(self.columns[0][0], min(baselines), self.columns[-1][1], max(baselines))
+
     def format(self) -> str:
 
         return format_table(self.rows, self.header_count)
 
     def continue_from(self, previous: "Table") -> None:
-        """Take the header of the table that ended the page before, if this one has none and the same columns."""
+        """Take the header of the table before it, if this one has none and the same columns."""
         header = previous.rows[: previous.header_count]
         if self.is_header_certain or not header or self.rows[0] in header:
             return
@@ -101,13 +108,40 @@ def has_labels(row: Row) -> bool:
     return any(label[-1].text.endswith(":") and not value[-1].text.endswith(":") for label, value in pairwise(cells))
 
 
+def is_running_text(lines: Sequence[Line]) -> bool:
+    """Return whether the gaps in these lines are only wide spaces between words."""
+    pairs = [pair for line in lines for pair in pairwise(line)][:_SAMPLE_COUNT]
+    narrow = sum(right.left - left.right < 1.2 * right.size and not is_value(right.text) for left, right in pairs)
+    return narrow > 0.6 * len(pairs)
+
+
+def spread_labels(rows: list[Row], column: int) -> None:
+    """Give each label that stands at the middle of several rows to all of them."""
+    if all(row[column] for row in rows):
+        return
+    heights = [next((cell[0].baseline for cell in reversed(row) if cell), 0) for row in rows]
+    start = 0
+    for index, row in enumerate(rows):
+        label = row[column]
+        if not label or index < start:
+            continue
+        lowest = label[0].baseline + label[-1].baseline - heights[start]
+        end = index + 1
+        while end < len(rows) and not rows[end][column] and heights[end] > lowest - 0.6 * label[0].size:
+            end += 1
+        if abs(heights[end - 1] - lowest) < 0.6 * label[0].size and not is_amount(label[0].text):
+            for each in rows[start:end]:
+                each[column] = label
+        start = end
+
+
 def join_wrapped(lines: Sequence[Row], is_bold: IsBold) -> list[Row]:
     """Return the rows of a table's body, which has no rules between them."""
     valued = list(map(has_values, lines))
     if len(lines) == 1 or (all(valued) and all(line[0] for line in lines)):
         return list(lines)
     body = _Body(lines, is_bold)
-    is_numeric = 4 * sum(valued) >= len(lines)
+    is_numeric = 4 * sum(valued) >= max(1, sum(bool(line[0]) for line in lines))
     rows: list[Row] = []
     is_open = False
     for index, line in enumerate(lines):
@@ -138,7 +172,8 @@ class _Body:
         self._label_edge = min((line[1][0].left for line in lines if line[1]), default=inf)
 
     def is_near(self, index: int) -> bool:
-        return self._gaps[index] < _WRAP_GAP_MAX
+        line = self._lines[index]
+        return self._gaps[index] < _WRAP_GAP_MAX * (1 if line[0] or has_values(line) else 1.3)
 
     def continues_text(self, row: Row, index: int) -> bool:
         line = self._lines[index]
@@ -170,6 +205,8 @@ class _Body:
         upper, lower = row[0][-1], line[0][0]
         if _starts_in_sentence(lower.text) or _ends_in_sentence(upper):
             return True
+        if any(cell and above and is_value(above[-1].text) for above, cell in zip(row[1:], line[1:], strict=True)):
+            return False
         following = self._lines[index + 1][0] if next_gap < inf else []
         is_group = lower.text.endswith(":") or bool(following and following[0].left > lower.left + 1)
         return gap < next_gap - _GAP_TOLERANCE and not is_group and self._is_bold(upper) == self._is_bold(lower)
