@@ -2,6 +2,5 @@
 
 `passages` cuts what `blocks` reads, with `table_passages` for tables; `legacy_passages` has the cuts of files from the first reader.
 
-A file is its text; the upload is not kept. Passages and their built-in vectors are derived in memory (`recall/files/`), so the log has no event,
-and the read models no table, for files alone.
+A file is its text; the upload is not kept. Passages and their built-in vectors are derived from it (`recall/files/`), so the log has no event for files.
 """

@@ -1,6 +1,7 @@
 """The index of an owner's files, and the choice of passages for a context."""
 
 from collections.abc import Mapping
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -41,7 +42,7 @@ def put(index: FileIndex, files: Mapping[str, str]) -> FileIndex:
 
 
 def select(index: FileIndex, question: str, *, is_filtered: bool = True) -> list[tuple[str, str]]:
-    scope = FileScope([(None, block) for block in index.blocks])
+    scope = FileScope([(SimpleNamespace(user_id="ann"), block) for block in index.blocks])
     selection = select_passages(scope, PassageQuery(question, DECEMBER_MS, 2000, is_filtered), get_builtin_embedder())
     return [(each.passage.file, each.passage.text) for each in selection.passages]
 
