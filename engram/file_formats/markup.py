@@ -117,7 +117,9 @@ def _format_script(text: str, characters: dict[int, int], sign: str) -> str:
 
 def _is_title(row: Sequence[str]) -> bool:
     """Return whether a row has one text, which does not name only the last columns as "2025" does above values."""
-    return len(set(row) - {""}) == 1 and bool(row[0] or not row[-1])
+    texts = [cell for cell in row if cell]
+    is_one_text = len(texts) == 1 or (len(set(texts)) == 1 and any(map(str.isalpha, texts[0])))  # not equal numbers
+    return is_one_text and bool(row[0] or not row[-1])
 
 
 def _guess_header_count(rows: Sequence[Sequence[str]]) -> int:
