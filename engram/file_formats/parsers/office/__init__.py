@@ -3,6 +3,7 @@
 A module for each format rewrites what anydoc would misread, anydoc builds a tree of the result, and `rendering` writes its text.
 """
 
+import gc
 import importlib
 import struct
 import zipfile
@@ -11,11 +12,10 @@ from collections.abc import Mapping
 from typing import Final
 from xml.parsers.expat import ExpatError
 
-import anydoc
-
 from engram.errors import UnreadableFileError
 from engram.file_formats.detection import ZIP_SIGNATURE, FileFormat, build_unsupported_error
 from engram.file_formats.parsers import PASSWORD_MESSAGE, ParsedFile
+from engram.file_formats.parsers.office.library import anydoc
 from engram.file_formats.parsers.office.marks import Unread
 from engram.file_formats.parsers.office.package import build_limit_error
 from engram.file_formats.parsers.office.rendering import render
@@ -54,8 +54,9 @@ def parse(data: bytes, suffix: str) -> ParsedFile:
     file_format, rewriter = _FORMATS[kind]
     source, unread = _rewrite("xls" if kind == "xlsx" and not is_zip else rewriter, data)
     try:
-        # Unlike `to_markdown`, this function has no `ocr`, which uploads the file to the library's maker.
-        document = anydoc.to_document(source.data, kind)
+        content = (
+            anydoc.to_markdown_bytes(source.data, kind) if source.is_long else anydoc.to_document(source.data, kind)
+        )
     except anydoc.EncryptedError:
         raise UnreadableFileError(PASSWORD_MESSAGE) from None
     except anydoc.ResourceLimitError as error:
@@ -64,14 +65,17 @@ def parse(data: bytes, suffix: str) -> ParsedFile:
         if str(error).endswith("out of memory"):  # reported as a corrupt part
             raise MemoryError from None
         raise UnreadableFileError(f"the file is damaged: {str(error)[:200]}") from None
-    parts = render(document, source, unread, has_slides=kind in {"ppt", "pptx", "odp"})
+    parts = render(content, source, unread, has_slides=kind in {"ppt", "pptx", "odp"})
     return ParsedFile(file_format, parts, unread=unread)
 
 
 def _rewrite(rewriter: str, data: bytes) -> tuple[Source, Unread]:
     unread = Unread()
+    gc.disable()  # it would search a growing tree of XML again and again
     try:
         return importlib.import_module(f"{__name__}.{rewriter}").rewrite(data, unread), unread
     except _DAMAGE:
         # anydoc reads what it can of a damaged file, or names the damage. Signs may be wrong then, so that is reported.
         return Source(data), Unread({"unsupported_parts": 1})
+    finally:
+        gc.enable()

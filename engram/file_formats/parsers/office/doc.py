@@ -302,7 +302,7 @@ def _apply_edits(document: _Document, edits: Sequence[_Edit]) -> tuple[bytes, by
     """Return the main stream and the stream of tables."""
     main, table = bytearray(document.main), bytearray(document.table)
     starts = [piece.start for piece in document.pieces]
-    positions, items, done, shifts = [0], [], 0, [(-1, 0)]
+    positions, items, done, shifts = [0], [], 0, [(-1.0, 0)]
 
     def add(length: int, offset: int, width: int, modifier: bytes) -> None:
         if length > 0:
@@ -317,16 +317,21 @@ def _apply_edits(document: _Document, edits: Sequence[_Edit]) -> tuple[bytes, by
         add(len(units) // 2, len(main), 2, b"")
         main += units
         done = max(done, edit.end)
-        shifts.append((done, positions[-1] - done))
+        shifts.append((done + 0.5 * (edit.start == edit.end), positions[-1] - done))
 
-    def move(position: int) -> int:
-        return max(position + shifts[bisect_right(shifts, position, key=lambda shift: shift[0]) - 1][1], 0)
+    def move(position: int, *, is_character: bool = False) -> int:
+        """Return a new position. What is inserted at it comes after a boundary, and before a character."""
+        index = bisect_right(shifts, position + 0.5 * is_character, key=lambda shift: shift[0])
+        return max(position + shifts[index - 1][1], 0)
 
     stories = document.stories
     struct.pack_into("<8I", main, _STORY_LENGTHS, *(max(move(b) - move(a), 0) for a, b in pairwise(stories)))
     lists = (_FOOTNOTE_MARKS, 2, 0), (_ENDNOTE_MARKS, 2, 0), (_FOOTNOTES, 0, stories[1]), (_ENDNOTES, 0, stories[5])
     for field, item_bytes, base in lists:
-        moved = [max(move(base + each) - move(base), 0) for each in document.read_list(field, item_bytes)[0]]
+        moved = [
+            max(move(base + each, is_character=item_bytes > 0) - move(base), 0)
+            for each in document.read_list(field, item_bytes)[0]
+        ]
         if moved:
             struct.pack_into(f"<{len(moved)}I", table, read_number(main, field), *moved)
     pieces = struct.pack(f"<{len(positions)}I", *positions) + b"".join(items)

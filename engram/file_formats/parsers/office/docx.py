@@ -10,7 +10,7 @@ from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.charts import rewrite_charts
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, find_outermost, get_attribute
-from engram.file_formats.parsers.office.source import Source, check_text_size
+from engram.file_formats.parsers.office.source import TEXT_BYTES_MAX, Source, check_text_size
 
 _OFF: Final = frozenset({"0", "false", "off"})
 _SCRIPTS: Final[Mapping[str, Script]] = {"superscript": "super", "subscript": "sub"}
@@ -19,6 +19,12 @@ _USED_PROPERTIES: Final = frozenset({"w:rStyle", "w:b", "w:strike", "w:dstrike"}
 """What anydoc needs of a run's properties. Dropping the rest saves the time that rewriting takes."""
 _SKIPPED: Final = frozenset({"w:del", "w:moveFrom", "w:proofErr", "w:tblPr", "w:tblPrEx", "w:tblGrid"})
 _PROPERTIES: Final = frozenset({"w:pPr", "w:tcPr", "w:trPr", "w:sectPr"})
+_LAYOUT: Final = re.compile(
+    rb"<w:(?:sz|szCs|lang|color|spacing|jc|ind|bCs|iCs|i|u|noProof|shd|kern|tcW|vAlign|top|left|bottom|right|proofErr)\b[^<>]*+(?<=/)>"
+)
+_FONTS: Final = re.compile(rb"<w:rFonts\b[^<>]*+(?<=/)>")
+"""With `_LAYOUT`, half of a usual document. It is quicker to remove than to parse."""
+_SYMBOL_FONT: Final = re.compile(rb'w:ascii="(?i:symbol|w[a-z]+dings)')
 _TEXT: Final = re.compile(rb"<w:t(?: [^<>]*)?>([^<]*)")
 _PAGE_FIELD: Final = re.compile(r"\s*(?:PAGE|NUMPAGES|SECTIONPAGES)\b", re.IGNORECASE)
 _PROMPT: Final = re.compile(r"\W*(?:click|choose|enter|select|type)\b", re.IGNORECASE)
@@ -28,14 +34,17 @@ def rewrite(data: bytes, unread: Unread) -> Source:
     """Return the document without its hidden text, and with its signs and form fields as text."""
     package = Package(data)
     main = package.find_main("word/document.xml")
-    xml = package.parts.get(main, b"")
-    if b"<w:vanish" not in xml and b"txbxContent" not in xml:  # the first is not read, and the second is stored twice
-        check_text_size(sum(len(text) - 5 * text.count(b"&") for text in _TEXT.findall(xml)) if xml[2**21 :] else 0)
+    xml = package.parts[main] = _LAYOUT.sub(b"", package.parts[main])
+    # Hidden text is not read, and a text box is stored twice.
+    if len(xml) > TEXT_BYTES_MAX and b"<w:vanish" not in xml and b"txbxContent" not in xml:
+        check_text_size(sum(len(text) - 5 * text.count(b"&") for text in _TEXT.findall(xml)))
 
     def read_related(kind: str) -> Element:
         return package.read(next(iter(package.find_related(main, kind)), f"word/{kind}.xml"))
 
     styles = _Styles(read_related("styles"))
+    if not _SYMBOL_FONT.search(xml) and not styles.has_symbol_font:
+        package.parts[main] = _FONTS.sub(b"", xml).replace(b"<w:rPr></w:rPr>", b"").replace(b"<w:pPr></w:pPr>", b"")
     rewriter = _Rewriter(styles, _Numbering(read_related("numbering"), styles), unread)
     document = package.read(main)
     margins: list[str] = []
@@ -76,6 +85,7 @@ class _Styles:
 
     def __init__(self, root: Element) -> None:
         self._styles = {style.get("w:styleId", ""): style for style in root.iter("w:style")}
+        self.has_symbol_font = any(marks.find_symbol_font(each.get("w:ascii")) for each in root.iter("w:rFonts"))
         self.find_chain = cache(self._find_chain)
         self.resolve = cache(self._resolve)
 
@@ -190,6 +200,8 @@ class _Rewriter:
         return Look(_SCRIPTS.get(values.get("w:vertAlign", ""), ""), values.get("w:rFonts", ""))
 
     def _rewrite_run(self, run: Element, style_id: str | None) -> list[Element]:
+        if len(run) == 1 and run[0].tag == "w:t" and not any(self._styles.resolve(style_id, None).values()):
+            return [run]
         properties = run.find("w:rPr")
         look = self._find_look(properties, style_id)
         if look is None:

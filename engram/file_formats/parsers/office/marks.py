@@ -11,6 +11,7 @@ from operator import itemgetter
 from typing import Final, Literal, NamedTuple
 
 from engram.file_formats import markup
+from engram.file_formats.parsers.symbol_fonts import decode_symbol_font
 from engram.file_formats.unread import UnreadKind
 
 Unread = Counter[UnreadKind]
@@ -23,8 +24,10 @@ SLIDE: Final = "\U0010ff82"
 MARGIN: Final = "\U0010ff83"
 """Begins a note that is really a page's header or footer."""
 TEXT_BOX: Final = "\U0010ff84"
-"""Stands before and after the text of a box, within the paragraph that it is anchored in."""
+"""Stands before and after the text of a box, within the paragraph that it is anchored in. It can also begin a note."""
 
+CELL: Final = "\U0010ff86"
+"""Begins each cell of a table that is written as the lines of a paragraph."""
 LABEL: Final = "\U0010ff85"
 """Begins the number of a list's item, as the file has saved it. It replaces the one that anydoc has counted."""
 
@@ -39,15 +42,9 @@ def _build_font(stretches: Mapping[int, str]) -> dict[int, str]:
     return table | {SYMBOL_BASE + code: sign for code, sign in table.items()} | {ord("-"): "-"}  # a non-breaking hyphen
 
 
-# Symbol follows Adobe's encoding. Of the others, these are the ticks, boxes, bullets, arrows and digits, as their commonest look-alikes.
+# Of the fonts of pictures, these are the ticks, boxes, bullets, arrows and digits, as their commonest look-alikes.
 _FONTS: Final = {
-    "symbol": _build_font(
-        {
-            0x21: "!∀#∃%&∋()*+,-./0123456789:;<=>?≅ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ[∴]⊥_‾αβχδεφγηιϕκλµνοπθρστυϖωξψζ{|}~",
-            0xA0: "€ϒ′≤⁄∞ƒ♣♦♥♠↔←↑→↓°±″≥×∝∂•÷≠≡≈…⏐⎯↵ℵℑℜ℘⊗⊕∅∩∪⊃⊇⊄⊂⊆∈∉∠∇®©™∏√⋅¬∧∨⇔⇐⇑⇒⇓◊⟨®©™∑",  # noqa: RUF001
-            0xF1: "⟩∫",
-        }
-    ),
+    "symbol": _build_font({code: decode_symbol_font(chr(SYMBOL_BASE + code)) for code in range(0x21, 0x100)}),
     "wingdings": _build_font(
         {
             0x21: "✎✂✁",

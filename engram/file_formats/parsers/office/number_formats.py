@@ -40,7 +40,7 @@ def rewrite_format(format_id: int, custom_codes: Mapping[int, str], look: Look) 
         sections[1].insert(0, "-")
     if look != marks.PLAIN and len(sections) < 4 and "@" not in sections[-1]:  # noqa: PLR2004 - the fourth is for text
         sections.append(["@"])
-    return ";".join(_apply_look("".join(section), look, is_text="@" in section) for section in sections)
+    return ";".join(_apply_look("".join(section), look) for section in sections)
 
 
 def read_margin(code: str) -> str:
@@ -48,9 +48,8 @@ def read_margin(code: str) -> str:
     return _HEADER_CODE.sub(lambda match: _HEADER_TEXTS.get(match[0], ""), code)
 
 
-def _apply_look(section: str, look: Look, *, is_text: bool) -> str:
-    shown = look if is_text else look._replace(is_bold=False)
-    return f'"{shown.mark}"{section}"{marks.PLAIN.mark}"' if section and shown != marks.PLAIN else section
+def _apply_look(section: str, look: Look) -> str:
+    return f'"{look.mark}"{section}"{marks.PLAIN.mark}"' if section and look != marks.PLAIN else section
 
 
 def _hides_minus(positive: list[str], negative: list[str]) -> bool:

@@ -6,10 +6,10 @@ from functools import cache
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
-from engram.file_formats.parsers.office import marks
+from engram.file_formats.parsers.office import long_sheets, marks
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, find_outermost, get_attribute
-from engram.file_formats.parsers.office.source import Source, check_text_size
+from engram.file_formats.parsers.office.source import TEXT_BYTES_MAX, Source, check_text_size
 
 _TEXT_FAMILIES: Final = {"text:p": "paragraph", "text:h": "paragraph", "text:span": "text"}
 _CELLS: Final = ("table:table-cell", "table:covered-table-cell")
@@ -35,14 +35,17 @@ def rewrite(data: bytes, unread: Unread) -> Source:
     if b"encryption-data" in package.parts.get("META-INF/manifest.xml", b""):
         return Source(data)
     xml = package.parts.get("content.xml", b"")
-    if xml[2**21 :] and not re.search(rb'"collapse"|display="(?:none|false)"|<text:deletion', xml):
+    if len(xml) > TEXT_BYTES_MAX and not re.search(rb'"collapse"|display="(?:none|false)"|<text:deletion', xml):
         check_text_size(sum(map(len, _TEXT.findall(xml))) + len(" | ") * xml.count(b"</table:table-cell>"))
     content, common = package.read("content.xml"), package.read("styles.xml")
     styles = _Styles([common, content])
     rewriter = _Rewriter(package, styles, _read_controls(content), unread)
-    sheet_name, margins = "", []
+    sheet_name, margins, is_long = "", [], False
     if (book := find(content, "office:body", "office:spreadsheet")) is not None:
         sheet_name = _rewrite_sheets(book, styles, unread)
+        cell_count = xml.count(b"</table:table-cell>")
+        if cell_count > long_sheets.TREE_CELLS_MAX:  # not sooner, as the Markdown has the emphasis within a cell
+            is_long = long_sheets.is_long(cell_count, xml.count(b"number-columns-spanned"), unread)
     if (slides := find(content, "office:body", "office:presentation")) is not None:
         _rewrite_slides(slides, styles, unread)
         margins = [footer.text or "" for footer in slides.iter("presentation:footer-decl")]
@@ -53,7 +56,7 @@ def rewrite(data: bytes, unread: Unread) -> Source:
         text[:] = [build_element("text:p", each) if each.tag.startswith("draw:") else each for each in text]
         margins = list(_read_margins(common, content, _Rewriter(package, _Styles([common]), {}, unread)))
     package.write("content.xml", content)
-    return Source(package.to_bytes(), margins, sheet_name)
+    return Source(package.to_bytes(), margins, sheet_name, is_long)
 
 
 class _Text(NamedTuple):
@@ -300,6 +303,7 @@ def _rewrite_sheets(book: Element, styles: _Styles, unread: Unread) -> str:
                 elif cell.attrib:
                     _rewrite_value(cell, column_styles.get(index, ""), unread)
         unread["hidden_parts"] += len(emptied)
+        unread["unsupported_parts"] += sum(len(each.findall("draw:control")) for each in sheet.findall("table:shapes"))
         frames = [frame for frame in sheet.iter("draw:frame") if len(frame)]
         unread["pictures"] += sum(frame[0].tag == "draw:image" for frame in frames)
         boxes = (box for tag in [*_SHAPES, "draw:text-box"] for box in sheet.iter(tag))

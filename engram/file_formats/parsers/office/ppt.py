@@ -1,6 +1,7 @@
 """Rewrites what anydoc misreads or skips in a .ppt file ([MS-PPT])."""
 
 import struct
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
@@ -15,6 +16,9 @@ _HEAD: Final = struct.Struct("<HHI")
 _ENCRYPTED: Final = 0xF3D1C4DF
 _CONTAINER: Final = 0xF
 _PICTURE_FRAME: Final = 75
+_TABLE_PROPERTY: Final = b"\x9f\x03"
+_OTHER_TEXT: Final = struct.pack("<I", 4)
+TABLE_POSITIONS_MAX: Final = 75 * 75
 _TAB_STOPS: Final = 1 << 20
 _FONT: Final = 1 << 16
 _SYMBOL_FONT: Final = 1 << 23
@@ -43,7 +47,10 @@ class _Kind(IntEnum):
     NARROW_TEXT = 0x0FA8
     FONT = 0x0FB7
     SLIDE_LIST = 0x0FF0
+    GROUP = 0xF003
     SHAPE = 0xF00A
+    PLACE_IN_GROUP = 0xF00F
+    MORE_PROPERTIES = 0xF122
 
 
 class _Record(NamedTuple):
@@ -125,6 +132,11 @@ class _Rewriter:
                 records[index] = self._rewrite(record)
             elif record.kind == _Kind.TEXT_STYLE and records[index - 1].kind in {_Kind.WIDE_TEXT, _Kind.NARROW_TEXT}:
                 records[index - 1 : index + 1] = self._mark_text(records[index - 1], record)
+        if container.kind == _Kind.GROUP and (table := _read_table(records)):
+            records = [
+                _Record(0, _Kind.TEXT_START, _OTHER_TEXT),
+                _Record(0, _Kind.WIDE_TEXT, table.encode("utf-16-le")),
+            ]
         return container._replace(body=b"".join(record.to_bytes() for record in records))
 
     def _rewrite_slides(self, records: Sequence[_Record]) -> Iterator[_Record]:
@@ -176,6 +188,30 @@ class _Rewriter:
             each if each < " " else looks[ord(each) >= marks.SYMBOL_BASE and bool(looks[1].font)].apply(each)
             for each in run
         )
+
+
+def _read_table(shapes: Sequence[_Record]) -> str:
+    """Return the rows of a group of shapes that is a table; nothing for another group."""
+    properties = (each for shape in shapes[:1] for each in _find_all(shape, _Kind.MORE_PROPERTIES))
+    if not any(
+        each.body[6 * n : 6 * n + 2] == _TABLE_PROPERTY for each in properties for n in range(each.options >> 4)
+    ):
+        return ""
+    cells = []
+    for shape in shapes[1:]:
+        texts = [each.body.decode("utf-16-le", "replace") for each in _find_all(shape, _Kind.WIDE_TEXT)]
+        texts += [each.body.decode("latin-1") for each in _find_all(shape, _Kind.NARROW_TEXT)]
+        places = _find_all(shape, _Kind.PLACE_IN_GROUP) if texts else ()
+        cells += [(*struct.unpack("<4i", place.body), " ".join(" ".join(texts).split())) for place in places]
+    lefts, tops = sorted({cell[0] for cell in cells}), sorted({cell[1] for cell in cells})
+    if len(lefts) * len(tops) > TABLE_POSITIONS_MAX:
+        return ""
+    grid = [[""] * len(lefts) for _ in tops]
+    for left, top, right, bottom, text in sorted(cells):
+        for row in grid[bisect_left(tops, top) : bisect_left(tops, bottom - 1)]:
+            start, end = bisect_left(lefts, left), bisect_left(lefts, right - 1)
+            row[start:end] = [text] * (end - start)
+    return "\v".join("".join(marks.CELL + text for text in row) for row in grid)
 
 
 def _read_runs(

@@ -2,14 +2,14 @@
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from operator import itemgetter
 from typing import Final, Literal, NamedTuple
 
-import anydoc
-
 from engram.file_formats import markup
-from engram.file_formats.parsers.office import marks, tables
+from engram.file_formats.parsers.list_numbers import format_list_number
+from engram.file_formats.parsers.office import long_sheets, marks, tables
+from engram.file_formats.parsers.office.library import anydoc
 from engram.file_formats.parsers.office.marks import Unread
 from engram.file_formats.parsers.office.source import Source
 
@@ -33,7 +33,7 @@ _BULLET: Final = re.compile("[o·•▪■●○§\ue000-\uf8ff\ufffd]")
 _SAVED_LABEL: Final = re.compile(rf"{marks.LABEL}([^\t\n]{{0,20}})\t")
 _SPACES: Final = re.compile("[ \u2002]{2,}|\u2002")
 _NUMBER_BREAK: Final = re.compile(r"(?<=[\d%]) ?[\t\n]\s*")
-_ROMAN: Final = {"m": 1000, "cm": 900, "d": 500, "cd": 400, "c": 100, "xc": 90, "l": 50, "xl": 40, "x": 10, "ix": 9, "v": 5, "iv": 4, "i": 1}  # fmt: skip
+_NUMBER_STYLES: Final = {"lower_alpha": "a", "upper_alpha": "A", "lower_roman": "i", "upper_roman": "I"}
 
 
 class _Piece(NamedTuple):
@@ -44,20 +44,29 @@ class _Piece(NamedTuple):
     level: int = 0
 
 
-def render(document: anydoc.Document, source: Source, unread: Unread, *, has_slides: bool) -> Iterator[str]:
-    """Yield the text of a document, and count what it leaves out."""
-    renderer = _Renderer(document.notes, unread)
-    pieces = renderer.render_document(document.blocks, source)
-    pieces = _order_slides(pieces) if has_slides else _promote_bold_lines(pieces)
+def render(content: anydoc.Document | str, source: Source, unread: Unread, *, has_slides: bool) -> Iterator[str]:
+    """Yield the text of a document, or of the Markdown of long sheets, and count what it leaves out."""
+    renderer = _Renderer([] if isinstance(content, str) else content.notes, unread)
+    if isinstance(content, str):
+        body: Iterator[_Piece] = (_Piece("markup", block) for block in long_sheets.render_sheets(content, unread))
+    else:
+        body = renderer.render_blocks(content.blocks)
+    pieces = chain([renderer.render_margins(source.margins)], _name_sheet(source.sheet_name, body))
     previous = None
-    for piece in pieces:
-        text = piece.text.replace(marks.LABEL, "")
+    for piece in _order_slides(pieces) if has_slides else _promote_bold_lines(pieces):
+        text = piece.text if piece.text.isascii() else piece.text.replace(marks.LABEL, "").replace(marks.MARGIN, "")
         if piece.kind != "markup":
             text = markup.format_heading(piece.level, text) if piece.kind == "heading" else markup.format_text(text)
         if text:
             yield f"{text}\n" if previous is None or previous == piece.kind == "item" else f"\n{text}\n"
             previous = piece.kind
     yield from (f"\n{note}\n" for note in renderer.render_notes())
+
+
+def _name_sheet(name: str, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
+    if not _DEFAULT_SHEET_NAME.fullmatch(name) and (first := next(pieces, None)):
+        yield from (_Piece("heading", name, 2), first)
+    yield from pieces
 
 
 def _order_slides(pieces: Iterable[_Piece]) -> Iterator[_Piece]:
@@ -90,20 +99,13 @@ def _promote_bold_lines(pieces: Iterable[_Piece]) -> Iterator[_Piece]:
 
 
 def _remove_marks(text: str) -> str:
-    return _SAVED_LABEL.sub(r"\1 ", text).replace(marks.LABEL, "").replace(marks.TEXT_BOX, " ").strip()
-
-
-def _format_number(marker: str, number: int) -> str:
-    text = ""
-    if marker.endswith("alpha"):
-        while number > 0:
-            number, letter = divmod(number - 1, 26)
-            text = chr(ord("a") + letter) + text
-    elif marker.endswith("roman") and number < 4000:  # noqa: PLR2004 - the highest Roman numeral
-        for letters, value in _ROMAN.items():
-            count, number = divmod(number, value)
-            text += letters * count
-    return f"{(text.upper() if marker.startswith('upper') else text) or number}."
+    return (
+        _SAVED_LABEL.sub(r"\1 ", text)
+        .replace(marks.LABEL, "")
+        .replace(marks.TEXT_BOX, " ")
+        .replace(marks.MARGIN, "")
+        .strip()
+    )
 
 
 class _Renderer:
@@ -115,23 +117,19 @@ class _Renderer:
         self._note_texts: list[str] = []
         self._unread = unread
 
-    def render_document(self, blocks: Sequence[anydoc.Block], source: Source) -> Iterator[_Piece]:
-        margins = [marks.resolve_marks(margin, self._unread) for margin in source.margins]
+    def render_margins(self, marked: Sequence[str]) -> _Piece:
+        """Return each line of the headers and footers once, to stand above the first heading."""
+        margins = [marks.resolve_marks(margin, self._unread) for margin in marked]
         for note in list(self._notes.values()):
-            first = next((each.text for block in note.blocks[:1] for each in block.content or []), None)
-            if first and first.startswith(marks.MARGIN):
-                margins += [each.text for each in self._render_blocks(self._notes.pop(note.id).blocks)]
-        lines = (line.strip() for margin in margins for line in margin.replace(marks.MARGIN, "").splitlines())
-        # At the top, they stand under no heading.
-        yield _Piece("text", "\n".join(dict.fromkeys(line for line in lines if any(map(str.isalnum, line)))))
-        if not _DEFAULT_SHEET_NAME.fullmatch(source.sheet_name) and any(block.kind == "table" for block in blocks):
-            yield _Piece("heading", source.sheet_name, 2)
-        yield from self._render_blocks(blocks)
+            if _begins_with(note, marks.MARGIN):
+                margins += [each.text for each in self.render_blocks(self._notes.pop(note.id).blocks)]
+        lines = (line.strip() for margin in margins for line in _remove_marks(margin).splitlines())
+        return _Piece("text", "\n".join(dict.fromkeys(line for line in lines if any(map(str.isalnum, line)))))
 
     def render_notes(self) -> list[str]:
         return [markup.format_footnote(str(number), text) for number, text in enumerate(self._note_texts, start=1)]
 
-    def _render_blocks(self, blocks: Iterable[anydoc.Block]) -> Iterator[_Piece]:
+    def render_blocks(self, blocks: Iterable[anydoc.Block]) -> Iterator[_Piece]:
         for block in blocks:
             kind = block.kind
             if kind in {"paragraph", "heading"}:
@@ -146,11 +144,16 @@ class _Renderer:
                 yield _Piece("text", f"${text}$") if kind == "math" else _Piece("markup", markup.format_code(text))
 
     def _render_quote(self, block: anydoc.Block) -> Iterator[_Piece]:
-        for piece in self._render_blocks(block.blocks or []):
+        blocks: Sequence[anydoc.Block] | None = block.blocks
+        for piece in self.render_blocks(blocks or []):
             yield piece if piece.kind == "markup" else _Piece("text", f"> {piece.text}")
 
     def _render_paragraph(self, block: anydoc.Block) -> Iterator[_Piece]:
         text, is_bold = self._render_inlines(block.content or [])
+        if text.startswith(marks.CELL):
+            rows = [line.split(marks.CELL)[1:] for line in text.split("\n")]
+            yield from (_Piece("markup", each) for each in tables.format_grid(_pad(rows), 1))
+            return
         level = block.level or 0
         parts = text.split(marks.TEXT_BOX)
         if level and marks.LABEL in text:
@@ -211,17 +214,20 @@ class _Renderer:
     def _refer_to_note(self, note_id: str) -> str:
         note = self._notes.pop(note_id, None)  # so that a note cannot refer to itself for ever
         if note and (text := self._flatten(note.blocks)):
+            if _begins_with(note, marks.TEXT_BOX):
+                return marks.TEXT_BOX + _remove_marks(text) + marks.TEXT_BOX
             self._note_texts.append(_remove_marks(text))
             self._labels[note_id] = markup.format_footnote_reference(str(len(self._note_texts)))
         return self._labels.get(note_id, "")
 
     def _render_list(self, items: anydoc.List) -> Iterator[_Piece]:
         for number, item in enumerate(items.items, start=items.start):
-            label = item.marker_label or ("-" if items.marker == "bullet" else _format_number(items.marker, number))
+            counted = format_list_number(number, _NUMBER_STYLES.get(items.marker, "1"))
+            label = item.marker_label or ("-" if items.marker == "bullet" else f"{counted}.")
             label = "-" if _BULLET.fullmatch(label) else label.strip()
             blocks = item.blocks
             is_labelled = not blocks or blocks[0].kind == "list"  # an item that only holds deeper ones shows no number
-            for piece in self._render_blocks(blocks):
+            for piece in self.render_blocks(blocks):
                 if piece.kind == "markup":
                     yield piece
                 elif piece.kind == "heading":
@@ -239,22 +245,20 @@ class _Renderer:
         grid = table.grid
         if _is_layout(grid, table.header_rows):
             cells = (cell for row in grid for slot in row if (cell := slot.cell))
-            yield from self._render_blocks(block for cell in cells for block in cell.blocks)
+            yield from self.render_blocks(block for cell in cells for block in cell.blocks)
             return
         rows = [line for row in self._read_grid(grid) for line in _split_lines(row)]
         yield from (_Piece("markup", block) for block in tables.format_grid(rows, table.header_rows))
 
     def _read_grid(self, grid: Sequence[Sequence[anydoc.CellSlot]]) -> list[tables.Row]:
         rows: list[tables.Row] = []
-        width = max(map(len, grid), default=0)
         for slots in grid:
             row: tables.Row = []
             rows.append(row)
             for slot in slots:
                 cell = slot.cell
                 row.append(self._read_cell(cell) if cell else rows[slot.origin_row or 0][slot.origin_col or 0])
-            row += [""] * (width - len(row))
-        return rows
+        return _pad(rows)
 
     def _read_cell(self, cell: anydoc.Cell) -> str:
         blocks = cell.blocks
@@ -282,11 +286,7 @@ class _Renderer:
         else:
             text, is_bold = self._render_inlines(content)
         text = text.strip() if text.isascii() else _remove_marks(text)
-        if not text or not (is_bold or cell.col_span > 1 or cell.row_span > 1):
-            return text
-        marked = tables.Cell(text)
-        marked.is_bold = is_bold
-        return marked
+        return tables.build_cell(text, is_bold=is_bold, is_merged=cell.col_span > 1 or cell.row_span > 1)
 
     def _flatten(self, blocks: Sequence[anydoc.Block]) -> str:
         """Return the lines of a cell or a note. A table in it becomes a line for each row."""
@@ -296,8 +296,18 @@ class _Renderer:
                 rows = self._read_grid(table.grid)
                 lines += [" / ".join(tables.list_cells(row)) + ";" for row in rows if any(row)]
             else:
-                lines += [piece.text.strip() for piece in self._render_blocks([block])]
+                lines += [piece.text.strip() for piece in self.render_blocks([block])]
         return "\n".join(lines)
+
+
+def _begins_with(note: anydoc.Note, mark: str) -> bool:
+    first = next((each.text for block in note.blocks[:1] for each in block.content or []), None)
+    return bool(first and first.startswith(mark))
+
+
+def _pad(rows: list[tables.Row]) -> list[tables.Row]:
+    width = max(map(len, rows), default=0)
+    return [row + [""] * (width - len(row)) for row in rows]
 
 
 def _is_layout(grid: Sequence[Sequence[anydoc.CellSlot]], header_count: int) -> bool:

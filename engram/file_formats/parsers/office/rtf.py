@@ -2,28 +2,28 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.package import build_limit_error
-from engram.file_formats.parsers.office.source import Source
+from engram.file_formats.parsers.office.source import TEXT_BYTES_MAX, Source, check_text_size
 
 GROUPS_MAX: Final = 400_000
 
 _SCRIPTS: Final[Mapping[bytes, Script]] = {b"super": "super", b"sub": "sub", b"nosupersub": ""}
 _MARGINS: Final = frozenset(name + side for name in (b"header", b"footer") for side in (b"", b"l", b"r", b"f"))
 _WITHOUT_TEXT: Final = frozenset(b"fonttbl colortbl stylesheet info pict object fldinst sp".split())
-_WITH_TEXT: Final = frozenset(b"footnote shptxt result".split())
+_WITH_TEXT: Final = frozenset(b"footnote result".split())
 _WORDS: Final = frozenset(
-    b"f plain v deleted uc tab cell bin field fldrslt fftype ffres ffdefres ffl listtext annotation".split()
+    b"f plain v deleted uc tab cell row shptxt bin field fldrslt fftype ffres ffdefres ffl listtext annotation".split()
 ).union(_SCRIPTS, _MARGINS, _WITHOUT_TEXT, _WITH_TEXT)
 _TOKEN: Final = re.compile(rb"[{}]|\\(?:[\\{}*]|(%s)(?![a-zA-Z])(-?\d{1,10})? ?)" % b"|".join(sorted(_WORDS)))
 _CONTENT: Final = re.compile(
     rb"\\u(?P<code>-?\d{1,6}) ?|\\'(?P<hex>[0-9a-fA-F]{2})|\\(?P<word>[a-zA-Z]+)-?\d* ?|\\.|[^\r\n]", re.DOTALL
 )
+_CONTROL: Final = re.compile(rb"\\(?:[a-zA-Z]+-?\d* ?|'.|)|[\r\n]")
 _SIGN_WORDS: Final = frozenset(b"emdash endash lquote rquote ldblquote rdblquote bullet enspace emspace".split())
 _FONT: Final = re.compile(rb"\\f(\d{1,9})(?:\\[a-z]+-?\d* ?|\{[^{}]*\}|\s){0,20}+([A-Za-z][\w ]{0,30})[;{]")
 _INSTRUCTION: Final = re.compile(
@@ -33,14 +33,14 @@ _PLAIN_TEXT: Final = re.compile(rb"(?:[^{}\\]|\\[^{}])*+")
 _USE_DEFAULT: Final = 25
 
 
-@dataclass
 class _Field:
     """A field whose value is not in its result."""
 
-    depth: int
-    text: str | None = None
-    values: dict[bytes, int] = field(default_factory=dict)
-    choices: list[bytes] = field(default_factory=list)
+    def __init__(self, depth: int) -> None:
+        self.depth = depth
+        self.text: str | None = None
+        self.values: dict[bytes, int] = {}
+        self.choices: list[bytes] = []
 
     def read(self) -> bytes | None:
         result = self.values.get(b"ffres", _USE_DEFAULT)
@@ -58,7 +58,8 @@ class _Group(NamedTuple):
     look: Look = marks.PLAIN
     hidden_by: frozenset[bytes] = frozenset()
     has_text: bool = True
-    is_margin: bool = False
+    is_aside: bool = False
+    """Whether it is a header, a footer or a text box, which anydoc gets as a footnote."""
     fallback_count: int = 1
 
 
@@ -87,7 +88,7 @@ class _Rewriter:
         self._group = _Group()
         self._outer: list[_Group] = []
         self._fields: list[_Field] = []
-        self._position = 0
+        self._position = self._text_bytes = 0
 
     def run(self) -> bytes:
         pieces = []
@@ -116,11 +117,11 @@ class _Rewriter:
         if word == b"bin":  # only pictures and objects are binary
             self._position += max(number, 0)
             return b" 00"
-        if word in _MARGINS:  # anydoc skips them, but reads footnotes
-            self._group = _Group(is_margin=True, fallback_count=self._group.fallback_count)
-            return b"\\footnote" + _encode(marks.MARGIN)
-        if word == b"tab" or (word == b"cell" and self._group.is_margin):
-            return b"{}" if self._group.hidden_by else _encode("\t")
+        if word in _MARGINS or word == b"shptxt":  # anydoc skips the first, and runs the second into the sentence
+            self._group = _Group(is_aside=True, fallback_count=self._group.fallback_count)
+            return b"\\footnote" + _encode(marks.MARGIN if word in _MARGINS else marks.TEXT_BOX)
+        if word == b"tab" or (word in {b"cell", b"row"} and self._group.is_aside):
+            return b"{}" if self._group.hidden_by else b"\\line " if word == b"row" else _encode("\t")
         if word == b"listtext":  # anydoc counts for itself, and leaves out the items in tables
             return b"{}" if self._group.hidden_by else _encode(marks.LABEL)
         self._follow_field(word, number)
@@ -165,13 +166,18 @@ class _Rewriter:
         elif word == b"fldinst" and (match := _INSTRUCTION.match(self._data, self._position)):
             if match[2]:
                 self._fields[-1].text = marks.format_symbol(match[3].decode("latin-1"), int(match[2]))
-            elif self._group.is_margin:
+            elif self._group.is_aside:
                 self._fields[-1].text = marks.PAGE_NUMBER
 
     def _rewrite_text(self, content: bytes) -> bytes:
         """Return a stretch of text and of the control words that are not followed here."""
         group = self._group
-        if not content or not group.has_text or (group.look == marks.PLAIN and not group.hidden_by):
+        if not content or not group.has_text:
+            return content
+        if not group.hidden_by and len(self._data) > TEXT_BYTES_MAX:
+            self._text_bytes += len(_CONTROL.sub(b"", content))
+            check_text_size(self._text_bytes)
+        if group.look == marks.PLAIN and not group.hidden_by:
             return content
         pieces, skipped_count = [], 0
         for token in _CONTENT.finditer(content):

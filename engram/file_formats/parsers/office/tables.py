@@ -2,9 +2,8 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
 from itertools import chain, pairwise, takewhile
-from typing import Final
+from typing import Final, NamedTuple
 
 from engram.file_formats import markup
 from engram.file_formats.parsers.office.source import check_text_size
@@ -17,7 +16,11 @@ GUTTER_WORK_MAX: Final = 300_000
 """Rows times the square of the columns. Larger sheets are lists, and not tables side by side."""
 
 _VALUE: Final = re.compile(r"\W{0,4}(?:[A-Z]{1,3}\W{1,2})?\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?")
-_PERIOD: Final = re.compile(r"(?:19|20)\d\d(?:[-/\N{EN DASH}]\d{2,4}){0,2}(?: ?[^\W\d]{1,2}|\W{1,3})?")
+_PERIOD: Final = re.compile(
+    r"(?:19|20)\d\d(?:[-/\N{EN DASH}]\d{2,4}){0,2}(?: ?[^\W\d]{1,2}|\W{1,3})?"
+    r"|(?:\d{1,3} ?[-\N{EN DASH}] ?\d{1,4}|[<>≤≥] ?[\d,.]+|[\d,.]+ ?\+)(?: ?[^\W\d]{1,3})?"
+)
+"""A year, a date, or a range such as 10-49."""
 _NO_VALUE: Final = re.compile(r"[-.*\N{EN DASH}\N{EM DASH}…$€£ ]*|n[./]?a\.?|tb[cd]", re.IGNORECASE)
 _BOX: Final = re.compile(r"\[[ x]\]|[☐☑☒✓✗]")
 
@@ -31,13 +34,21 @@ class Cell(str):
     is_bold: bool
 
 
-@dataclass
-class _Table:
+def build_cell(text: str, *, is_bold: bool, is_merged: bool = False) -> str:
+    """Return the text of a cell, as a `Cell` if it has to be one."""
+    if not text or not (is_bold or is_merged):
+        return text
+    cell = Cell(text)
+    cell.is_bold = is_bold
+    return cell
+
+
+class _Table(NamedTuple):
     """The rows of one table, after the lines above it."""
 
-    titles: list[Row] = field(default_factory=list)
-    header: list[Row] = field(default_factory=list)
-    body: list[Row] = field(default_factory=list)
+    titles: list[Row]
+    header: list[Row]
+    body: list[Row]
 
 
 def format_grid(rows: Sequence[Row], header_count: int = 0) -> Iterator[str]:
@@ -88,13 +99,13 @@ def _has_own_labels(rows: Sequence[Row]) -> bool:
 
 def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
     """Yield the blocks for tables that stand below each other."""
-    table, sections = _Table(), list(_split_sections(rows))
+    table, sections = _Table([], [], []), list(_split_sections(rows))
     for index, (titles, body, follows_gap) in enumerate(sections):
         is_first = not table.header and not table.body
         later = [row for _, each, _ in sections[index + 1 : index + 4] for row in each[:SAMPLE_ROWS]]
         start, end = _find_header(body, later, table, header_count - len(titles) if is_first else 0)
         if start == end and (_continues(table, body) or not (follows_gap or is_first)):
-            table.body += titles + body
+            table.body.extend(titles + body)
             continue
         yield from _format_table(table)
         if start:
@@ -126,34 +137,46 @@ def list_cells(row: Row) -> list[str]:
 
 
 def _split_sections(rows: Sequence[Row]) -> Iterator[tuple[list[Row], list[Row], bool]]:
-    """Yield the stretches between blank rows and titles: their titles, their other rows, and whether a blank row came first."""
+    """Yield the stretches that may be tables: their titles, their other rows, and whether a blank row came first."""
     titles: list[Row] = []
     body: list[Row] = []
-    above: Row = []
     follows_gap = False
-    for row in rows:
+    blank = [""] * max(map(len, rows[:1]), default=0)
+    for above, row, below in zip([blank, *rows], rows, [*rows[1:], blank], strict=False):
         texts = set(row) - {""}
-        is_title = len(texts) == 1 and len(list_cells(row)) == 1 and _is_title(row, body[-1] if body else None)
-        if body and (is_title or not texts):
+        if texts and all(_is_merged(cell, upper) for cell, upper in zip(row, above, strict=True) if cell):
+            continue  # it only makes the row above higher
+        is_title = len(texts) == 1 and len(list_cells(row)) == 1 and _is_title(row, body[-1] if body else None, below)
+        if body and (is_title or not texts or _may_be_next_header(row, above)):
             yield titles, body, follows_gap
             titles, body, follows_gap = [], [], False
         follows_gap |= not texts
-        if is_title and not any(map(_is_merged, row, above)):
+        if is_title:
             first = next(index for index, cell in enumerate(row) if cell)
             titles.append([cell if index == first else "" for index, cell in enumerate(row)])
-        elif texts and not is_title:
+        elif texts:
             body.append(row)
-        above = row
     if titles or body:
         yield titles, body, follows_gap
 
 
-def _is_title(row: Row, above: Row | None) -> bool:
+def _may_be_next_header(row: Row, above: Row) -> bool:
+    # The first test is quick, and rules out most rows of a long list.
+    if not any(
+        cell[:1].isalpha() and upper[-1:].isdigit() and not upper[0].isalpha()
+        for cell, upper in zip(row, above, strict=True)
+    ):
+        return False
+    return _has_only_names(row) and not _has_only_names(above) and _count_named_values(row, [above]) > 1
+
+
+def _is_title(row: Row, above: Row | None, below: Row) -> bool:
     """Return whether the only text of a row is a title or a note. Further right, it is a value or names some columns."""
     index, text = next((index, cell) for index, cell in enumerate(row) if cell)
     if above is not None:
         return not is_value(text) and not any(above[:index]) and not _is_merged(text, above[index])
-    is_group = index > 0 and row.count(text) > 1 and len(text) < NAME_LENGTH_MAX // 3
+    names_values = any(below[:index]) and not any(below[index + 1 :]) and is_value(below[index])
+    is_group = (row.count(text) > 1 or names_values) and len(text) < NAME_LENGTH_MAX // 3
     return index == 0 or not (is_group or (is_value(text) and not _PERIOD.fullmatch(text)))
 
 
@@ -189,9 +212,17 @@ def _count_named_values(row: Row, others: Sequence[Row]) -> int:
 def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared: bool) -> bool:
     columns, cells = _find_columns(below), list_cells(row)
     named = _find_columns([row])
-    if not below or 2 * len(named & columns) < len(columns) or not _has_only_names(row):
+    if not below or 2 * len(named & columns) < len(columns):
         return False
     is_bold = _is_bold(row) and not all(map(_is_bold, below[:HEADER_ROWS_MAX]))
+    if not _has_only_names(row):  # numbers can name columns, too, such as the quantities in a price list
+        is_marked = (is_bold or is_declared) and not previous.header and not previous.body and len(cells) > 2  # noqa: PLR2004
+        return (
+            is_marked
+            and all(map(is_value, cells[-2:]))
+            and not _has_only_names(below[0])
+            and not cells[0].endswith(":")
+        )
     count = _count_named_values(row, below)
     if previous.header and named <= _find_columns(previous.header):  # so it may be one more row of that table
         is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(named) >= len(columns) - 1
@@ -199,10 +230,10 @@ def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared:
     if is_bold:
         return True
     has_bold_labels = _is_bold(cells[:1]) and not _is_bold(row)
-    if len(cells) <= 2:  # noqa: PLR2004 - perhaps a label and its value
+    if all(len(list_cells(each)) <= 2 for each in [row, *below]):  # noqa: PLR2004 - perhaps a label and its value
         values = [list_cells(each)[-1] for each in below]
         return not has_bold_labels and count > 0 and all(is_value(each) or _BOX.match(each) for each in values[:3])
-    return count > 0 or (not has_bold_labels and (is_declared or len(named) >= len(columns) - 1))
+    return count > 0 or (not has_bold_labels and len(cells) > 2 and (is_declared or len(named) >= len(columns) - 1))  # noqa: PLR2004
 
 
 def _find_header(rows: Sequence[Row], later: Sequence[Row], previous: _Table, declared_count: int) -> tuple[int, int]:
@@ -230,7 +261,7 @@ def _is_group_row(row: Row) -> bool:
 
 
 def _find_header_end(rows: Sequence[Row], start: int, end: int) -> int:
-    while end < min(len(rows), start + HEADER_ROWS_MAX) and _has_only_names(row := rows[end]):
+    while end < min(len(rows) - 1, start + HEADER_ROWS_MAX) and _has_only_names(row := rows[end]):
         above, below = rows[end - 1], rows[end + 1 : end + 1 + SAMPLE_ROWS]
         splits_group = any(
             _is_merged(*pair) and all(names) and not _is_merged(*names)
@@ -239,7 +270,7 @@ def _find_header_end(rows: Sequence[Row], start: int, end: int) -> int:
         label = next(index for index, cell in enumerate(row) if cell or above[index])
         has_own_label = row[label] and above[label] and not _is_merged(row[label], above[label])
         count = _count_named_values(row, below)
-        is_continued = not has_own_label and (count > 0 or _is_bold(row) or not below)
+        is_continued = not has_own_label and (count > 0 or _is_bold(row))
         if not (splits_group or is_continued or (count > 1 and 2 * count >= len(set(row) - {""}))):
             break
         end += 1

@@ -6,11 +6,11 @@ from enum import IntEnum
 from itertools import pairwise
 from typing import Final
 
-from engram.file_formats.parsers.office import marks, ole
+from engram.file_formats.parsers.office import long_sheets, marks, ole
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.number_formats import read_margin, rewrite_format
 from engram.file_formats.parsers.office.ole import read_number
-from engram.file_formats.parsers.office.source import Source, check_text_size
+from engram.file_formats.parsers.office.source import Source
 from engram.file_formats.unread import UnreadKind
 
 
@@ -28,8 +28,9 @@ class _Kind(IntEnum):
     SHEET = 0x85
     FILTER_MODE = 0x9B
     STYLE = 0xE0
+    MERGES = 0xE5
     STRINGS = 0xFC
-    STRING_CELL = 0xFD
+    SIZE = 0x200
     ROW = 0x208
     FORMAT = 0x41E
     BEGIN = 0x809
@@ -39,6 +40,8 @@ _Record = tuple[int, int, bytes]
 """Its type, the offset of its body, and its body."""
 
 _HEAD: Final = struct.Struct("<HH")
+_KINDS: Final = frozenset(map(int, _Kind))
+_CELL_BYTES_MIN: Final = 6
 _BIFF8: Final = b"\x00\x06"
 _ROW_HIDDEN: Final = 0x20
 _SCRIPTS: Final[Mapping[int, Script]] = {1: "super", 2: "sub"}
@@ -60,32 +63,35 @@ def rewrite(data: bytes, unread: Unread) -> Source:
     shown = {read_number(body, 0): _read_string(body, 6, 1) for _, body in sheets if not body[4] & 3}
     unread["hidden_parts"] += len(sheets) - len(shown)
     unread["charts"] += sum(body[4:6] == b"\0\2" for _, body in sheets)
-    margins, cell_count = [], 0
+    margins, cell_count, merge_count = [], 0, 0
     for start, end in pairwise([*sorted(shown), len(original)]):
         sheet = list(_read_records(original[start:end], start))
-        cell_count += sum(kind == _Kind.STRING_CELL for kind, _, _ in sheet)
-        check_text_size(len(" | ") * cell_count)
+        size = next((body for kind, _, body in sheet if kind == _Kind.SIZE), b"")
+        cell_count += min(read_number(size, 4) * read_number(size, 10, 2), (end - start) // _CELL_BYTES_MIN)
+        merge_count += sum(read_number(body, 0, 2) for kind, _, body in sheet if kind == _Kind.MERGES)
         margins += _rewrite_sheet(stream, sheet, unread)
     for offset, body in sheets:
         struct.pack_into("<I", stream, offset, read_number(body, 0) + len(added))
     end = records[-1][1] - _HEAD.size
     stream[end:end] = added
     names = [_read_string(body, 6, 1) for _, body in sheets if body[4:6] == b"\0\0"]
-    return Source(ole.write_streams({"Workbook": bytes(stream)}), margins, names[0] if len(names) == 1 else "")
+    is_long = long_sheets.is_long(cell_count, merge_count, unread)
+    return Source(ole.write_streams({"Workbook": bytes(stream)}), margins, names[0] if len(names) == 1 else "", is_long)
 
 
 def _read_records(stream: bytes, base: int) -> Iterator[_Record]:
-    """Yield the records of the first substream, without those of the charts in it. `base` is its offset."""
+    """Yield the known records of the first substream, without those of the charts in it. `base` is its offset."""
     offset = depth = 0
     while offset + _HEAD.size <= len(stream):
         kind, size = _HEAD.unpack_from(stream, offset)
         offset += _HEAD.size + size
-        depth += kind == 0x809  # noqa: PLR2004 - faster than the name, for each cell
-        if depth == 1:
-            yield kind, base + offset - size, stream[offset - size : offset]
-        depth -= kind == 0x0A  # noqa: PLR2004
-        if depth <= 0:
-            return
+        if kind in _KINDS:
+            depth += kind == _Kind.BEGIN
+            if depth == 1:
+                yield kind, base + offset - size, stream[offset - size : offset]
+            depth -= kind == _Kind.END
+            if depth <= 0:
+                return
 
 
 def _build_record(kind: int, body: bytes) -> bytes:
@@ -132,9 +138,13 @@ def _rewrite_strings(stream: bytearray, records: Sequence[_Record], looks: Seque
     first = next((index for index, (kind, _, _) in enumerate(records) if kind == _Kind.STRINGS), None)
     if first is None or all(look._replace(is_bold=False) == marks.PLAIN for look in looks):
         return b""
-    last = next(index for index in range(first + 1, len(records)) if records[index][0] != _Kind.CONTINUE)
     _, offset, head = records[first]
-    reader = _StringReader([head[8:], *(body for _, _, body in records[first + 1 : last])])
+    bodies, end = [head[8:]], offset + len(head)
+    for kind, start, body in records[first + 1 :]:
+        if kind == _Kind.CONTINUE and start == end + _HEAD.size:
+            bodies.append(body)
+            end = start + len(body)
+    reader = _StringReader(bodies)
     strings = [_build_record(_Kind.CONTINUE, _build_string(text)) for text in reader.read_all(looks)]
     struct.pack_into("<H", stream, offset - _HEAD.size, _Kind.CONTINUE)
     return b"".join([_build_record(_Kind.STRINGS, head[:8]), *strings])
@@ -182,8 +192,6 @@ class _StringReader:
 
 def _rewrite_sheet(stream: bytearray, records: Sequence[_Record], unread: Unread) -> list[str]:
     """Show the filtered rows, count what is not read, and return the header and the footer."""
-    known = frozenset(_Kind) - {_Kind.STRING_CELL}
-    records = [record for record in records if record[0] in known]
     is_filtered = any(kind == _Kind.FILTER_MODE for kind, _, _ in records)
     for kind, offset, body in records:
         if kind == _Kind.ROW and body[12] & _ROW_HIDDEN:

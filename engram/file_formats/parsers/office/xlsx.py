@@ -2,15 +2,15 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from functools import reduce
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from engram.file_formats.parsers.office import marks
+from engram.file_formats.parsers.office import long_sheets, marks
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.number_formats import read_margin, rewrite_format
 from engram.file_formats.parsers.office.package import Package, build_element, get_attribute, parse_xml
-from engram.file_formats.parsers.office.source import Source, check_text_size
-from engram.limits import FILE_TEXT_BYTES_MAX
+from engram.file_formats.parsers.office.source import TEXT_BYTES_MAX, Source, check_text_size
 
 CELL_BORDER_BYTES: Final = len(" | ")
 SHEET_COLUMNS_MIN: Final = 256
@@ -25,16 +25,17 @@ _FORMULA_WITHOUT_VALUE: Final = re.compile(
     rb'<c\b(?![^<>]*t="(?:str|inlineStr)"[^<>]*>\s*+' + _FORMULA.pattern + rb"\s*+<[vi])[^<>]*+>\s*+"
     rb"" + _FORMULA.pattern + rb"(?!\s*+<v(?: [^<>/]*)?>[^<])"
 )
-_HIDDEN: Final = re.compile(rb"""\shidden=["'](?:1|true)["']""")
+_HIDDEN: Final = re.compile(rb'hidden="(?:1|true)"')
 _HIDDEN_ROW: Final = re.compile(rb"<row\b[^<>]*?" + _HIDDEN.pattern + rb"[^<>]*+>(?=(\s*+<c\b)?)")
 _COLUMN: Final = re.compile(rb"<col\s[^<>]*+>")
 _FILTER: Final = re.compile(rb'<autoFilter\s[^<>]*?ref="\D*(\d+):\D*(\d+)"[^<>]*+>\s*+<filterColumn')
 _ADVANCED_FILTER: Final = re.compile(rb'<sheetPr\s[^<>]*?filterMode="(?:1|true)"')
 _MARGIN: Final = re.compile(rb"<odd(?:Header|Footer)>[^<]*+</odd(?:Header|Footer)>")
+_FAR_COLUMN: Final = re.compile(rb'<c r="([A-Z]{2,3})')
 _STRING: Final = re.compile(rb"<si\b")
 _STRING_INDEX: Final = re.compile(rb't="s"[^<>]*+><v>(\d{1,9})<')
 _TEXT: Final = re.compile(rb"<t(?: [^<>/]*)?>([^<&]*)")
-_DIGITS: Final = re.compile(rb"<v>(-?\d{0,11}(?:\.\d)?)")
+_DIGITS: Final = re.compile(rb"<v>(-?\d{0,11}(?:\.\d\d?)?)")
 
 
 def rewrite(data: bytes, unread: Unread) -> Source:
@@ -56,11 +57,23 @@ def rewrite(data: bytes, unread: Unread) -> Source:
     unread["unsupported_parts"] += len(shown) - len(paths)
     margins = []
     for path in sorted(paths):
-        xml = package.parts[path] = _rewrite_sheet(package, path, unread)
+        xml = package.parts[path] = _rewrite_sheet(
+            package, path, unread, is_computed=b"fullCalcOnLoad" not in package.parts[main]
+        )
         margins += [read_margin(parse_xml(margin).text or "") for margin in _MARGIN.findall(xml)]
         _count_drawings(package, path, unread)
-    _check_size([package.parts[path] for path in paths], strings)
-    return Source(package.to_bytes(), margins, shown[0].get("name", "") if len(shown) == 1 else "")
+    parts = [package.parts[path] for path in paths]
+    _check_size(parts, strings)
+    cell_count = sum(max(xml.count(b"</c>"), _estimate_area(xml)) for xml in parts)
+    is_long = long_sheets.is_long(cell_count, sum(xml.count(b"<mergeCell ") for xml in parts), unread)
+    return Source(package.to_bytes(), margins, shown[0].get("name", "") if len(shown) == 1 else "", is_long)
+
+
+def _estimate_area(xml: bytes) -> int:
+    """Return the number of positions in a sheet that has cells far to the right. Empty ones cost memory, too."""
+    last = max(_FAR_COLUMN.findall(xml), key=lambda letters: (len(letters), letters), default=b"")
+    width = reduce(lambda number, letter: 26 * number + letter - ord("@"), last, 0)
+    return width and width * xml.count(b"</row>")
 
 
 def _remove_prefix(xml: bytes) -> bytes:
@@ -111,14 +124,16 @@ def _rewrite_styles(root: Element) -> Element:
     return root
 
 
-def _rewrite_sheet(package: Package, path: str, unread: Unread) -> bytes:
+def _rewrite_sheet(package: Package, path: str, unread: Unread, *, is_computed: bool) -> bytes:
     xml = _remove_prefix(package.parts[path])
+    if not is_computed and xml.count(b"</f><v>0</v>") == xml.count(b"</f>"):  # XlsxWriter's stand-in for each result
+        xml = xml.replace(b"</f><v>0</v>", b"</f>")
     if b"</f>" in xml:
         unread["formulas_without_value"] += len(_FORMULA_WITHOUT_VALUE.findall(xml))
         xml = _FORMULA.sub(b"", xml)
     if xml.count(b"<c ") == xml.count(b'<c r="'):  # a cell without its address needs the empty ones before it
         xml = _EMPTY_CELL.sub(b"", xml)
-    if b"hidden=" in xml:
+    if b'hidden="1"' in xml or b'hidden="t' in xml:
         tables = [package.parts.get(table, b"") for table in package.find_related(path, "table")]
         xml = _show_filtered_rows(xml, tables, unread)
         for column in (parse_xml(tag.rstrip(b"/>") + b"/>") for tag in _COLUMN.findall(xml) if _HIDDEN.search(tag)):
@@ -159,7 +174,7 @@ def _count_drawings(package: Package, sheet_path: str, unread: Unread) -> None:
 
 def _check_size(sheets: Sequence[bytes], strings: bytes) -> None:
     """Refuse a workbook with too much text, by the least that its cells can give."""
-    if sum(map(len, sheets)) + len(strings) < FILE_TEXT_BYTES_MAX:
+    if sum(map(len, sheets)) < 3 * TEXT_BYTES_MAX and len(strings) < TEXT_BYTES_MAX:  # anydoc is quick, then
         return
     sheets = [xml for xml in sheets if not _HIDDEN.search(xml)]
     size_bytes = sum(CELL_BORDER_BYTES * (xml.count(b"<v>") + xml.count(b"<is>")) for xml in sheets)
