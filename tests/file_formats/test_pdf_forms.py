@@ -107,3 +107,9 @@ def test_a_form_that_exists_only_as_xfa_and_attachments_are_counted() -> None:
     data = build_pages(LABELS, annotations=[attached], catalog=catalog, form="/XFA[]")
 
     assert count_unread(data) == {"attachments": 2, "unsupported_parts": 1}
+
+
+def test_boxes_that_are_drawn_after_their_line_stand_in_its_gaps() -> None:
+    words = "BT /R 10 Tf 50 700 Td [(Allowed:) -2000 (Pets) -2000 (Smoking)] TJ ET\n"
+
+    assert read(words + at(94, 700, "þ", "W") + at(134, 700, "¨", "W")) == "Allowed: [x] Pets [ ] Smoking"

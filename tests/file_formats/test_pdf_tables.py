@@ -245,3 +245,25 @@ def test_no_layout_loses_a_number(
 
     numbers = [5000 + 20 * x + y for x, y in cells] + [7000 + 20 * x + y for x, y in places]
     assert not Counter(map(str, numbers)) - Counter(re.findall(r"[57]\d{3}", text))
+
+
+def test_a_row_with_a_word_for_its_price_stays_a_row() -> None:
+    rows = [
+        ["Service", "Days", "Price"],
+        ["Express", "1", "9.00"],
+        ["Pickup", "", "Free"],
+        ["Post", "3", "4.00"],
+        ["Ship", "20", "2.00"],
+    ]
+
+    assert read_rows(read(table(rows))) == rows
+
+
+def test_single_digits_that_are_drawn_column_by_column_do_not_become_one_number() -> None:
+    rows = [["Team", "Won", "Lost"], ["Leeds", "1", "7"], ["York", "2", "8"], ["Hull", "3", "9"]]
+
+    text = read(
+        "".join(at(XS[column], 700 - 14 * index, row[column]) for column in range(3) for index, row in enumerate(rows))
+    )
+
+    assert read_rows(text) == rows

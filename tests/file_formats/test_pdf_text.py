@@ -159,3 +159,14 @@ def test_odd_text_in_odd_places_is_read_without_an_error(runs: list[tuple[str, s
     )
 
     assert "\ufffe" not in next(iter(parse(build_pages(content), ".pdf").parts))
+
+
+def test_pictures_and_hidden_text_are_found_on_a_page_that_draws_each_letter_apart() -> None:
+    def spell(y: int, text: str) -> str:
+        return "".join(at(50 + 6 * index, y, letter, "M") for index, letter in enumerate(text))
+
+    visible = "".join(spell(700 - 12 * index, "abcdefghij" * 7) for index in range(12))
+
+    data = build_pages(f"{picture(200, 200)}{visible} 3 Tr {spell(400, 'unseenwords')}")
+
+    assert count_unread(data) == {"hidden_parts": 1, "pictures": 1}

@@ -36,8 +36,9 @@ _SYMBOLS_BY_FONT: Final = {
     "wingdings": dict(zip(b"lnopqrx\x9f\xa1\xa7\xa8\xd8\xe0\xe8v\xfb\xfc\xfd\xfe", "●■☐☐❑❒☒•○▪☐➢→➔❖✗✓☒☑", strict=True)),
     "dingbats": dict(zip(b"345678lnopqr", "✓✔✕✖✗✘●■❏❐❑❒", strict=True)),
     "symbol": _SYMBOL,
+    "opensymbol": {ord("m"): "µ"},  # LibreOffice's stand-in for all of these fonts
 }
-_SYMBOL_FONT: Final = re.compile(r"wingdings[23]?|dingbats|(?<![a-z])symbol")
+_SYMBOL_FONT: Final = re.compile(r"wingdings[23]?|dingbats|(?<![a-z])(?:open)?symbol")
 
 
 class Characters:

@@ -31,6 +31,8 @@ _SUFFIX: Final = re.compile(r"[%)]{1,2}|\*{1,3}")
 _LIST_MARK: Final = re.compile(r"[(\[]?(?:\d{1,3}(?:\.\d{1,2}){0,4}|[A-Za-z]|[ivxIVX]{1,5})[.)\]]{0,2}|\W|\[[x ]\]")
 _CAPTION: Final = re.compile(r"(?:Tab(?:le|elle|leau|la)?|Fig(?:ure)?|Exhibit)\.? ?[A-Z]?[-.]?[\dIVX]", re.IGNORECASE)
 _HEADER_LINES_MAX: Final = 8
+_FULL_HEADER_LINES_MAX: Final = 3
+"""More lines with a text in most columns are rows."""
 _LONE_LINES_MAX: Final = 8
 """So many lines with one cell may stand between two rows."""
 _COLUMNS_MAX: Final = 100
@@ -176,6 +178,8 @@ class _Candidate:
         line = self._lines[index]
         if not self._amount_centers or any(is_value(each.text) for each in line[1:]):
             return False
+        if line[0].left < self._rights[0] and all(is_amount(each.text.split()[0]) for each in line[1:] or line):
+            return False  # such as "2 tablets"
         numeric = {bisect_right(self._lefts, center) - 1 for center in self._amount_centers}
         words = [
             each
@@ -194,8 +198,9 @@ class _Candidate:
         return index > 0 and any(is_amount(each.text) for each in self._lines[index - 1][1:])
 
     def _find_neighbours(self, segment: Segment) -> range:
-        index = bisect_left(self._lefts, segment.left)
-        return range(index - 1, index + 1)
+        """Return the columns that a segment in the gap between them is near enough to name."""
+        reach = 3 * segment.size
+        return range(bisect_right(self._rights, segment.left - reach), bisect_left(self._lefts, segment.right + reach))
 
     def _fits(self, line: Line) -> bool:
         aligned = misfits = 0
@@ -246,14 +251,22 @@ class _Candidate:
         while (
             self._is_close(index, self._find_reach(index) if index == end - 1 else 2.2)
             and end - index <= _HEADER_LINES_MAX
-            and self._can_name(index)
+            and self._can_name(index, is_lowest=index + 1 == end)
         ):
             index -= 1
         header = list(self._lines[index + 1 : end])
         while header and self._is_label(header[0]):
             del header[0]
-        if header:
-            self.first = end
+        full_count = sum(line[0].left < self._rights[0] and len(line) > 0.7 * len(self._lefts) for line in header)
+        follows_rows = (
+            full_count
+            and index >= 0
+            and len(self._lines[index]) > 1 + 1
+            and self._lines[index][0].baseline - self._lines[index + 1][0].baseline < 1.5 * self._lines[index][0].size
+        )
+        if not header or full_count > _FULL_HEADER_LINES_MAX or follows_rows:
+            return []
+        self.first = end
         return header
 
     def _skip_groups(self) -> int:
@@ -290,7 +303,7 @@ class _Candidate:
     def _is_label(self, line: Line) -> bool:
         return len(line) == 1 and line[0].left < self._rights[0] and line[0].right < self._lefts[1]
 
-    def _can_name(self, index: int) -> bool:
+    def _can_name(self, index: int, *, is_lowest: bool) -> bool:
         line = self._divide(self._lines[index])
         first = line[0]
         if (
@@ -304,9 +317,7 @@ class _Candidate:
             return False
         if first.left < self._rights[0] and first.right > self._lefts[1]:
             return len(line) > 1 and first.right < self._rights[1]
-        is_title = len(line) == 1 and (
-            first.text.endswith(":") or (index + 1 < self.first and self._is_ruled_off(index))
-        )
+        is_title = len(line) == 1 and (first.text.endswith(":") or (not is_lowest and self._is_ruled_off(index)))
         return not is_title and line[-1].left < self._rights[-1] + 15 * first.size
 
     def _is_ruled_off(self, index: int) -> bool:

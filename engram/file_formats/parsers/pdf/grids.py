@@ -261,7 +261,7 @@ def _count_header(rows: Sequence[Row], is_bold: IsBold) -> tuple[int, bool]:
     if not body or has_labels(first):
         return 0, False
     is_styled = is_bold_row(first, is_bold) and not all(is_bold_row(row, is_bold) for row in body[:_HEADER_ROWS_MAX])
-    if is_styled or (count > titles + 1 and not has_values(rows[count - 1])):
+    if is_styled or (count > titles + 1 and (rows[count - 1][0] is first[0] or not has_values(rows[count - 1]))):
         return count, True
     if any(
         has_values([[], cell]) and has_values([[], below]) for cell, below in zip(first[1:], body[-1][1:], strict=True)

@@ -67,19 +67,38 @@ class PageReader:
         segments, notes = extract_footnotes(segments, self._outline.body_size)
         segments, filled = fill_labels(segments, fields) if fields else (segments, set())
         blocks: dict[Segment, str] = {}
-        if not is_one_column(segments) and not has_right_to_left(characters.text):
-            tables, boxes = _find_tables(segments, graphics, characters.is_bold)
-            segments = gather_boxes(segments, boxes) if boxes and not filled else segments
-            # A value of a field has its label, and must not get the name of a column as well.
-            if tables := [table for table in tables if filled.isdisjoint(table.segments)]:
-                segments = self._take_tables(segments, tables, previous_table, blocks)
-            segments = segments if filled else move_values_to_labels(separate_columns(segments), boxes)
+        if not is_one_column(segments):
+            segments, blocks = self._arrange(segments, filled, characters, graphics, previous_table)
         if headings := self._outline.find_headings(
             [each for each in segments if each not in filled], page_index, box, characters.is_bold
         ):
             blocks.update((heading.segments[0], heading.markdown) for heading in headings)
             segments = remove_segments(segments, {each for heading in headings for each in heading.segments[1:]})
         return _finish("\n\n".join([*_write_blocks(segments, blocks), *notes]))
+
+    def _arrange(
+        self,
+        segments: list[Segment],
+        filled: set[Segment],
+        characters: Characters,
+        graphics: Graphics,
+        previous: Table | None,
+    ) -> tuple[list[Segment], dict[Segment, str]]:
+        """Return the segments in reading order, and the Markdown of the tables. Right-to-left text keeps PDFium's order."""
+        blocks: dict[Segment, str] = {}
+        can_move = not filled and not has_right_to_left(characters.text)
+        segments = separate_columns(segments) if can_move else segments
+        tables, boxes = _find_tables(segments, graphics, characters.is_bold)
+        if not can_move:  # the value of a field has its label, and must not get the name of a column as well
+            tables = [
+                table
+                for table in tables
+                if 10 * len(filled.intersection(table.segments)) < len(table.rows)
+                and not any(has_right_to_left(each.text) for each in table.segments)
+            ]
+        if tables:
+            segments = self._take_tables(segments, tables, previous, blocks)
+        return move_values_to_labels(gather_boxes(segments, boxes), boxes) if can_move else segments, blocks
 
     def _take_tables(
         self, segments: Sequence[Segment], tables: Sequence[Table], previous: Table | None, blocks: dict[Segment, str]

@@ -1,11 +1,12 @@
 """Tells columns of prose from other text, and brings values that were printed onto a template to their labels."""
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import chain, groupby, pairwise
+from itertools import groupby, pairwise
 from typing import Final
 
-from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Segment, group_lines, remove_segments
+from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Segment, group_lines, remove_segments
 
 _PROSE_LINES_MIN: Final = 4
 _PROSE_CHARACTERS_MIN: Final = 22
@@ -35,62 +36,50 @@ def split_zones(segments: Sequence[Segment]) -> list[list[Segment]]:
             flows.append([])
         flows[-1].append(segment)
 
-    width = max([each.right for each in segments], default=0) - min([each.left for each in segments], default=0)
+    if len(flows) == 1:
+        return flows
+    width = max([each.right for each in segments]) - min([each.left for each in segments])
     zones: list[list[Segment]] = [[]]
     for flow in flows:
-        if paragraphs := [
-            lines for lines in _find_paragraphs(flow) if _measure(lines).right - _measure(lines).left < 0.6 * width
-        ]:
-            zones += _split_at_gutter(flow, list(map(_measure, paragraphs)), width)
+        if any(max([each.right - each.left for each in lines]) < 0.6 * width for lines in _find_paragraphs(flow)):
+            zones.append(flow)
         else:
             zones[0] += flow
     return zones
 
 
-def _measure(lines: Sequence[Segment]) -> Box:
-    return Box(
-        min(each.left for each in lines), lines[-1].baseline, max(each.right for each in lines), lines[0].baseline
-    )
-
-
-def _split_at_gutter(flow: list[Segment], paragraphs: Sequence[Box], width: float) -> list[list[Segment]]:
-    """Return the two columns apart if the page draws their paragraphs in turns."""
-    wide = [each for each in paragraphs if each.right - each.left > 0.38 * width]
-    gutter = max((each.left for each in wide), default=0) - 0.02 * width
-    if not any(each.right < gutter for each in wide):
-        return [flow]
-    return [[each for each in flow if each.left < gutter], [each for each in flow if each.left >= gutter]]
-
-
 def separate_columns(segments: list[Segment]) -> list[Segment]:
-    """Return the segments with columns of prose one after the other, if the page draws them line by line."""
-    lines: list[list[Segment]] = []
-    for segment in segments:
-        if lines and abs(lines[-1][-1].baseline - segment.baseline) < 0.4 * segment.size:
-            lines[-1].append(segment)
-        else:
-            lines.append([segment])
-    result: list[Segment] = []
-    for count, group in groupby(lines, len):
-        block = list(group)
-        columns = list(zip(*block, strict=True))
-        if (
-            count > 1
-            and all(map(is_prose, columns))
-            and all(
-                max(each.right for each in left) < min(each.left for each in right) for left, right in pairwise(columns)
-            )
-        ):
-            block = [[each] for column in columns for each in column]
-            for (segment,) in block:
-                segment.ending = segment.ending if segment.ends_line else "\n"
-        result += chain.from_iterable(block)
-    return result
+    """Return the segments with two or three columns of prose one after the other, if the page draws their lines in turns."""
+    long = [each for each in segments if len(each.text) >= _PROSE_CHARACTERS_MIN]
+    turn_count = sum([upper.right < lower.left or lower.right < upper.left for upper, lower in pairwise(long)])
+    if turn_count < max(_PROSE_LINES_MIN, len(long) / 2):
+        return segments
+    left, right = min(each.left for each in long), max(each.right for each in long)
+    for count in (3, 2):
+        gutters = [left + (right - left) * index / count for index in range(1, count)]
+        places = {each: bisect_left(gutters, each.left + 2 * each.size) for each in segments}
+        spanning = {each for each in segments if bisect_left(gutters, each.right - 2 * each.size) > places[each]}
+        columns = [
+            [each for each in segments if places[each] == index and each not in spanning] for index in range(count)
+        ]
+        if all(3 * sum(map(len, _find_paragraphs(column))) > len(column) for column in columns):
+            blocks = groupby(segments, spanning.__contains__)
+            return _reorder(segments, [each for _, block in blocks for each in sorted(block, key=places.__getitem__)])
+    return segments
+
+
+def _reorder(old: Sequence[Segment], new: list[Segment]) -> list[Segment]:
+    successors = dict(pairwise(old))
+    for segment, following in pairwise(new):
+        if successors.get(segment) is not following and not segment.ends_line:
+            segment.ending = "\n"
+    return new
 
 
 def move_values_to_labels(segments: Sequence[Segment], boxes: Sequence[list[Segment]]) -> list[Segment]:
     """Return the segments, with each short text that was drawn apart from its label after that label."""
-    fixed = {each for lines in [*_find_paragraphs(segments), *boxes] if len(lines) > 1 for each in lines}
+    gathered = [box for box in boxes if 1 < len(box) <= _BOX_SEGMENTS_MAX]
+    fixed = {each for lines in [*_find_paragraphs(segments), *gathered] for each in lines}
     order = {segment: index for index, segment in enumerate(segments)}
     labels = {
         value: label
@@ -118,6 +107,8 @@ def awaits_value(label: Segment) -> bool:
 def gather_boxes(segments: Sequence[Segment], boxes: Sequence[list[Segment]]) -> list[Segment]:
     """Return the segments, with the few in each box of a form on one line, from top to bottom."""
     followers = {box[0]: box[1:] for box in boxes if 1 < len(box) <= _BOX_SEGMENTS_MAX}
+    if not followers:
+        return list(segments)
     kept = remove_segments(segments, {each for rest in followers.values() for each in rest})
     for first in followers:
         first.ending = "\n"

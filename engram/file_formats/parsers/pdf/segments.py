@@ -13,8 +13,8 @@ from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.characters import Characters, find_direction
 from engram.file_formats.parsers.pdf.layout import Rules, Segment, remove_segments, turn_boxes
 
-_LEADER: Final = re.compile(r"[._…](?:(?<=_)_{2,}|(?<=\.)(?: ?\.){3,}|(?<=…)[….]+)")
-"""Dots that lead to a value, or a line to write on. They are a gap."""
+_LEADER: Final = re.compile(r"[-=._…](?:(?<=_)_{2,}|(?<=\.)(?: ?\.){3,}|(?<=…)[….]+|(?<=[-=])[-=]{5,})")
+"""Dots that lead to a value, a line to write on, or a typed rule. They are a gap."""
 _LINE: Final = re.compile(r"[^\s\ufffe](?:[^\r\n\ufffe]*[^\s\ufffe])?")
 # A word ends after a number, so that a raised digit is always at one end of a word, even in "H2O" and "(105)".
 _WORD: Final = re.compile(r"[^\s\d\ufffe]+(?:\d+(?:[.,]\d+)*)?|\d+(?:[.,]\d+)*")
@@ -44,7 +44,7 @@ class _Words(NamedTuple):
 def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_fields: bool) -> list[Segment]:
     """Return the segments. With their endings, they have all text of the page."""
     text = characters.text
-    if "..." in text or "___" in text or ". . ." in text or "…" in text:
+    if any(each in text for each in ("...", "___", ". . .", "…", "---", "===")):
         text = _LEADER.sub(lambda match: " " * len(match[0]), text)
     if has_fields or verticals.all:
         words = _measure(characters, list(map(re.Match.span, _WORD.finditer(text))), turns)
@@ -66,6 +66,7 @@ def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_f
         words = _measure(characters, spans, turns)
     borders = _find_borders(text, words, verticals)
     pieces = _build_pieces(characters, words, sorted({0, *_find_breaks(words), *borders}), turns)
+    pieces = pieces if has_right_to_left(text) else _sort_lines(pieces)
     return _join_pieces(pieces, {words.starts[index] for index in borders})
 
 
@@ -217,6 +218,29 @@ def _read_style(characters: Characters, words: _Words, index: int, turns: int) -
     if not 0.25 * (top - bottom) < size < 5 * (top - bottom):  # a Type 3 font has a scale of its own
         size = max(top - bottom, 1)
     return size, (y, -x, -y, x)[turns] - bottom, find_direction(a * font_size, b * font_size) == turns
+
+
+def _sort_lines(pieces: list[Segment]) -> list[Segment]:
+    """Return the pieces of each line from left to right. Signs of another font may be drawn last, into gaps that were left for them."""
+    end = 0
+    for index in [
+        index
+        for index, (left, right) in enumerate(pairwise(pieces))
+        if right.right < left.left + 1 and abs(left.baseline - right.baseline) < 1
+    ]:
+        if index < end or not pieces[index].is_upright:
+            continue
+        start, end, baseline, floor = index, index + 2, pieces[index].baseline, end
+        while start > floor and abs(pieces[start - 1].baseline - baseline) < 0.6 * pieces[index].size:
+            start -= 1
+        while end < len(pieces) and abs(pieces[end].baseline - baseline) < 0.6 * pieces[index].size:
+            end += 1
+        ending, line = pieces[end - 1].ending, sorted(pieces[start:end], key=attrgetter("left"))
+        for piece, following in pairwise(line):
+            piece.ending = " " * (following.left - piece.right > 0.12 * piece.size)
+        line[-1].ending = ending
+        pieces[start:end] = line
+    return pieces
 
 
 def _join_pieces(pieces: Sequence[Segment], border_starts: set[int]) -> list[Segment]:

@@ -192,7 +192,12 @@ class _Body:
             return False
         word_width = (lower.right - lower.left) * len(lower.text.split()[0]) / len(lower.text)
         is_full = upper.right + word_width + 2 * upper.size > self._label_edge and " " in upper.text
-        return is_full or any(row[1:]) or _starts_in_sentence(lower.text) or _ends_in_sentence(upper)
+        if _starts_in_sentence(lower.text) or _ends_in_sentence(upper):
+            return True
+        has_own_value = any(
+            above and cell and is_value(cell[0].text) for above, cell in zip(row[1:], line[1:], strict=True)
+        )
+        return (is_full or any(row[1:])) and not has_own_value  # such as "Free" in a column of prices
 
     def continues_values(self, row: Row, index: int) -> bool:
         line, gap, next_gap = self._lines[index], self._gaps[index], self._gaps[index + 1]
