@@ -13,6 +13,7 @@ from engram.file_formats.parsers.pdf.headers import name_columns
 from engram.file_formats.parsers.pdf.layout import Line, Rules, Segment, group_lines, join_text
 from engram.file_formats.parsers.pdf.reading_order import is_prose
 from engram.file_formats.parsers.pdf.tables import (
+    PAIR,
     IsBold,
     Row,
     Table,
@@ -35,6 +36,8 @@ _FULL_HEADER_LINES_MAX: Final = 3
 """More lines with a text in most columns are rows."""
 _LONE_LINES_MAX: Final = 8
 """So many lines with one cell may stand between two rows."""
+_ROWS_MIN: Final = 3
+"""Fewer lines may be aligned by chance."""
 _COLUMNS_MAX: Final = 100
 _RETRIED_LINES_MAX: Final = 40
 """More lines that were no table are not tried again as a part of another, so that the time stays linear."""
@@ -258,16 +261,21 @@ class _Candidate:
         while header and self._is_label(header[0]):
             del header[0]
         full_count = sum(line[0].left < self._rights[0] and len(line) > 0.7 * len(self._lefts) for line in header)
-        follows_rows = (
-            full_count
-            and index >= 0
-            and len(self._lines[index]) > 1 + 1
-            and self._lines[index][0].baseline - self._lines[index + 1][0].baseline < 1.5 * self._lines[index][0].size
-        )
-        if not header or full_count > _FULL_HEADER_LINES_MAX or follows_rows:
+        if not header or full_count > _FULL_HEADER_LINES_MAX or (full_count and self._is_row(index)):
             return []
         self.first = end
         return header
+
+    def _is_row(self, index: int) -> bool:
+        """Return whether the line above a header looks like its lines, which are then rows as well."""
+        if index < 0 or len(self._lines[index]) <= PAIR:
+            return False
+        upper, lower = self._lines[index][0], self._lines[index + 1][0]
+        return (
+            upper.baseline - lower.baseline < 1.5 * lower.size
+            and upper.size < 1.05 * lower.size
+            and not _CAPTION.match(upper.text)
+        )
 
     def _skip_groups(self) -> int:
         """Return the lowest line that can be the header's: above the names of groups, which are labels or stand below its rule."""
@@ -351,7 +359,7 @@ class _Candidate:
             is_corner_blank = not rows[0][0] and all(rows[0][1:]) and len(rows) > 1 and all(row[0] for row in rows[1:])
             return int(is_corner_blank), False
         is_certain = 2 * sum(map(has_values, rows[1:])) >= len(rows)
-        return int(is_certain or (len(rows[0]) > 1 + 1 and all(rows[0][1:]))), is_certain
+        return int(is_certain or (len(rows[0]) > PAIR and all(rows[0][1:]))), is_certain
 
     def _count_ruled_header(self, rows: Sequence[Row], *, has_upper: bool) -> int:
         """Return how many lines stand above the rule below the header, which is not one of the rules between all rows."""
@@ -361,7 +369,7 @@ class _Candidate:
         if not count or sum(bool(row[0]) and has_values(row) for row in rows[:count]) > 1:
             return 0
         is_only_rule = not self._is_ruled_off(self.first + count)
-        return count if is_only_rule or (not any(map(has_values, rows[:count])) and len(rows[0]) > 1 + 1) else 0
+        return count if is_only_rule or (not any(map(has_values, rows[:count])) and len(rows[0]) > PAIR) else 0
 
     def _count_bold_header(self, rows: Sequence[Row]) -> int:
         limit = min(_HEADER_LINES_MAX, len(rows) - 1)
@@ -382,16 +390,16 @@ class _Candidate:
             return False
         is_list = all(_LIST_MARK.fullmatch(each.text) for each in columns[0])
         if has_header and is_certain:
-            return len(columns) > 1 + 1 or not is_list or any(map(has_values, full))
+            return len(columns) > PAIR or not is_list or any(map(has_values, full))
         if 2 * sum(map(has_values, full)) > len(full):
-            return len(full) > 1 + 1 or len(columns) > 1 + 1
+            return len(full) >= _ROWS_MIN or len(columns) > PAIR
         is_drawn_by_row = all(
             upper[-1].start <= lower[0].start
             for upper, lower in pairwise(
                 [sorted((cell[0] for cell in row if cell), key=lambda each: each.start) for row in full if row[0]]
             )
         )
-        return has_header and len(full) > 1 + 1 and (is_drawn_by_row or len(full) == len(rows))
+        return has_header and len(full) >= _ROWS_MIN and (is_drawn_by_row or len(full) == len(rows))
 
     def _join_rows(self, lines: Sequence[Row]) -> list[Row]:
         """Return the rows of the body. Rules between them tell where each ends."""
@@ -401,7 +409,7 @@ class _Candidate:
         ]
         bands = [lines[start:end] for start, end in pairwise([0, *ends, len(lines)])]
         are_rows = [sum(map(has_values, band)) <= 1 and len(band) <= _LONE_LINES_MAX for band in bands]
-        if len(bands) > 1 + 1 and all(are_rows):
+        if len(bands) >= _ROWS_MIN and all(are_rows):
             return [
                 [[each for cell in column for each in cell] for column in zip(*band, strict=True)] for band in bands
             ]
@@ -426,7 +434,7 @@ def _is_chart(rows: Sequence[Row], full: Sequence[Row], *, has_header: bool) -> 
     lone_count = sum(map(has_values, rows)) - sum(map(has_values, full))
     cells = [cell[0].text for row in full for cell in row if cell]
     share = len(cells) / (len(full) * len(rows[0]))
-    has_names = has_header or len(rows[0]) > 1 + 1 + 1 or 4 * sum(map(is_amount, cells)) < 3 * len(cells)
+    has_names = has_header or len(rows[0]) > PAIR + 1 or 4 * sum(map(is_amount, cells)) < 3 * len(cells)
     return (
         lone_count > len(full)
         or share < (_FILLED_SHARE_MIN if has_header else 1.5 * _FILLED_SHARE_MIN)

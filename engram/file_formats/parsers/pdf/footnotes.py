@@ -31,13 +31,12 @@ def extract_footnotes(segments: list[Segment], body_size: float) -> tuple[list[S
     for index, (label, length) in starts.items():
         lines = _read_note(segments, index, starts.keys()) if marks.get(label) else []
         text = join_text(lines)[length:]
-        above = [
-            each
-            for each in marks.get(label, [])
-            if lines and each[0].baseline > lines[0].baseline and each[0] not in removed
-        ]
-        if above and sum(map(str.isalpha, text)) > 1:
-            marks[label] = [each for each in marks[label] if each[0].baseline <= lines[0].baseline]
+        above = []
+        while (
+            sum(map(str.isalpha, text[:50])) > 1 and marks[label] and marks[label][-1][0].baseline > lines[0].baseline
+        ):
+            above.append(marks[label].pop())
+        if above := [each for each in above if each[0] not in removed]:
             counts[label] += 1
             unique_label = label if counts[label] == 1 else f"{label}-{counts[label]}"
             for segment, mark in above:
@@ -48,8 +47,9 @@ def extract_footnotes(segments: list[Segment], body_size: float) -> tuple[list[S
 
 
 def _collect_marks(segments: Sequence[Segment]) -> dict[str, list[tuple[Segment, str]]]:
+    """Return the marks by their label, from the bottom of the page."""
     marks: dict[str, list[tuple[Segment, str]]] = defaultdict(list)
-    for segment in filter(attrgetter("marks"), segments):
+    for segment in sorted(filter(attrgetter("marks"), segments), key=attrgetter("baseline")):
         for mark in segment.marks:
             if (label := _LABEL.fullmatch(mark)) and _find_mark(segment, mark) > 0:
                 marks[label[1]].append((segment, mark))

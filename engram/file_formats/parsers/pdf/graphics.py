@@ -16,6 +16,7 @@ Sides = Sequence[float]
 
 _IDENTITY: Final = (1.0, 0.0, 0.0, 1.0, 0.0, 0.0)
 _RULE_WIDTH_MAX: Final = 4.0
+_TWO_SHAPES_POINTS_MIN: Final = 8
 _SLANT_MAX: Final = 1.0
 _POINTS_MAX: Final = 20_000
 """A page with more is a drawing, in which rules are not looked for."""
@@ -101,7 +102,7 @@ class Graphics:
             if self._add_rule(box, _RULE_WIDTH_MAX):
                 continue
             count = native.count_path_points(path)
-            if not is_stroked and count < 2 * 4:  # the background of one cell or line
+            if not is_stroked and count < _TWO_SHAPES_POINTS_MIN:  # the background of one cell or line
                 continue
             self._point_count += count
             if self._point_count <= _POINTS_MAX:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from engram.file_formats.parsers.pdf.layout import RULE_TOLERANCE, Line, Rule, Rules, Segment, group_lines, join_text
 from engram.file_formats.parsers.pdf.tables import (
+    PAIR,
     Cell,
     IsBold,
     Row,
@@ -23,6 +24,8 @@ from engram.file_formats.parsers.pdf.tables import (
 _RULES_MAX: Final = 600
 _CELLS_MAX: Final = 20_000
 _HEADER_ROWS_MAX: Final = 5
+_UNRULED_ROWS_MIN: Final = 4
+"""Fewer lines of a merged cell may be one label that happens to have a line for each row."""
 _SAMPLE_COUNT: Final = 60
 _OUTER_HEADER_HEIGHT_MAX: Final = 70
 _REPEATED_CHARACTERS_MAX: Final = 200
@@ -125,7 +128,7 @@ class _Grid:
     def build_table(self, cells: dict[_Area, Cell], is_bold: IsBold) -> Table | None:
         """Return None for a single row or column, and for the scattered labels of a chart."""
         tops, lefts = sorted({area.top for area in cells}), sorted({area.left for area in cells})
-        if min(len(tops), len(lefts), len(cells) - 2) <= 1 or len(cells) < 0.2 * len(tops) * len(lefts):
+        if min(len(tops), len(lefts)) <= 1 or len(cells) < max(4, 0.2 * len(tops) * len(lefts)):
             return None
         rows = _spread(cells, tops, lefts)
         header_count, is_certain = _count_header(rows, is_bold)
@@ -177,7 +180,7 @@ class _Grid:
         places = [self._locate(each) for each in segments]
         are_amounts = [is_amount(each.text) for each in segments]
         row_count = len({row for row, _ in places})
-        by_row = sum(are_amounts) > 1 or row_count == len(segments) == area.bottom - area.top + 1 > 1 + 1 + 1
+        by_row = sum(are_amounts) > 1 or row_count == len(segments) == area.bottom - area.top + 1 >= _UNRULED_ROWS_MIN
         by_column = (
             any(are_amounts)
             and len(group_lines(segments)) < len(segments)
@@ -268,7 +271,7 @@ def _count_header(rows: Sequence[Row], is_bold: IsBold) -> tuple[int, bool]:
     ):
         return 0, False
     is_certain = not has_values(first) and 2 * sum(map(has_values, body)) > len(body)
-    is_text = not has_values(first) and len(first) > 1 + 1 and not _has_bold_labels(first, is_bold)
+    is_text = not has_values(first) and len(first) > PAIR and not _has_bold_labels(first, is_bold)
     return (count, is_certain) if is_certain or is_text else (0, False)
 
 

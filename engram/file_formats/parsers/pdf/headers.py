@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from engram.file_formats.parsers.pdf.layout import Line, Rules, Segment, join_text
+from engram.file_formats.parsers.pdf.tables import PAIR
 
 _UNIT_NOTE: Final = re.compile(r"\((?:[\w$€£]+ )?in [^()]+\)", re.IGNORECASE)
 """As "(in thousands)": it is about the whole table."""
@@ -56,7 +57,7 @@ def _divide_name(segment: Segment, columns: Sequence[Column]) -> list[Segment]:
     """Return the two names that a segment has if they are only a space apart, and that space is between their columns."""
     overlapped = _find_overlapped(segment, columns)
     spaces = [index for index, character in enumerate(segment.text) if character == " "]
-    if len(overlapped) != 1 + 1 or not spaces or segment.marks:
+    if len(overlapped) != PAIR or not spaces or segment.marks:
         return [segment]
     first, second = overlapped
     pitch = (segment.right - segment.left) / len(segment.text)

@@ -29,6 +29,8 @@ _PROSE_CHARACTERS_MIN: Final = 40
 _PROSE_PITCH_MAX: Final = 0.5
 """The mean width of a character, in heights of the font. A typewriter's is more."""
 _SCRIPT_CHARACTERS_MAX: Final = 12
+_STRETCHED_WORDS_MIN: Final = 3
+"""Of four with equal gaps, so many must be words of different lengths."""
 _LATE_MARK_CHARACTERS_MAX: Final = 4
 _SAME_SIZE_SCRIPT: Final = re.compile(r"[-−+]?\d{1,3}")  # noqa: RUF001
 
@@ -275,8 +277,8 @@ def _find_stretched(pieces: Sequence[Segment]) -> set[Segment]:
             words = pieces[index : index + 4]
             if (
                 first < 3 * words[0].size
-                and sum(each.text[0].isalpha() for each in words) > 1 + 1
-                and len({len(each.text) for each in words}) > 1 + 1
+                and sum(each.text[0].isalpha() for each in words) >= _STRETCHED_WORDS_MIN
+                and len({len(each.text) for each in words}) >= _STRETCHED_WORDS_MIN
             ):
                 stretched.update(words[1:] if abs(words[0].baseline - words[-1].baseline) < 1 else ())
     return stretched

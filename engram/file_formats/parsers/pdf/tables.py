@@ -15,6 +15,9 @@ IsBold = Callable[[Segment], bool]
 Cell = list[Segment]
 Row = list[Cell]
 
+PAIR: Final = 2
+"""So many columns may be only labels and their values, without a header."""
+
 _WRAP_GAP_MAX: Final = 1.7
 """Between the baselines of a wrapped cell, in font sizes."""
 _OVERLAP_GAP_MAX: Final = 0.8
