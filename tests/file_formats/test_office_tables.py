@@ -89,6 +89,15 @@ def test_formulas_without_a_value_are_counted() -> None:
     assert read_sheet(sheet(cells)) == (["2"], {"formulas_without_value": 3})
 
 
+def test_zeros_that_only_stand_in_for_the_results_of_formulas_are_not_read() -> None:
+    workbook = f'<workbook {SHEET}><sheets><sheet name="Sheet1" r:id="worksheet0"/></sheets><calcPr fullCalcOnLoad="1"/></workbook>'
+
+    assert read_sheet(sheet(["Total", "<f>1+1</f><v>0</v>"]), workbook=workbook) == (
+        ["Total"],
+        {"formulas_without_value": 1},
+    )
+
+
 @pytest.mark.parametrize(
     ("rows", "merged", "lines"),
     [
@@ -129,6 +138,7 @@ def test_formulas_without_a_value_are_counted() -> None:
             ["!Item,Net,Gross", "Tea,1,2", "Gin,n/a,n/a", "Rum,3,4"],
         ),
         ([["Tenant", "Ann"], ["City", "Rome"], ["Rent", 900]], [], ["!,", "Tenant,Ann", "City,Rome", "Rent,900"]),
+        ([["Loan", 9], [], ["Rate", 5]], [], ["!,", "Loan,9", "Rate,5"]),
         ([[5, 5], [6, 7]], [], ["!,", "5,5", "6,7"]),
         (
             [["Invoice:", 17], ["Item", "Count", "Price"], ["Tea", 2, 3]],

@@ -147,6 +147,12 @@ def test_short_bold_lines_above_text_are_headings() -> None:
     assert text == "# Adults\n\n## Dose\n\n400 mg\n\nTotal: 5\n\nAnn"
 
 
+def test_a_bold_clause_above_others_is_their_heading() -> None:
+    blocks = [item(run("Rent", "<w:b/>")), item("It is due monthly.", 1)]
+
+    assert read(build_word(*blocks, numbering=NUMBERING))[0] == "# 1. Rent\n\n  1.1 It is due monthly."
+
+
 def test_rows_in_a_content_control_are_read_and_deleted_ones_are_not() -> None:
     table = (
         word_table(["Item", "Price"], ["Tea", "3"], ["Gin", "9"]).replace("</w:tr><w:tr>", "</w:tr>@<w:tr>").split("@")

@@ -16,6 +16,8 @@ from engram.file_formats.parsers.office.source import Source
 BOLD_HEADING_LENGTH_MAX: Final = 80
 BOLD_HEADINGS_MAX: Final = 3
 """More bold lines in a row are an address or a notice."""
+CELL_LINES_MAX: Final = 2
+"""In a table of one row. Longer cells are columns of text."""
 SLIDE_LEVEL: Final = 2
 
 _DEFAULT_SHEET_NAME: Final = re.compile(
@@ -27,7 +29,7 @@ _GENERATED_ALT: Final = re.compile(
     r"|^(?:picture|image|graphic|grafik|bild)?[\W\d_]*$",
     re.IGNORECASE,
 )
-_NO_HEADING: Final = re.compile(r"[.,;!]$|: *\S|[\t\n]|\[[ x]\]|___|^\W*$")
+_NO_HEADING: Final = re.compile(r"[.,;!]$|: *\S|[^\d.)]\t|\n|\[[ x]\]|___|^\W*$")
 _COUNTED_LABEL: Final = re.compile(rf"^\S+(?: \S+)? (?={marks.LABEL})")
 _BULLET: Final = re.compile("[o·•▪■●○§\ue000-\uf8ff\ufffd]")
 _SAVED_LABEL: Final = re.compile(rf"{marks.LABEL}([^\t\n]{{0,20}})\t")
@@ -221,17 +223,23 @@ class _Renderer:
         return self._labels.get(note_id, "")
 
     def _render_list(self, items: anydoc.List) -> Iterator[_Piece]:
+        count = len(items.items)
         for number, item in enumerate(items.items, start=items.start):
             counted = format_list_number(number, _NUMBER_STYLES.get(items.marker, "1"))
             label = item.marker_label or ("-" if items.marker == "bullet" else f"{counted}.")
             label = "-" if _BULLET.fullmatch(label) else label.strip()
             blocks = item.blocks
+            is_title = label != "-" and (len(blocks) > 1 or count == 1)  # if it is bold
             is_labelled = not blocks or blocks[0].kind == "list"  # an item that only holds deeper ones shows no number
             for piece in self.render_blocks(blocks):
                 if piece.kind == "markup":
                     yield piece
-                elif piece.kind == "heading":
-                    is_numbered = is_labelled or label == "-" or piece.text.startswith(label.rstrip("."))
+                elif piece.kind == "heading" or (piece.kind == "bold" and not is_labelled and is_title):
+                    is_numbered = (
+                        is_labelled
+                        or label == "-"
+                        or piece.text.startswith((label.rstrip(".") + " ", label, marks.LABEL))
+                    )
                     yield piece if is_numbered else piece._replace(text=f"{label} {piece.text}")
                 else:
                     text = piece.text.replace("\n", "\n  ")
@@ -316,8 +324,9 @@ def _is_layout(grid: Sequence[Sequence[anydoc.CellSlot]], header_count: int) -> 
         return False
     rows = [[blocks for slot in row if slot.cell and (blocks := slot.cell.blocks)] for row in grid]
     cells = [blocks for row in rows for blocks in row]
-    if all(len(row) <= 1 for row in grid) or len(rows) == 1:
-        return any(len(blocks) > 1 or blocks[0].kind != "paragraph" for blocks in cells)
+    if (is_column := all(len(row) <= 1 for row in grid)) or len(rows) == 1:
+        lines_max = 1 if is_column else CELL_LINES_MAX
+        return any(len(blocks) > lines_max or any(each.kind != "paragraph" for each in blocks) for blocks in cells)
     return not header_count and any(block.kind == "table" for blocks in cells for block in blocks)
 
 

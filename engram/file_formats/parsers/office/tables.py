@@ -10,12 +10,14 @@ from engram.file_formats.parsers.office.source import check_text_size
 
 HEADER_ROWS_MAX: Final = 4
 PREAMBLE_ROWS_MAX: Final = 12
+PAIR: Final = 2
+"""A row with no more cells may be a label and its value."""
 SAMPLE_ROWS: Final = 20
 NAME_LENGTH_MAX: Final = 120
 GUTTER_WORK_MAX: Final = 300_000
 """Rows times the square of the columns. Larger sheets are lists, and not tables side by side."""
 
-_VALUE: Final = re.compile(r"\W{0,4}(?:[A-Z]{1,3}\W{1,2})?\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?")
+_VALUE: Final = re.compile(r"\W{0,4}(?:[A-Z]{3} |[A-Z]{1,2}\$ ?)?\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?")
 _PERIOD: Final = re.compile(
     r"(?:19|20)\d\d(?:[-/\N{EN DASH}]\d{2,4}){0,2}(?: ?[^\W\d]{1,2}|\W{1,3})?"
     r"|(?:\d{1,3} ?[-\N{EN DASH}] ?\d{1,4}|[<>≤≥] ?[\d,.]+|[\d,.]+ ?\+)(?: ?[^\W\d]{1,3})?"
@@ -99,19 +101,29 @@ def _has_own_labels(rows: Sequence[Row]) -> bool:
 
 def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
     """Yield the blocks for tables that stand below each other."""
-    table, sections = _Table([], [], []), list(_split_sections(rows))
+    table = longest = _Table([], [], [])
+    sections = list(_split_sections(rows))
     for index, (titles, body, follows_gap) in enumerate(sections):
         is_first = not table.header and not table.body
         later = [row for _, each, _ in sections[index + 1 : index + 4] for row in each[:SAMPLE_ROWS]]
         start, end = _find_header(body, later, table, header_count - len(titles) if is_first else 0)
-        if start == end and (_continues(table, body) or not (follows_gap or is_first)):
+        is_spaced_list = table.body and not table.header and not titles and not _resumes(longest, body)
+        if start == end and (is_spaced_list or _continues(table, body) or not (follows_gap or is_first)):
             table.body.extend(titles + body)
             continue
         yield from _format_table(table)
         if start:
             yield from _format_table(_Table(titles, [], body[:start]))
-        table = _Table([] if start else titles, body[start:end], body[end:])
+        longest = table if table.header and len(table.body) >= len(longest.body) else longest
+        header = longest.header if start == end and _resumes(longest, body) else body[start:end]
+        table = _Table([] if start else titles, header, body[end:])
     yield from _format_table(table)
+
+
+def _resumes(table: _Table, rows: Sequence[Row]) -> bool:
+    """Return whether rows go on with a wide table that a summary has interrupted."""
+    used = _find_columns(rows[:SAMPLE_ROWS])
+    return len(used) > 2 * PAIR and 2 * len(used) > len(_find_columns(table.header)) and _continues(table, rows)
 
 
 def is_value(text: str) -> bool:
@@ -210,30 +222,28 @@ def _count_named_values(row: Row, others: Sequence[Row]) -> int:
 
 
 def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared: bool) -> bool:
-    columns, cells = _find_columns(below), list_cells(row)
-    named = _find_columns([row])
+    columns, named, cells = _find_columns(below), _find_columns([row]), list_cells(row)
     if not below or 2 * len(named & columns) < len(columns):
         return False
+    if row in previous.header[-1:]:
+        return True
     is_bold = _is_bold(row) and not all(map(_is_bold, below[:HEADER_ROWS_MAX]))
-    if not _has_only_names(row):  # numbers can name columns, too, such as the quantities in a price list
-        is_marked = (is_bold or is_declared) and not previous.header and not previous.body and len(cells) > 2  # noqa: PLR2004
-        return (
-            is_marked
-            and all(map(is_value, cells[-2:]))
-            and not _has_only_names(below[0])
-            and not cells[0].endswith(":")
-        )
-    count = _count_named_values(row, below)
+    count, is_wide = _count_named_values(row, below), len(cells) > PAIR
+    if not _has_only_names(row):
+        # Numbers can name columns, such as the quantities in a price list, and a stray value can stand beside the names.
+        is_marked = (is_bold or is_declared) and is_wide and not previous.header and not previous.body
+        has_numbers = all(map(is_value, cells[-2:])) and not _has_only_names(below[0]) and not cells[0].endswith(":")
+        return (is_marked and has_numbers) or count > PAIR * max(1, sum(map(is_value, cells)))
     if previous.header and named <= _find_columns(previous.header):  # so it may be one more row of that table
         is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(named) >= len(columns) - 1
-        return is_varied and (is_bold or count >= 2 or 2 * count >= len(cells) or row == previous.header[-1])  # noqa: PLR2004
-    if is_bold:
-        return True
+        return is_varied and (is_bold or count > 1 or 2 * count >= len(cells))
     has_bold_labels = _is_bold(cells[:1]) and not _is_bold(row)
-    if all(len(list_cells(each)) <= 2 for each in [row, *below]):  # noqa: PLR2004 - perhaps a label and its value
-        values = [list_cells(each)[-1] for each in below]
-        return not has_bold_labels and count > 0 and all(is_value(each) or _BOX.match(each) for each in values[:3])
-    return count > 0 or (not has_bold_labels and len(cells) > 2 and (is_declared or len(named) >= len(columns) - 1))  # noqa: PLR2004
+    if not is_wide and all(len(list_cells(each)) <= PAIR for each in below):
+        sides = [[list_cells(each)[side] for each in below[:3]] for side in (0, -1)]
+        has_values = any(all(is_value(cell) or _BOX.match(cell) for cell in side) for side in sides)
+        return is_bold or (not has_bold_labels and count > 0 and has_values)
+    looks_complete = is_wide and not has_bold_labels and len(named) >= len(columns) - 1
+    return is_bold or count > 0 or (is_wide and is_declared) or looks_complete
 
 
 def _find_header(rows: Sequence[Row], later: Sequence[Row], previous: _Table, declared_count: int) -> tuple[int, int]:
@@ -286,7 +296,7 @@ def _continues(table: _Table, rows: Sequence[Row]) -> bool:
     if not table.body:
         return 2 * len(inner & named) >= len(inner)
     known = named | _find_columns(table.body[-SAMPLE_ROWS:])
-    is_pair = len(used) == 2 and used == set(sorted(known)[:2]) and len(known) > 2  # noqa: PLR2004 - labels and values
+    is_pair = used == set(sorted(known)[:PAIR]) and len(known) > PAIR
     return len(inner - known) * 4 <= len(inner) and not is_pair
 
 
