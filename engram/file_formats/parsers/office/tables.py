@@ -242,7 +242,8 @@ def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared:
         sides = [[list_cells(each)[side] for each in below[:3]] for side in (0, -1)]
         has_values = any(all(is_value(cell) or _BOX.match(cell) for cell in side) for side in sides)
         return is_bold or (not has_bold_labels and count > 0 and has_values)
-    looks_complete = is_wide and not has_bold_labels and len(named) >= len(columns) - 1
+    is_pairs = has_bold_labels and _is_bold(cells[::2])  # labels and values take turns
+    looks_complete = is_wide and not is_pairs and len(named) >= len(columns) - 1
     return is_bold or count > 0 or (is_wide and is_declared) or looks_complete
 
 
