@@ -6,6 +6,7 @@ from engram.file_formats.parsers.pdf import parse
 from engram.file_formats.plain_text import clean_text
 
 FONTS = {"R": "Helvetica", "B": "Helvetica-Bold", "M": "Courier", "S": "Symbol", "Z": "ZapfDingbats", "W": "Wingdings"}
+"""In one more font, H, the letters a, b and c are Hebrew."""
 PROSE = [
     "the tenant shall keep the flat in",
     "good order and report any damage",
@@ -85,6 +86,7 @@ def build_pages(
         f"/{key}<</Type/Font/Subtype/Type1/BaseFont/{name}{'/Encoding/WinAnsiEncoding' * (key not in 'SZ')}>>"
         for key, name in FONTS.items()
     )
+    fonts += "/H<</Type/Font/Subtype/Type1/BaseFont/Courier/Encoding<</Differences[97/uni05D0/uni05D1/uni05D2]>>>>"
     if form or (annotations and form is not None):
         catalog += f"/AcroForm<</Fields[{references}]{form}>>"
     objects = [

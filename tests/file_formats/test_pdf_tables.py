@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 
+import pypdfium2
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -267,3 +268,47 @@ def test_single_digits_that_are_drawn_column_by_column_do_not_become_one_number(
     )
 
     assert read_rows(text) == rows
+
+
+def test_rows_after_a_line_across_the_table_still_have_the_header() -> None:
+    text = read(
+        table(BANK[:3])
+        + at(50, 658, "The rows below were booked after the bank had changed its terms of business")
+        + table(BANK[2:], top=644)
+    )
+
+    assert read_rows(text) == [*BANK[:3], BANK[0], *BANK[2:]]
+
+
+def test_names_above_the_rules_are_the_header() -> None:
+    assert read_rows(read(grid([45, 195, 295, 395, 495], range(697, 640, -14)) + table(BANK))) == BANK
+
+
+def test_two_names_that_are_only_a_space_apart_name_one_column_each() -> None:
+    rows = [["Item", "", ""], ["Saw", "21%", "30.00"], ["Drill", "9%", "99.00"], ["Nail", "9%", "10.00"]]
+
+    assert read_rows(read(at(200, 700, "Taxes Amount") + table(rows, xs=(50, 200, 236))))[0] == [
+        "Item",
+        "Taxes",
+        "Amount",
+    ]
+
+
+def test_the_wide_spaces_of_a_justified_cell_make_no_columns() -> None:
+    rows = [
+        ["Name", "Post", "Age"],
+        ["Ann", "Head of all sales in the north and west", "51"],
+        ["Bob", "", "47"],
+        ["Eve", "Clerk", "30"],
+    ]
+
+    text = read(f"{table(rows, xs=(50, 120, 400))}12 Tw {at(120, 672, 'Chief of the legal staff')}")
+
+    assert read_rows(text)[2] == ["Bob", "Chief of the legal staff", "47"]
+
+
+def test_right_to_left_text_keeps_the_order_of_pdfium() -> None:
+    labels = "".join(at(50, 700 - 14 * index, "abc", "H") + at(80, 700 - 14 * index, "ab:", "H") for index in range(3))
+    data = build_pages(labels + table([["", "12.00", "3.00"]] * 3))
+
+    assert read_pages(data) == [pypdfium2.PdfDocument(data)[0].get_textpage().get_text_range().replace("\r", "")]

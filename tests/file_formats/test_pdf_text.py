@@ -170,3 +170,7 @@ def test_pictures_and_hidden_text_are_found_on_a_page_that_draws_each_letter_apa
     data = build_pages(f"{picture(200, 200)}{visible} 3 Tr {spell(400, 'unseenwords')}")
 
     assert count_unread(data) == {"hidden_parts": 1, "pictures": 1}
+
+
+def test_a_title_that_each_page_repeats_is_a_heading_only_once() -> None:
+    assert find_headings(*[at(50, 740, "Acme handbook", size=16) + BODY] * 3) == ["# Acme handbook"]
