@@ -142,7 +142,9 @@ def _build_import_path() -> str:
 
 
 def _parse_reply(exit_code: int, output: bytes, limits: ParserLimits) -> ExtractedText:
-    if exit_code != 0:  # native code aborts when it gets no memory
+    if exit_code != 0 and b"memory allocation of " in output:  # Rust aborts when it gets no memory
+        raise _build_limit_error(limits.memory_text)
+    if exit_code != 0:
         raise UnreadableFileError(
             f"the parser crashed with exit code {exit_code}: the file is damaged, or needs more than {limits.memory_text}"
         )

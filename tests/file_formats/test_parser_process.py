@@ -18,7 +18,7 @@ from tests.log.nodes import until
 
 PDF = build_pdf(["Cats are allowed."])
 
-SLOW_PAGE = b"<p>" * 5_000_000
+SLOW_PAGE = b"<p a b c d e f g>" * 900_000
 """Keeps its parser busy for much longer than a test lasts."""
 
 READ_STANDARD_INPUT = """

@@ -88,7 +88,7 @@ def test_a_parser_that_takes_too_much_memory_is_stopped(windows: Windows) -> Non
         import asyncio
         from engram.file_formats.extractor import PARSER_LIMITS, TextExtractor
         extractor = TextExtractor(limits=PARSER_LIMITS._replace(memory_bytes=128 * 1024**2))
-        asyncio.run(extractor.extract("a.html", b"<p>" * 5_000_000))
+        asyncio.run(extractor.extract("a.html", b"<p a b c d e f g>" * 900_000))
     """))  # fmt: skip
 
     assert "the parser needed more than 128 MiB of memory" in result.stderr

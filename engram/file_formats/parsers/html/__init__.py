@@ -40,7 +40,9 @@ _NO_TEXT: Final = re.compile(
 )
 _TAG: Final = re.compile(r"</?+[A-Za-z!][^<>]*+>")
 _ENTITY: Final = re.compile(r"&#?\w{1,10};")
-_CELL_BYTES: Final = len(" | ")
+_STRUCTURE: Final = re.compile(r"<(/?(?:t[dhr]|li|p))\b[^<>]*+> ?", re.IGNORECASE)
+_MARKUP: Final = {"td": "\0" * 3, "th": "\0" * 3, "tr": "\0" * 2, "li": "\0" * 4, "p": "\0" * 2}
+"""As many bytes as these tags become in Markdown."""
 
 _RECURSION_LIMIT: Final = 10_000
 """Old pages leave hundreds of tags open."""
@@ -83,10 +85,11 @@ def _check_size(html: str) -> None:
         return
     if (count := html.count("<") - html.count("</")) > ELEMENTS_MAX:
         raise UnreadableFileError(f"the file has {count} elements; the limit is {ELEMENTS_MAX}")
-    html = _NO_TEXT.sub("", html)
+    html = " ".join(_NO_TEXT.sub("", html).split())
+    html = _STRUCTURE.sub(lambda tag: _MARKUP.get(tag[1].lower(), ""), html)
     text = _ENTITY.sub(" ", _TAG.sub("", html))
     size_bytes = len(" ".join(text.split()).encode(errors="replace"))
-    if size_bytes > FILE_TEXT_BYTES_MAX // 4:  # else the cells are mostly empty, and such rows are left out
-        size_bytes += (_CELL_BYTES - 1) * (html.count("<td") + html.count("<TD"))
+    if size_bytes < 2 * text.count("\0"):  # mostly empty cells and paragraphs, which are left out
+        size_bytes -= text.count("\0")
     if size_bytes > FILE_TEXT_BYTES_MAX:
         raise TextTooLargeError(size_bytes, FILE_TEXT_BYTES_MAX)
