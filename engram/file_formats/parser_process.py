@@ -103,8 +103,17 @@ class _ChildProcess:
     def run(self, parser: Parser, request: object, data: bytes, limits: ParserLimits) -> tuple[int, bytes]:
         """Return the exit code and the output."""
         process = self._process = start_python(
-            # No bytecode files, no working directory on the path, no `site` and no warnings.
-            ["-B", "-P", "-S", "-Wignore", "-c", _BOOTSTRAP_CODE, _build_import_path(), parser],
+            # No working directory on the path, no `site` and no warnings.
+            [
+                *(["-B"] if sys.dont_write_bytecode else []),
+                "-P",
+                "-S",
+                "-Wignore",
+                "-c",
+                _BOOTSTRAP_CODE,
+                _build_import_path(),
+                parser,
+            ],
             {name: os.environ[name] for name in _INTERPRETER_VARIABLES if name in os.environ},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -14,4 +14,4 @@ UnreadKind = Literal[
     "unknown_symbols",
     "unsupported_parts",
 ]
-"""`hidden_parts` are hidden sheets, rows, columns and slides. `stamped_scans` are scanned pages whose only text is a stamp or a number."""
+"""`hidden_parts` are hidden text, sheets, rows, columns and slides. `stamped_scans` are scanned pages whose only text is a stamp or a number."""

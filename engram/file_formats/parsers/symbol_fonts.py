@@ -9,12 +9,10 @@ _SYMBOL_ROWS: Final = {
     0x20: " !∀#∃%&∋()∗+,−./0123456789:;<=>?≅ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ[∴]⊥_‾αβχδεφγηιϕκλµνοπθρστυϖωξψζ{|}∼",  # noqa: RUF001
     0xA0: "€ϒ′≤⁄∞ƒ♣♦♥♠↔←↑→↓°±″≥×∝∂•÷≠≡≈…│─↵ℵℑℜ℘⊗⊕∅∩∪⊃⊇⊄⊂⊆∈∉∠∇®©™∏√⋅¬∧∨⇔⇐⇑⇒⇓◊⟨®©™∑",  # noqa: RUF001
 }
-_SYMBOL: Final = {
-    offset + code: character
-    for start, row in _SYMBOL_ROWS.items()
-    for code, character in enumerate(row, start)
-    for offset in (0, _PRIVATE_OFFSET)
+SYMBOL_CHARACTERS: Final = {
+    code: character for start, row in _SYMBOL_ROWS.items() for code, character in enumerate(row, start)
 }
+_SYMBOL: Final = SYMBOL_CHARACTERS | {_PRIVATE_OFFSET + code: each for code, each in SYMBOL_CHARACTERS.items()}
 
 
 def decode_symbol_font(text: str) -> str:

@@ -11,6 +11,7 @@ from pypdfium2 import raw
 
 from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Segment
+from engram.file_formats.parsers.symbol_fonts import SYMBOL_CHARACTERS
 
 _DIRECTION_SAMPLE_COUNT: Final = 9
 _FONT_NAME_BYTES: Final = 128
@@ -23,19 +24,12 @@ _POSSIBLE_SYMBOL: Final = re.compile(
     r"(?:(?<![m3-8oxnqPRST])|(?<!\S.)(?!\S)|(?<=m)(?<![A-Za-z]m)(?=(?:[glLmsFAVWM]|mol)\b))"
 )
 _LONE_CHARACTER: Final = re.compile(r"\n.(?:\r|\Z)")
-_SYMBOL: Final = {
-    **dict(enumerate(" !∀#∃%&∋()∗+,−./0123456789:;<=>?≅ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ[∴]⊥_", 0x20)),  # noqa: RUF001
-    **dict(enumerate("αβχδεφγηιϕκλµνοπθρστυϖωξψζ{|}∼", 0x61)),  # noqa: RUF001
-    **dict(enumerate("€ϒ′≤⁄∞ƒ♣♦♥♠↔←↑→↓°±″≥×∝∂•÷≠≡≈…", 0xA0)),  # noqa: RUF001
-    **dict(enumerate("®©™∏√⋅¬∧∨⇔⇐⇑⇒⇓◊", 0xD2)),  # noqa: RUF001
-    0xE5: "∑",
-}
 _SYMBOLS_BY_FONT: Final = {
     "wingdings2": dict(zip(b"OPQRST\xa3\x97", "✗✓☒☑☒☒☐•", strict=True)),
     "wingdings3": {},
     "wingdings": dict(zip(b"lnopqrx\x9f\xa1\xa7\xa8\xd8\xe0\xe8v\xfb\xfc\xfd\xfe", "●■☐☐❑❒☒•○▪☐➢→➔❖✗✓☒☑", strict=True)),
     "dingbats": dict(zip(b"345678lnopqr", "✓✔✕✖✗✘●■❏❐❑❒", strict=True)),
-    "symbol": _SYMBOL,
+    "symbol": SYMBOL_CHARACTERS,
     "opensymbol": {ord("m"): "µ"},  # LibreOffice's stand-in for all of these fonts
 }
 _SYMBOL_FONT: Final = re.compile(r"wingdings[23]?|dingbats|(?<![a-z])(?:open)?symbol")
