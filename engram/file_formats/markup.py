@@ -14,7 +14,7 @@ A blank line separates blocks. Indentation is kept.
 
 import re
 from collections.abc import Iterable, Sequence
-from itertools import groupby, pairwise, takewhile, zip_longest
+from itertools import groupby, takewhile, zip_longest
 from typing import Final
 
 HEADING_LEVEL_MAX: Final = 6
@@ -81,18 +81,18 @@ def format_subscript(text: str) -> str:
     return _format_script(text, _SUBSCRIPTS, "_")
 
 
-def format_table(rows: Iterable[Sequence[str]], header_count: int | None = None) -> str:
+def format_table(rows: Iterable[Sequence[str]], header_count: int = 1) -> str:
     """Return a table without its empty rows and columns, after the titles above its header.
 
-    A merged cell must have its text in every position that it covers. The first `header_count` rows that are not empty name the columns,
-    except for titles among them, which have only one text. None: the first row below the titles does, and the next while one has merged cells.
+    A merged cell must be the same string object in every position that it covers. The first `header_count` rows that are not empty name the columns,
+    except for titles among them, which have only one text.
     """
-    grid = [cells for row in rows if any(cells := [_to_one_line(cell) for cell in row])]
+    grid = [cells for row in rows if any(cells := _normalize_row(row))]
     columns = [column for column in zip_longest(*grid, fillvalue="") if any(column)]
     grid = [list(row) for row in zip(*columns, strict=True)]
     titles = [next(filter(None, row)) for row in takewhile(_is_title, grid)]
     body = grid[len(titles) :]
-    count = _guess_header_count(body) if header_count is None else max(0, header_count - len(titles))
+    count = max(0, header_count - len(titles))
     header = [" ".join(name for name, _ in groupby(filter(None, column))) for column in zip(*body[:count], strict=True)]
     lines = [header or [""] * len(columns), ["---"] * len(columns), *map(_collapse_label, body[count:])]
     return join_blocks([format_text("\n".join(titles)), "\n".join(map(format_row, lines)) if body else ""]).rstrip("\n")
@@ -112,7 +112,8 @@ def _format_script(text: str, characters: dict[int, int], sign: str) -> str:
     if not any(map(str.isalnum, core)) and core not in {"+", "-", "\N{MINUS SIGN}"}:  # such as * and ®
         return text
     has_characters = all(ord(character) in characters for character in core)
-    return text.replace(core, core.translate(characters) if has_characters else f"{sign}({core})", 1)
+    enclosed = core if core.startswith("(") and core.find(")") == len(core) - 1 else f"({core})"
+    return text.replace(core, core.translate(characters) if has_characters else sign + enclosed, 1)
 
 
 def _is_title(row: Sequence[str]) -> bool:
@@ -122,13 +123,15 @@ def _is_title(row: Sequence[str]) -> bool:
     return is_one_text and bool(row[0] or not row[-1])
 
 
-def _guess_header_count(rows: Sequence[Sequence[str]]) -> int:
-    merged = takewhile(
-        lambda row: any(left and left == right for left, right in pairwise(row)), rows[: len(rows) - 2][:2]
-    )
-    return 1 + len(list(merged))
+def _normalize_row(row: Sequence[str]) -> list[str]:
+    """Return the cells on one line each. Equal neighbours stay the same object only if they were."""
+    cells: list[str] = []
+    for position, cell in enumerate(row):
+        cells.append(cells[-1] if position and cell is row[position - 1] else _to_one_line(f"{cell} "))
+    return cells
 
 
 def _collapse_label(row: Sequence[str]) -> Sequence[str]:
-    """Return a row that is one cell across the table with its text only once."""
-    return [row[0], *[""] * (len(row) - 1)] if len(set(row)) == 1 and any(map(str.isalpha, row[0])) else row
+    """Return a row that is one cell across the table with its text only once. Python shares all strings of one letter."""
+    is_label = all(cell is row[0] for cell in row) and len(row[0]) > 1 and any(map(str.isalpha, row[0]))
+    return [row[0], *[""] * (len(row) - 1)] if is_label else row

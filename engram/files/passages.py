@@ -6,7 +6,7 @@ A passage's id and its stored vectors go by its number. So the cuts of a stored 
 
 import re
 from collections import ChainMap
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import starmap
 from math import ceil
 from typing import Final, NamedTuple
@@ -17,6 +17,7 @@ from engram.files import blocks, legacy_passages
 from engram.files.blocks import Block, Footnote, Heading, Table, Text
 from engram.files.names import normalize_name
 from engram.files.records import FileContent, FileHead, split_pages
+from engram.files.table_notes import find_notes, select_notes
 from engram.files.table_passages import find_caption, split_table
 from engram.inference.chunking import split_text
 
@@ -124,7 +125,7 @@ class _Footnotes:
         """Return a passage with its footnotes, and then as passages of their own those that do not fit."""
         if not self.texts:
             return [body]
-        lines, rest, room_bytes = [body], [], PASSAGE_BYTES
+        lines, rest, room_bytes = [body], [], min(PASSAGE_BYTES, 2 * PASSAGE_BYTES - len(body.encode()))
         for label in dict.fromkeys(filter(self.texts.__contains__, _REFERENCE.findall(body))):
             note = self._format(label, self.texts[label][: PASSAGE_BYTES + 1])
             if len(self.texts[label]) <= PASSAGE_BYTES and len(note.encode()) < room_bytes:
@@ -146,32 +147,56 @@ def _read_blocks(name: str, page: str, file_format: str) -> Iterator[Block]:
     return blocks.read_markdown(page) if file_format == "markdown" else blocks.read_converted(page)
 
 
-def _split_section(section: Iterable[Block]) -> Iterator[str]:
+class _Part(NamedTuple):
+    """Lines that are, or are in, one passage."""
+
+    text: str
+    caption: str = ""
+    """What a part of a table begins with, and the text above it ends with."""
+    notes: Mapping[str, str] = {}
+    """Those below its table."""
+
+
+def _split_section(section: Sequence[Block]) -> Iterator[str]:
     """Yield the passages of a section. A table joins the text around it where both fit."""
-    lines: list[str] = []
-    pending = ""
-    for block in (*section, None):
-        if isinstance(block, Text):
-            lines += filter(None, map(str.rstrip, block.text.split("\n")))
-            continue
-        for part in _split_lines("\n".join(lines)):
-            pending = yield from _append(pending, part, "")
+    pending = _Part("")
+    for part in _list_parts(section):
+        start = pending.text.removesuffix(part.caption).removesuffix("\n")
+        if start and len(start.encode()) + len(part.text.encode()) >= PASSAGE_BYTES:
+            yield _add_table_notes(pending)
+            pending = part
+        else:
+            pending = _Part(f"{start}\n{part.text}" if start else part.text, notes={**part.notes, **pending.notes})
+    if pending.text:
+        yield _add_table_notes(pending)
+
+
+def _list_parts(section: Sequence[Block]) -> Iterator[_Part]:
+    tables: list[Table] = []
+    texts: list[list[str]] = [[]]
+    """The lines before, between and after the tables."""
+    for block in section:
         if isinstance(block, Table):
-            caption = find_caption(lines)
-            for part in split_table(block, caption, PASSAGE_BYTES):
-                pending = yield from _append(pending, part, caption)
-        lines = []
-    if pending:
-        yield pending
+            tables.append(block)
+            texts.append([])
+        elif isinstance(block, Text):
+            texts[-1] += filter(None, map(str.rstrip, block.text.split("\n")))
+    notes: list[dict[str, str]] = []
+    for lines in reversed(texts[1:]):
+        notes.append(find_notes(lines) or (notes[-1] if notes else {}))  # tables may share them
+    for table, lines, table_notes in zip(tables, texts, reversed(notes), strict=False):
+        caption, above = find_caption(lines), "\n".join(lines)
+        yield from map(_Part, _split_lines("" if above == caption else above))  # alone it would end the table before
+        yield from (_Part(text, caption, table_notes) for text in split_table(table, caption, PASSAGE_BYTES))
+    yield from map(_Part, _split_lines("\n".join(texts[-1])))
 
 
-def _append(pending: str, part: str, caption: str) -> Generator[str, None, str]:
-    """Return the passage that ends with `part`, after yielding `pending` unless that is in it."""
-    start = pending.removesuffix(caption).removesuffix("\n")
-    if not start or len(start.encode()) + len(part.encode()) < PASSAGE_BYTES:
-        return f"{start}\n{part}" if start else part
-    yield pending
-    return part
+def _add_table_notes(part: _Part) -> str:
+    text = part.text
+    for note in select_notes(text, part.notes) if part.notes else ():
+        if len(text.encode()) + len(note.encode()) < 2 * PASSAGE_BYTES:
+            text += f"\n{note}"
+    return text
 
 
 def _split_lines(text: str) -> Iterator[str]:

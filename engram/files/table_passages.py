@@ -1,5 +1,6 @@
 """Cuts a table into texts that can be understood alone: whole rows, below the caption, the header and the label of their group."""
 
+import re
 from collections.abc import Iterator, Sequence
 from itertools import chain, repeat
 from typing import Final
@@ -17,6 +18,9 @@ COLUMNS_MAX: Final = 10
 
 LABEL_BYTES_MAX: Final = 120
 
+_LABELLED: Final = re.compile(r"[^\W\d]+\.? [A-Z]?\d[\d.]*[.:]? [A-Z]")
+"""A long caption, such as "Table 3. Doses of …"."""
+
 
 def find_caption(lines_above: Sequence[str]) -> str:
     """Return the short lines at the end of the text above a table, which often name its subject and its unit."""
@@ -25,6 +29,8 @@ def find_caption(lines_above: Sequence[str]) -> str:
         if len("\n".join([line, *lines]).encode()) > CAPTION_BYTES_MAX or line.startswith(("```", "~~~")):
             break
         lines.insert(0, line)
+    if not lines and lines_above and _LABELLED.match(lines_above[-1]):
+        return lines_above[-1].encode()[: CAPTION_BYTES_MAX - len("…".encode())].decode(errors="ignore") + "…"
     return "\n".join(lines) if any(map(str.isalnum, "".join(lines))) else ""
 
 
@@ -54,6 +60,8 @@ class _TableCutter:
         line = "; ".join(_name_values(self._header, row)) if self._is_wide else format_row(row)
         line_bytes = _count_bytes(line)
         is_label = len(row) > 1 and not any(row[1:]) and _count_bytes(row[0]) <= LABEL_BYTES_MAX
+        if self._group and _ends_group(row[0], self._group[0]):
+            self._group = []
         if self._lines and self._size_bytes + line_bytes > self._bytes_max:
             yield "\n".join(self._lines)
             self._lines = []
@@ -67,10 +75,7 @@ class _TableCutter:
             self._lines.append(line)
             self._size_bytes += line_bytes
         self._mark_shown(row)
-        if is_label:
-            self._group = [format_row(row[:1])]
-        elif self._group and _is_total(row[0], self._group[0]):
-            self._group = []
+        self._group = [format_row(row[:1])] if is_label else self._group
 
     def finish(self) -> Iterator[str]:
         """Yield the last rows, and the names of the columns that no text had, as those of a blank form."""
@@ -109,9 +114,10 @@ def _split_row(header: Sequence[str], row: Sequence[str], top: Sequence[str], by
         yield prefix + "; ".join(part)
 
 
-def _is_total(label: str, group: str) -> bool:
-    """Return whether a row ends its group, as "Total" and "Net assets" end "Assets"."""
-    return label.lower().startswith("total") or label.lower().endswith(group.strip("|: ").lower())
+def _ends_group(label: str, group: str) -> bool:
+    """Return whether a row is a sum, as "Total", "Net assets" and one without a label are below "Assets", or is in capitals too."""
+    is_total = not label or label.lower().startswith("total") or label.lower().endswith(group.strip("|: ").lower())
+    return is_total or (label.isupper() and group.isupper())
 
 
 def _name_values(header: Sequence[str], row: Sequence[str]) -> list[str]:

@@ -39,6 +39,12 @@ def test_titles_stand_above_the_header_whose_rows_are_joined() -> None:
         ["B", "3", ""],
     ]
 
-    assert format_table(rows).split("\n") == [
+    assert format_table(rows, 3).split("\n") == [
         "Sales", "", "| Shop | 2025 May | 2025 June |", "| --- | --- | --- |", "| A | 1 | 2 |", "| B | 3 |  |",
     ]  # fmt: skip
+
+
+def test_equal_values_stay_in_their_columns_but_a_merged_label_stands_once() -> None:
+    table = format_table([["A", "B"], ["Wood"] * 2, "yes,yes".split(",")])  # noqa: SIM905 - two objects
+
+    assert table.split("\n")[2:] == ["| Wood |  |", "| yes | yes |"]

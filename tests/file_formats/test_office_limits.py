@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from engram.errors import TooLargeError, UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.extractor import TextExtractor
-from engram.file_formats.parsers import office
-from engram.file_formats.parsers.office import ole, source, tables
+from engram.file_formats.parsers import TEXT_BYTES_MAX, grids, office
+from engram.file_formats.parsers.office import ole
 from engram.limits import FILE_TEXT_BYTES_MAX
 from tests.file_formats.office_samples import (
     SHEET,
@@ -39,7 +39,7 @@ RTF_TOKENS = [
 
 
 def test_the_parser_knows_the_limit_on_text() -> None:
-    assert source.TEXT_BYTES_MAX == FILE_TEXT_BYTES_MAX
+    assert TEXT_BYTES_MAX == FILE_TEXT_BYTES_MAX
 
 
 @pytest.mark.parametrize("kind", ["docx", "odt", "rtf", "xlsx"])
@@ -118,6 +118,6 @@ def test_no_cell_of_a_grid_is_lost(kinds: list[list[str]]) -> None:
 
     rows = [[build_text(kind, 6 * y + x) for x, kind in enumerate(row)] for y, row in enumerate(kinds)]
 
-    words = Counter(" ".join(tables.format_grid(rows)).split())
+    words = Counter(" ".join(grids.format_grid(rows)).split())
 
     assert all(words[cell] == 1 for row in rows for cell in row if cell)

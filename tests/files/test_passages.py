@@ -95,7 +95,7 @@ def test_headings_go_on_across_pages() -> None:
         ("a.tsv", "text", "Prices\n" + "\n".join(map("\t".join, ROWS))),
         ("a.txt", "text", "Prices\t\t\n" + "\n".join(map("\t".join, ROWS))),
         ("a.md", "markdown", "Prices\n\n" + "\n".join(map(" | ".join, [ROWS[0], [":-", "-:", "---"], *ROWS[1:]]))),
-        ("a.xlsx", "excel", format_table([["Prices"], *ROWS])),
+        ("a.xlsx", "excel", format_table([["Prices"], *ROWS], 2)),
     ],
     ids=lambda value: value[:8],
 )
@@ -192,3 +192,28 @@ def test_a_search_has_only_the_headings_of_the_same_page() -> None:
     passages = split("# Report\nOne\f## Dose\nTwo\f", "pdf")
 
     assert [format_searched_text("a", each) for each in passages] == ["a\nReport\nOne", "a\nDose\nTwo"]
+
+
+def test_rows_have_the_notes_below_their_table_that_concern_them() -> None:
+    table = format_table([ROWS[0], ["Hinge ^(a)", "(2)", "1"], *ROWS[1:100], ["Nail (1)", "", "1"], *ROWS[100:]])
+    notes = "(a) Brass.\n(1) Sold by\nthe kilo.\n(2) Unused.\nNote: Net prices.\nOther text."
+
+    tails = [text.rpartition("|\n")[2] for text in split_texts(f"{table}\n\n{notes}", "pdf")]
+
+    assert tails[:2] == ["(a) Brass.\nNote: Net prices.", "Note: Net prices."]
+    assert tails.count("(1) Sold by\nthe kilo.\nNote: Net prices.") == 1
+
+
+def test_the_start_of_a_long_caption_stands_above_all_rows() -> None:
+    texts = split_texts("Table 3. Prices " + "of parts " * 40 + "\n\n" + format_table(ROWS), "word")
+
+    assert all(text.startswith("Table 3. Prices of parts") for text in texts)
+
+
+def test_the_caption_of_a_table_does_not_end_the_table_before_it() -> None:
+    text = f"In 2025\n\n{format_table(ROWS[:25])}\n\nIn 2024\n\n{format_table(ROWS[:25])}"
+
+    assert [(each.split("\n")[0], each.count("In 20")) for each in split_texts(text, "excel")] == [
+        ("In 2025", 1),
+        ("In 2024", 1),
+    ]

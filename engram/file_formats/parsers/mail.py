@@ -8,11 +8,10 @@ from email.message import EmailMessage
 from typing import Final
 
 from engram.file_formats import markup
-from engram.file_formats.parsers import ParsedFile
+from engram.file_formats.parsers import ParsedFile, check_text_size
 from engram.file_formats.parsers.html import convert_html, find_codec
-from engram.file_formats.plain_text import TextTooLargeError, decode_text
+from engram.file_formats.plain_text import decode_text
 from engram.file_formats.unread import UnreadKind
-from engram.limits import FILE_TEXT_BYTES_MAX
 
 _HEADERS: Final = ("From", "To", "Cc", "Date")
 _TEXT_TYPES: Final = frozenset({"text/plain", "text/html"})
@@ -52,8 +51,7 @@ def _read_part(part: EmailMessage, unread: Counter[UnreadKind]) -> Iterator[str]
     elif kind in _TEXT_TYPES and not part.is_attachment():
         payload = part.get_payload(decode=True)
         assert isinstance(payload, bytes), "it has no parts"
-        if kind == "text/plain" and len(payload) > 4 * FILE_TEXT_BYTES_MAX:  # too large in any encoding
-            raise TextTooLargeError(len(payload) // 4, FILE_TEXT_BYTES_MAX)
+        check_text_size(len(payload) // 4 if kind == "text/plain" else 0)  # no encoding has more bytes for a character
         text = decode_text(payload, find_codec(part.get_content_charset() or ""))
         yield convert_html(text, unread) if kind == "text/html" else markup.format_text(text.strip("\r\n"))
     else:

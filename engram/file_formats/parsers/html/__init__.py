@@ -10,12 +10,11 @@ from collections import Counter
 from typing import Final
 
 from engram.errors import UnreadableFileError
-from engram.file_formats.parsers import ParsedFile
+from engram.file_formats.parsers import TEXT_BYTES_MAX, ParsedFile, check_text_size
 from engram.file_formats.parsers.html.renderer import render_page
 from engram.file_formats.parsers.html.tree import parse_page
-from engram.file_formats.plain_text import TextTooLargeError, decode_text
+from engram.file_formats.plain_text import decode_text
 from engram.file_formats.unread import UnreadKind
-from engram.limits import FILE_TEXT_BYTES_MAX
 
 ELEMENTS_MAX: Final = 1_000_000
 
@@ -81,7 +80,7 @@ def _find_declared_encoding(data: bytes) -> str | None:
 
 def _check_size(html: str) -> None:
     """Refuse a page that is too large before parsing it, which takes ten times as long."""
-    if len(html) <= FILE_TEXT_BYTES_MAX // 2:
+    if len(html) <= TEXT_BYTES_MAX // 2:
         return
     if (count := html.count("<") - html.count("</")) > ELEMENTS_MAX:
         raise UnreadableFileError(f"the file has {count} elements; the limit is {ELEMENTS_MAX}")
@@ -91,5 +90,4 @@ def _check_size(html: str) -> None:
     size_bytes = len(" ".join(text.split()).encode(errors="replace"))
     if size_bytes < 2 * text.count("\0"):  # mostly empty cells and paragraphs, which are left out
         size_bytes -= text.count("\0")
-    if size_bytes > FILE_TEXT_BYTES_MAX:
-        raise TextTooLargeError(size_bytes, FILE_TEXT_BYTES_MAX)
+    check_text_size(size_bytes)

@@ -192,7 +192,7 @@ class _Renderer:
             shown = [row for row in rows if "hidden" not in self._styles.list_effects(row)]
             self._unread["hidden_parts"] += len(rows) - len(shown)
             shown.sort(key=lambda row: row.parent is not None and row.parent.tag == "tfoot")
-            self._blocks.append(format_rows(shown, lambda cell: self._read([cell]).strip()))
+            self._blocks += format_rows(shown, lambda cell: " ".join(self._read([cell]).split()))
 
     def _write_link(self, link: Element) -> None:
         target = link.attributes.get("href", "")

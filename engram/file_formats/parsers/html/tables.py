@@ -1,14 +1,13 @@
 """Places the cells of an HTML table in a grid."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import takewhile
 from typing import Final
 
 from engram.errors import UnreadableFileError
-from engram.file_formats.markup import format_table
+from engram.file_formats.parsers import check_text_size
+from engram.file_formats.parsers.grids import build_cell, format_grid
 from engram.file_formats.parsers.html.tree import Element
-from engram.file_formats.plain_text import TextTooLargeError
-from engram.limits import FILE_TEXT_BYTES_MAX
 
 CELL_TAGS: Final = ("td", "th")
 
@@ -25,8 +24,8 @@ def is_layout(table: Element, rows: Sequence[Element]) -> bool:
     return table.has_sections and not any(cell.tag == "th" for row in rows for cell in row.find(CELL_TAGS))
 
 
-def format_rows(rows: Sequence[Element], read_cell: Callable[[Element], str]) -> str:
-    """Return a table in which a merged cell has its text in every position that it covers."""
+def format_rows(rows: Sequence[Element], read_cell: Callable[[Element], str]) -> Iterator[str]:
+    """Yield the blocks of a table, in which a merged cell has its text in every position that it covers."""
     grid: list[list[str]] = []
     spanning: dict[int, tuple[int, str]] = {}
     """By column: the last row that a cell from above covers, and its text."""
@@ -37,8 +36,11 @@ def format_rows(rows: Sequence[Element], read_cell: Callable[[Element], str]) ->
         for cell in row.find(CELL_TAGS):
             while column in texts:
                 column += 1
-            text, row_span = read_cell(cell), parse_number(cell, "rowspan", 1) or len(rows)
-            for _ in range(min(max(parse_number(cell, "colspan", 1), 1), COLUMN_SPAN_MAX)):
+            row_span = parse_number(cell, "rowspan", 1) or len(rows)
+            column_span = min(max(parse_number(cell, "colspan", 1), 1), COLUMN_SPAN_MAX)
+            is_bold = cell.tag == "th" or any(cell.find(("b", "strong")))
+            text = build_cell(read_cell(cell), is_bold=is_bold, is_merged=row_span * column_span > 1)
+            for _ in range(column_span):
                 texts[column] = text
                 if row_span > 1:
                     spanning[column] = (number + row_span - 1, text)
@@ -46,7 +48,10 @@ def format_rows(rows: Sequence[Element], read_cell: Callable[[Element], str]) ->
             _check_size(max(width, column) * len(rows), size)
         grid.append([texts.get(column, "") for column in range(max(texts, default=-1) + 1)])
         width, size = max(width, len(grid[-1])), size + sum(map(len, set(grid[-1])))
-    return format_table(grid, _count_header_rows(rows, grid))
+    # An empty row only makes room, and does not end a table as it does in a sheet.
+    filled = [(row, texts + [""] * (width - len(texts))) for row, texts in zip(rows, grid, strict=True) if any(texts)]
+    header_count = len(list(takewhile(_is_header, (row for row, _ in filled))))
+    return format_grid([texts for _, texts in filled], header_count if header_count < len(filled) else 0)
 
 
 def parse_number(element: Element, attribute: str, default: int) -> int:
@@ -56,24 +61,9 @@ def parse_number(element: Element, attribute: str, default: int) -> int:
 
 
 def _check_size(cell_count: int, text_size: int) -> None:
-    if text_size > FILE_TEXT_BYTES_MAX:
-        raise TextTooLargeError(text_size, FILE_TEXT_BYTES_MAX)
+    check_text_size(text_size)
     if cell_count > GRID_CELLS_MAX:
         raise UnreadableFileError(f"a table of the file has at least {cell_count} cells; the limit is {GRID_CELLS_MAX}")
-
-
-def _count_header_rows(rows: Sequence[Element], grid: Sequence[Sequence[str]]) -> int | None:
-    """Return None if the tags do not tell."""
-    filled = [(row, texts) for row, texts in zip(rows, grid, strict=True) if any(map(str.strip, texts))]
-    header = [texts for _, texts in takewhile(lambda each: _is_header(each[0]), filled)]
-    while (
-        len(header) > 1 and len(set(header[-1]) - {""}) == 1 and header[-1][0]
-    ):  # the label of the first group of rows
-        header.pop()
-    if header and len(header) < len(filled) and any(len(set(texts) - {""}) > 1 for texts in header):
-        return len(header)
-    is_list_of_labels = all(len(texts) <= 2 and any(row.find(["th"])) for row, texts in filled)  # noqa: PLR2004
-    return 0 if is_list_of_labels and len(header) < len(filled) else None
 
 
 def _is_header(row: Element) -> bool:

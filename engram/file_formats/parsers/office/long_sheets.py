@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from engram.file_formats import markup
-from engram.file_formats.parsers.office import marks, tables
+from engram.file_formats.parsers import check_text_size, grids
+from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.marks import Unread
-from engram.file_formats.parsers.office.source import check_text_size
 
 LONG_CELLS_MIN: Final = 5000
 TREE_CELLS_MAX: Final = 200_000
@@ -31,16 +31,16 @@ def render_sheets(markdown: str, unread: Unread) -> Iterator[str]:
             yield markup.format_heading(2, _ESCAPE.sub(r"\1\2", block.lstrip("#")))
         elif block:
             header, _, *lines = block.split("\n")
-            yield from tables.format_grid([_read_row(line, unread) for line in [header, *lines]], 1)
+            yield from grids.format_grid([_read_row(line, unread) for line in [header, *lines]], 1)
 
 
-def _read_row(line: str, unread: Unread) -> tables.Row:
+def _read_row(line: str, unread: Unread) -> grids.Row:
     cells = line[2:-2].split(" | ")
     if "\\" in line or "&" in line or "<" in line:
         cells = [_ESCAPE.sub(lambda match: match[1] or match[2] or " ", cell) for cell in cells]
     if line.isascii():
         return cells
     return [
-        tables.build_cell(marks.resolve_marks(cell, unread).strip(), is_bold=cell[:1] in marks.BOLD_MARKS)
+        grids.build_cell(marks.resolve_marks(cell, unread).strip(), is_bold=cell[:1] in marks.BOLD_MARKS)
         for cell in cells
     ]

@@ -23,7 +23,7 @@ _BUILT_IN: Final = {
 _TOKEN: Final = re.compile(r'"[^"]*"?|\[[^\]]*\]?|[\\_*].|general|am/pm|a/p|e[+-]|.', re.IGNORECASE | re.DOTALL)
 _KNOWN_CHARACTER: Final = re.compile(r"[\d#?.,%@$\-+():/ ymdhs]", re.IGNORECASE | re.ASCII)
 _NUMERALS: Final = re.compile(r"\[(?:DBNum|NatNum|~)", re.IGNORECASE)
-_HEADER_CODE: Final = re.compile(r'&(?:"[^"]*"|K\w{6}|\d+|.)')
+_HEADER_CODE: Final = re.compile(r'&(?:"[^"]*"|K[\w+-]{6}|\d+|.)')
 _HEADER_TEXTS: Final = {"&&": "&", "&P": marks.PAGE_NUMBER, "&N": marks.PAGE_NUMBER, "&L": "\n", "&C": "\n", "&R": "\n"}
 
 

@@ -3,11 +3,12 @@
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from engram.file_formats.parsers import check_text_size
 from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.charts import rewrite_charts
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, get_attribute
-from engram.file_formats.parsers.office.source import Source, check_text_size
+from engram.file_formats.parsers.office.source import Source
 
 _LAYOUT: Final = frozenset({"p:spPr", "p:style", "p:extLst", "p:timing", "a:tcPr", "a:endParaRPr", "a:bodyPr"})
 """What anydoc does not need. Dropping it saves the time that rewriting takes."""

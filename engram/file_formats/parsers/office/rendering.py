@@ -7,8 +7,9 @@ from operator import itemgetter
 from typing import Final, Literal, NamedTuple
 
 from engram.file_formats import markup
+from engram.file_formats.parsers import grids
 from engram.file_formats.parsers.list_numbers import format_list_number
-from engram.file_formats.parsers.office import long_sheets, marks, tables
+from engram.file_formats.parsers.office import long_sheets, marks
 from engram.file_formats.parsers.office.library import anydoc
 from engram.file_formats.parsers.office.marks import Unread
 from engram.file_formats.parsers.office.source import Source
@@ -154,7 +155,7 @@ class _Renderer:
         text, is_bold = self._render_inlines(block.content or [])
         if text.startswith(marks.CELL):
             rows = [line.split(marks.CELL)[1:] for line in text.split("\n")]
-            yield from (_Piece("markup", each) for each in tables.format_grid(_pad(rows), 1))
+            yield from (_Piece("markup", each) for each in grids.format_grid(_pad(rows), 1))
             return
         level = block.level or 0
         parts = text.split(marks.TEXT_BOX)
@@ -256,12 +257,12 @@ class _Renderer:
             yield from self.render_blocks(block for cell in cells for block in cell.blocks)
             return
         rows = [line for row in self._read_grid(grid) for line in _split_lines(row)]
-        yield from (_Piece("markup", block) for block in tables.format_grid(rows, table.header_rows))
+        yield from (_Piece("markup", block) for block in grids.format_grid(rows, table.header_rows))
 
-    def _read_grid(self, grid: Sequence[Sequence[anydoc.CellSlot]]) -> list[tables.Row]:
-        rows: list[tables.Row] = []
+    def _read_grid(self, grid: Sequence[Sequence[anydoc.CellSlot]]) -> list[grids.Row]:
+        rows: list[grids.Row] = []
         for slots in grid:
-            row: tables.Row = []
+            row: grids.Row = []
             rows.append(row)
             for slot in slots:
                 cell = slot.cell
@@ -294,7 +295,7 @@ class _Renderer:
         else:
             text, is_bold = self._render_inlines(content)
         text = text.strip() if text.isascii() else _remove_marks(text)
-        return tables.build_cell(text, is_bold=is_bold, is_merged=cell.col_span > 1 or cell.row_span > 1)
+        return grids.build_cell(text, is_bold=is_bold, is_merged=cell.col_span > 1 or cell.row_span > 1)
 
     def _flatten(self, blocks: Sequence[anydoc.Block]) -> str:
         """Return the lines of a cell or a note. A table in it becomes a line for each row."""
@@ -302,7 +303,7 @@ class _Renderer:
         for block in blocks:
             if table := block.table:
                 rows = self._read_grid(table.grid)
-                lines += [" / ".join(tables.list_cells(row)) + ";" for row in rows if any(row)]
+                lines += [" / ".join(grids.list_cells(row)) + ";" for row in rows if any(row)]
             else:
                 lines += [piece.text.strip() for piece in self.render_blocks([block])]
         return "\n".join(lines)
@@ -313,14 +314,14 @@ def _begins_with(note: anydoc.Note, mark: str) -> bool:
     return bool(first and first.startswith(mark))
 
 
-def _pad(rows: list[tables.Row]) -> list[tables.Row]:
+def _pad(rows: list[grids.Row]) -> list[grids.Row]:
     width = max(map(len, rows), default=0)
     return [row + [""] * (width - len(row)) for row in rows]
 
 
 def _is_layout(grid: Sequence[Sequence[anydoc.CellSlot]], header_count: int) -> bool:
     """Return whether a table only arranges blocks on the page."""
-    if len(grid) > tables.SAMPLE_ROWS * 5:
+    if len(grid) > grids.SAMPLE_ROWS * 5:
         return False
     rows = [[blocks for slot in row if slot.cell and (blocks := slot.cell.blocks)] for row in grid]
     cells = [blocks for row in rows for blocks in row]
@@ -330,13 +331,13 @@ def _is_layout(grid: Sequence[Sequence[anydoc.CellSlot]], header_count: int) -> 
     return not header_count and any(block.kind == "table" for blocks in cells for block in blocks)
 
 
-def _split_lines(row: tables.Row) -> list[tables.Row]:
+def _split_lines(row: grids.Row) -> list[grids.Row]:
     """Return a row, or several if its cells list items and their values line by line."""
     joined = "".join(row)
     if "\n" not in joined and "\t" not in joined:
         return [row]
     lines = [cell.split("\n") for cell in row if cell]
-    if len(lines) > 1 and len(set(map(len, lines))) == 1 and any(all(map(tables.is_value, each)) for each in lines):
+    if len(lines) > 1 and len(set(map(len, lines))) == 1 and any(all(map(grids.is_value, each)) for each in lines):
         columns = [cell.split("\n") if cell else [""] * len(lines[0]) for cell in row]
         return [[_NUMBER_BREAK.sub("; ", cell) for cell in line] for line in zip(*columns, strict=True)]
     # Two numbers with only a space between them would read as one.

@@ -5,10 +5,11 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from engram.file_formats.parsers import TEXT_BYTES_MAX, check_text_size
 from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.marks import Look, Script, Unread
 from engram.file_formats.parsers.office.package import build_limit_error
-from engram.file_formats.parsers.office.source import TEXT_BYTES_MAX, Source, check_text_size
+from engram.file_formats.parsers.office.source import Source
 
 GROUPS_MAX: Final = 400_000
 

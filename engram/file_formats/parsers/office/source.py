@@ -1,12 +1,7 @@
-"""What a rewriter hands to anydoc and to the renderer, and the limits that it checks first."""
+"""What a rewriter hands to anydoc and to the renderer."""
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
-
-from engram.file_formats.plain_text import TextTooLargeError
-
-TEXT_BYTES_MAX: Final = 3 * 1024**2
-"""As in `engram.limits`, which is slow to import."""
+from typing import NamedTuple
 
 
 class Source(NamedTuple):
@@ -19,9 +14,3 @@ class Source(NamedTuple):
     """That of a lone sheet."""
     is_long: bool = False
     """Whether it is a workbook for `long_sheets`."""
-
-
-def check_text_size(size_bytes: int) -> None:
-    """Refuse a file whose text has at least this size, before more time is spent on it."""
-    if size_bytes > TEXT_BYTES_MAX:
-        raise TextTooLargeError(size_bytes, TEXT_BYTES_MAX)

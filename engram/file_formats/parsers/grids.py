@@ -6,7 +6,7 @@ from itertools import chain, pairwise, takewhile
 from typing import Final, NamedTuple
 
 from engram.file_formats import markup
-from engram.file_formats.parsers.office.source import check_text_size
+from engram.file_formats.parsers import check_text_size
 
 HEADER_ROWS_MAX: Final = 4
 PREAMBLE_ROWS_MAX: Final = 12
@@ -25,6 +25,9 @@ _PERIOD: Final = re.compile(
 """A year, a date, or a range such as 10-49."""
 _NO_VALUE: Final = re.compile(r"[-.*\N{EN DASH}\N{EM DASH}…$€£ ]*|n[./]?a\.?|tb[cd]", re.IGNORECASE)
 _BOX: Final = re.compile(r"\[[ x]\]|[☐☑☒✓✗]")
+_LEADING_SIGNS: Final = frozenset("$€£¥")
+_TRAILING_SIGNS: Final = frozenset({")", "%", ")%", "%)"})
+_SIGNS: Final = _LEADING_SIGNS | _TRAILING_SIGNS
 
 Row = list[str]
 
@@ -54,11 +57,26 @@ class _Table(NamedTuple):
 
 
 def format_grid(rows: Sequence[Row], header_count: int = 0) -> Iterator[str]:
-    """Yield the blocks for rows of equal length. `header_count` is what the file declares, or else anydoc's guess."""
+    """Yield the blocks for rows of equal length. `header_count` is what the file declares, or else the library's guess."""
+    rows = [row if _SIGNS.isdisjoint(row) else _join_signs(row) for row in rows]
     while gutter := _find_gutter(rows):
         yield from _format_column([row[:gutter] for row in rows], 0)
         rows, header_count = [_cut_left(row, gutter) for row in rows], 0
     yield from _format_column(rows, header_count)
+
+
+def _join_signs(row: Row) -> Row:
+    """Return a row in which a currency or a closing sign that has a cell of its own is merged with its number."""
+    spans: list[list[str]] = []
+    for left, cell in pairwise(["", *row]):
+        last = spans[-1][0] if spans else ""
+        if _is_merged(left, cell):
+            spans[-1].append(last)
+        elif (last in _LEADING_SIGNS and is_value(cell)) or (cell in _TRAILING_SIGNS and is_value(last)):
+            spans[-1] = [build_cell(last + cell, is_bold=False, is_merged=True)] * (len(spans[-1]) + 1)
+        else:
+            spans.append([cell])
+    return list(chain.from_iterable(spans))
 
 
 def _cut_left(row: Row, start: int) -> Row:
@@ -111,13 +129,29 @@ def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
         if start == end and (is_spaced_list or _continues(table, body) or not (follows_gap or is_first)):
             table.body.extend(titles + body)
             continue
-        yield from _format_table(table)
-        if start:
+        if start and not _is_caption(body[:start]):
+            yield from _format_table(table)
             yield from _format_table(_Table(titles, [], body[:start]))
+            caption = []
+        else:
+            caption = [*(_pop_caption(table) if start < end else ()), *titles, *body[:start]]
+            yield from _format_table(table)
         longest = table if table.header and len(table.body) >= len(longest.body) else longest
         header = longest.header if start == end and _resumes(longest, body) else body[start:end]
-        table = _Table([] if start else titles, header, body[end:])
+        table = _Table(caption, header, body[end:])
     yield from _format_table(table)
+
+
+def _is_caption(rows: Sequence[Row]) -> bool:
+    """Return whether the rows above a header may only name its unit or period, as "In euros" beside "First half of 2025"."""
+    cells = [list_cells(row) for row in rows]
+    return len(rows) <= PAIR and all(len(row) <= PAIR and not any(map(is_value, row)) for row in cells)
+
+
+def _pop_caption(table: _Table) -> list[Row]:
+    """Remove and return the last row of a table if it belongs to the header that follows."""
+    is_stray = len(_find_columns(table.header)) > 2 * PAIR if table.header else len(table.body) == 1
+    return [table.body.pop()] if is_stray and table.body and _is_caption(table.body[-1:]) else []
 
 
 def _resumes(table: _Table, rows: Sequence[Row]) -> bool:
@@ -316,7 +350,7 @@ def _fill_groups(header: list[Row]) -> list[Row]:
 
 def _format_table(table: _Table) -> Iterator[str]:
     if table.titles:
-        yield markup.format_text("\n".join(" ".join("".join(row).split()) for row in table.titles))
+        yield markup.format_text("\n".join(" ".join(" | ".join(list_cells(row)).split()) for row in table.titles))
     rows = _fill_groups(table.header) + table.body
     if any(isinstance(cell, Cell) for cell in chain.from_iterable(rows)):
         rows = _remove_repeats(rows, has_header=bool(table.header))
