@@ -6,7 +6,9 @@ from engram.file_formats.parsers.pdf import parse
 from engram.file_formats.plain_text import clean_text
 
 FONTS = {"R": "Helvetica", "B": "Helvetica-Bold", "M": "Courier", "S": "Symbol", "Z": "ZapfDingbats", "W": "Wingdings"}
-"""In one more font, H, the letters a, b and c are Hebrew."""
+"""In one more font, H, the letters a, b and c are Hebrew. A and P have the names of fonts for mathematics."""
+_GLYPHS = {"D": "600 0 50 230 550 280 d1 50 230 500 50 re f", "U": "600 0 50 0 550 500 d1 50 0 500 500 re f"}
+"""Fonts in which only "2" has a Unicode mapping. Each character of D is a dash, and each of U a block."""
 PROSE = [
     "the tenant shall keep the flat in",
     "good order and report any damage",
@@ -87,6 +89,13 @@ def build_pages(
         for key, name in FONTS.items()
     )
     fonts += "/H<</Type/Font/Subtype/Type1/BaseFont/Courier/Encoding<</Differences[97/uni05D0/uni05D1/uni05D2]>>>>"
+    fonts += "".join(
+        f"/{key}<</Type/Font/Subtype/Type3/FontBBox[0 0 1000 1000]/FontMatrix[.001 0 0 .001 0 0]/FirstChar 0/LastChar 255"
+        f"/Widths[{'600 ' * 256}]/Encoding<</Differences[0{'/g' * 50}/two{'/g' * 205}]>>/CharProcs<</g {number} 0 R/two {number} 0 R>>>>"
+        for number, key in enumerate(_GLYPHS, first + len(annotations))
+    )
+    fonts += "/A<</Type/Font/Subtype/Type1/BaseFont/AdvP4C4E74/Encoding/WinAnsiEncoding>>"
+    fonts += "/P<</Type/Font/Subtype/Type1/BaseFont/MathematicalPi-One/Encoding/WinAnsiEncoding>>"
     if form or (annotations and form is not None):
         catalog += f"/AcroForm<</Fields[{references}]{form}>>"
     objects = [
@@ -99,6 +108,7 @@ def build_pages(
             f"<</Length {len(content)}>>\nstream\n{content}\nendstream",
         ]
     objects += [f"<</Type/Annot{each}>>" for each in annotations]
+    objects += [f"<</Length {len(each)}>>\nstream\n{each}\nendstream" for each in _GLYPHS.values()]
     parts, offsets, size = ["%PDF-1.7\n"], [], 9
     for number, content in enumerate(objects, start=1):
         offsets.append(f"{size:010} 00000 n \n")
@@ -126,3 +136,7 @@ def count_unread(data: bytes) -> dict[str, int]:
     parsed = parse(data, ".pdf")
     list(parsed.parts)
     return {kind: count for kind, count in parsed.unread.items() if count}
+
+
+def square(x: float, y: float) -> str:
+    return f"{x} {y - 1} 9 9 re S\n"

@@ -312,3 +312,29 @@ def test_right_to_left_text_keeps_the_order_of_pdfium() -> None:
     data = build_pages(labels + table([["", "12.00", "3.00"]] * 3))
 
     assert read_pages(data) == [pypdfium2.PdfDocument(data)[0].get_textpage().get_text_range().replace("\r", "")]
+
+
+PRICES = [["Item", "Net", "Gross"], ["Tea", "10", "12"], ["Rice", "20", "24"], ["Salt", "30", "36"]]
+
+
+@pytest.mark.parametrize(
+    ("above", "is_repeated"), [("", True), ("Prices (continued)", True), ("Costs (in cents)", False)]
+)
+def test_a_table_that_goes_on_has_its_caption_again(above: str, *, is_repeated: bool) -> None:
+    first = at(50, 120, "Prices (in euros)") + table(PRICES, top=100)
+
+    pages = read_pages(build_pages(first, at(50, 720, above) + table(PRICES)))
+
+    assert ("Prices (in euros)\n\n| Item" in pages[1]) == is_repeated
+
+
+def test_the_name_of_a_group_is_not_added_to_the_row_above_it() -> None:
+    rows = [
+        ["Code", "Item", "Net"],
+        ["A1", "Tea", "10"],
+        ["", "Dry goods:", ""],
+        ["A2", "Rice", "20"],
+        ["A3", "Salt", "30"],
+    ]
+
+    assert ["A1", "Tea", "10"] in read_rows(read(table(rows)))

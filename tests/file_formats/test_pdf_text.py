@@ -174,3 +174,16 @@ def test_pictures_and_hidden_text_are_found_on_a_page_that_draws_each_letter_apa
 
 def test_a_title_that_each_page_repeats_is_a_heading_only_once() -> None:
     assert find_headings(*[at(50, 740, "Acme handbook", size=16) + BODY] * 3) == ["# Acme handbook"]
+
+
+@pytest.mark.parametrize(
+    ("x", "title", "headings"),
+    [
+        (127, "COURT FEES", ["# COURT FEES"]),
+        (100, "COURT FEES (continued)", ["# COURT FEES"]),
+        (190, "COURT FEES", []),
+        (133, "Court fees", []),
+    ],
+)
+def test_capitals_above_the_middle_of_a_text_are_a_heading(x: float, title: str, headings: list[str]) -> None:
+    assert find_headings(at(x, 620, title) + lines(38, 600, [LONG] * 5)) == headings

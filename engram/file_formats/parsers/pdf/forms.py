@@ -18,9 +18,9 @@ _TOLERANCE: Final = 3.0
 _NEIGHBOURS_MAX: Final = 200
 _NAME_LINES_MAX: Final = 4
 _ANSWER_CHARACTERS_MAX: Final = 4
-_WORD: Final = re.compile(r"[^\W\d]{3}|[^\0-\u2e7f]|^[^\W\d]{2}\W?$")
+_WORD: Final = re.compile(r"[^\W\d]{3}|[^\0-\u2e7f\ufffd]|^[^\W\d]{2}\W?$")
 """A label has one, unlike the "2a" or "$" between it and its field."""
-_PRINTED_BOX: Final = re.compile("^[☐□❏❐❑❒○◯\ue000-\uf8ff] *")
+_PRINTED_BOX: Final = re.compile("^[☐□❏❐❑❒○◯\ufffd] *")
 
 
 def fill_labels(segments: Sequence[Segment], fields: Sequence[Field]) -> tuple[list[Segment], set[Segment]]:

@@ -3,12 +3,12 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise, repeat
-from typing import Final
+from typing import Final, NamedTuple
 
 from pypdfium2 import raw
 
 from engram.file_formats.parsers.pdf import native
-from engram.file_formats.parsers.pdf.layout import Box, Rule, Rules
+from engram.file_formats.parsers.pdf.layout import RULE_TOLERANCE, Box, Rule, RulePiece, Rules
 
 Matrix = Sequence[float]
 Sides = Sequence[float]
@@ -25,6 +25,18 @@ _TEXT_SAMPLE_COUNT: Final = 150
 _LETTER_STEP: Final = 8
 _HIDDEN_CHECKS_MAX: Final = 200_000
 _WHITE_MIN: Final = 250
+_DASH_LENGTHS: Final = (2.0, 12.0)
+SMALL_SIDE_MAX: Final = 20.0
+"""Of a checkbox or a tick."""
+
+
+class SmallPath(NamedTuple):
+    """A path that may be a tick or a box."""
+
+    box: Box
+    handle: native.Handle
+    matrix: Matrix
+    """Of the form that has it."""
 
 
 class Graphics:
@@ -33,13 +45,46 @@ class Graphics:
     def __init__(self, page: object, turns: int, *, step: int = 1) -> None:
         """Between two text objects that are `step` apart, the others are taken for text unseen."""
         self.pictures: list[Box] = []
+        self.small_paths: list[SmallPath] = []
         self._turns = turns
         self._texts: list[tuple[list[native.Handle], Matrix]] = []
         self._painted: list[Sides] = []
-        self._pieces: tuple[list[Rule], list[Rule]] = ([], [])
+        self._pieces: tuple[list[RulePiece], list[RulePiece]] = ([], [])
         self._point_count = 0
         self._read(_list_objects(page, step), _IDENTITY)
         self.horizontals, self.verticals = (Rules(each * (self._point_count <= _POINTS_MAX)) for each in self._pieces)
+
+    def find_dashes(self) -> list[Rule]:
+        """Return the short rules that are no part of a dashed line, a frame or the scale of a chart."""
+        shortest, longest = _DASH_LENGTHS
+        if self._point_count > _POINTS_MAX:
+            return []
+        dashes = {Rule(*each) for each in self._pieces[0] if shortest < each[2] - each[1] < longest}
+        heights = {round(each.position) for each in dashes}
+        rows = sorted(
+            {(round(each[0]), each[1], each) for each in self._pieces[0] if round(each[0]) in heights} if dashes else ()
+        )
+        for (height, _, left), (next_height, _, right) in pairwise(rows):
+            if height == next_height and right[1] - left[2] < longest / 2:
+                dashes.difference_update((left, right))
+        return [
+            dash
+            for dash in dashes
+            if not any(
+                each.start - 1 < dash.position < each.end + 1
+                for each in self.verticals.find_between(dash.start - RULE_TOLERANCE, dash.end + 1)
+            )
+        ]
+
+    def read_slants(self, path: SmallPath) -> list[Box]:
+        """Return the bounds of the steps of a path that are neither horizontal nor vertical."""
+        matrix = _multiply(native.read_object_matrix(path.handle), path.matrix)
+        steps = [
+            self._place((x0, y0, x1, y1), matrix)
+            for (_, x0, y0), (kind, x1, y1) in pairwise(_read_path(path.handle, native.count_path_points(path.handle)))
+            if kind != raw.FPDF_SEGMENT_MOVETO
+        ]
+        return [each for each in steps if min(each.right - each.left, each.top - each.bottom) > _SLANT_MAX / 3]
 
     def find_hidden_text(self) -> set[int | None]:
         """Return the addresses of the text objects that are white or not painted, on blank paper.
@@ -98,10 +143,12 @@ class Graphics:
         return Box(min(x0, x1), min(y0, y1), max(x0, x1), max(y0, y1))
 
     def _read_rules(self, paths: Sequence[native.Handle], boxes: Sequence[Sides], matrix: Matrix) -> None:
-        for path, box, is_stroked in zip(paths, boxes, native.read_stroke_flags(paths), strict=True):
+        for path, box, is_stroked in zip(paths, boxes, native.read_draw_modes(paths)[1], strict=True):
             if self._add_rule(box, _RULE_WIDTH_MAX):
                 continue
             count = native.count_path_points(path)
+            if box[2] - box[0] < SMALL_SIDE_MAX > box[3] - box[1]:
+                self.small_paths.append(SmallPath(Box(*box), path, matrix))
             if not is_stroked and count < _TWO_SHAPES_POINTS_MIN:  # the background of one cell or line
                 continue
             self._point_count += count
@@ -115,9 +162,9 @@ class Graphics:
         left, bottom, right, top = box
         width, height = right - left, top - bottom
         if height <= width_max and height <= width:
-            self._pieces[0].append(Rule((bottom + top) / 2, left, right))
+            self._pieces[0].append(((bottom + top) / 2, left, right))
         elif width <= width_max:
-            self._pieces[1].append(Rule((left + right) / 2, bottom, top))
+            self._pieces[1].append(((left + right) / 2, bottom, top))
         else:
             return False
         return True

@@ -2,8 +2,8 @@
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from itertools import pairwise, takewhile
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise, product, takewhile
 from typing import Final, NamedTuple
 
 from engram.file_formats.parsers.pdf.layout import RULE_TOLERANCE, Line, Rule, Rules, Segment, group_lines, join_text
@@ -136,7 +136,8 @@ class _Grid:
         rows[header_count:] = [each for row in body for each in _split_row(row, is_bold, is_only=len(body) == 1)]
         columns = list(pairwise([*(self.xs[left] for left in lefts), self.xs[-1]]))
         texts = [list(map(join_text, row)) for row in rows]
-        return Table([each for cell in cells.values() for each in cell], columns, texts, header_count, is_certain)
+        segments = [each for cell in cells.values() for each in cell]
+        return Table(segments, columns, texts, header_count, is_certain, is_regular=not _has_overlaps(cells))
 
     def _locate(self, segment: Segment) -> tuple[int, int]:
         """Return the row and column. A text that runs over its cell's edge belongs where it begins."""
@@ -216,6 +217,18 @@ def _find_edges(rules: Sequence[Rule], crossing: Sequence[Rule]) -> list[float]:
     edges = sorted({rule.position for rule in rules})
     start, end = min(rule.start for rule in crossing), max(rule.end for rule in crossing)
     return [start] * (start < edges[0] - 2 * RULE_TOLERANCE) + edges + [end] * (end > edges[-1] + 2 * RULE_TOLERANCE)
+
+
+def _has_overlaps(areas: Iterable[_Area]) -> bool:
+    """Return whether merged cells reach into each other, because the rules around them form no rectangles."""
+    covered: set[tuple[int, int]] = set()
+    for area in areas:
+        if area[:2] != area[2:]:
+            positions = set(product(range(area.top, area.bottom + 1), range(area.left, area.right + 1)))
+            if not covered.isdisjoint(positions):
+                return True
+            covered |= positions
+    return False
 
 
 def _is_drawn(rules: Rules, position: float, at: float) -> bool:

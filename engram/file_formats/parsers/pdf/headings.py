@@ -7,6 +7,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from engram.file_formats.markup import format_heading
+from engram.file_formats.parsers.pdf.captions import CONTINUED
 from engram.file_formats.parsers.pdf.layout import Box, Segment, join_text
 from engram.file_formats.parsers.pdf.tables import IsBold
 
@@ -14,6 +15,9 @@ _CHARACTERS_MAX: Final = 120
 _LINES_MAX: Final = 3
 _PER_PAGE_MAX: Final = 6
 _LETTERS_MIN: Final = 3
+_CENTERED_LOOKAHEAD: Final = 5
+_PROSE_CHARACTERS_MIN: Final = 40
+_CAPITALS: Final = re.compile(r"[A-ZÀ-ÞА-Я][^a-z]{3,}(?:$|[Cc]ont)")
 _NUMBER: Final = re.compile(
     r"(?:§ ?|(?:Article|Section|Chapter|Item|Part|Note)\s)?(\d{1,2}(?:\.\d{1,2}){0,3})[A-Z]?\.?(?!\w)", re.IGNORECASE
 )
@@ -51,7 +55,8 @@ class Outline:
         """Learn the size of ordinary text from one more page."""
         sizes: dict[float, int] = defaultdict(int)
         for segment in segments:
-            sizes[segment.size] += len(segment.text)
+            if ".." not in segment.ending:  # the labels of a long table would outweigh the prose
+                sizes[segment.size] += len(segment.text)
         for size, count in sizes.items():
             self._characters_by_size[round(size * 2) / 2] += count
         self.body_size = max(self._characters_by_size, key=self._characters_by_size.__getitem__, default=0)
@@ -64,25 +69,31 @@ class Outline:
         bottom = min([each.baseline for each in segments], default=0)
         found, end = [], 0
         for index, segment in enumerate(segments):
-            if index < end or (
+            is_plain = (
                 segment.size < size_min and not bookmarks and not (_NUMBER.match(segment.text) and is_bold(segment))
-            ):
+            )
+            if index < end or (is_plain and not _CAPITALS.match(segment.text)):
                 continue
             lines = _read_lines(segments, index, is_bold)
             end = index + len(lines)
             text = join_text(lines)
-            depth = (
-                self._find_depth(lines, text, bookmarks, size_min, is_bold)
-                if _can_be_heading(segments, index, end, text)
-                else None
-            )
+            if not _can_be_heading(segments, index, end, text):
+                continue
+            depth = self._find_depth(lines, text, bookmarks, size_min, is_bold)
+            if (
+                depth is None
+                and segment.size > 0.85 * self.body_size
+                and _is_centered_title(segments, index, end, text)
+            ):
+                depth = 1 if is_bold(segment) else 2
             is_footer = lines[-1].baseline <= bottom < page.bottom + 0.15 * (
                 page.top - page.bottom
             ) and not _NUMBERED.match(text)
             if depth is not None and not self._is_running(segment, text, page_index, page) and not is_footer:
                 found.append((lines, text, (round(segment.size * 2) / 2, -depth)))
         return [
-            Heading(lines, format_heading(self._open(rank), text)) for lines, text, rank in _thin_out(found, segments)
+            Heading(lines, format_heading(self._open(rank), CONTINUED.sub("", text)))
+            for lines, text, rank in _thin_out(found, segments)
         ]
 
     def _find_depth(
@@ -166,6 +177,22 @@ def _can_be_heading(segments: Sequence[Segment], start: int, end: int, text: str
         for other in others
     )
     return letter_count >= max(_LETTERS_MIN, len(text) / 2.5) and not shares_line and first.start >= 0
+
+
+def _is_centered_title(segments: Sequence[Segment], start: int, end: int, text: str) -> bool:
+    """Return whether the lines are in capitals, as small capitals are too, and stand apart above the middle of a text or a table."""
+    first, last = segments[start], segments[end - 1]
+    if not CONTINUED.sub("", text).isupper() or text.endswith((".", ",", ";", ":")) or text.startswith(("(", "[")):
+        return False
+    if start and 0 < segments[start - 1].baseline - first.baseline < 1.4 * first.size:
+        return False
+    below = [each for each in segments[end : end + _CENTERED_LOOKAHEAD] if each.baseline < last.baseline]
+    if not below or last.baseline - below[0].baseline > 5 * last.size:
+        return False
+    left, right = min(each.left for each in below), max(each.right for each in below)
+    has_body = any(not each.size or len(each.text) > _PROSE_CHARACTERS_MIN for each in below)
+    stands_out = last.left - left > 2 * last.size or all(each.size < 0.92 * last.size for each in below)
+    return has_body and stands_out and abs((left + right) / 2 - last.center) < last.size
 
 
 def _to_letters(text: str) -> str:

@@ -3,11 +3,15 @@
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from operator import attrgetter, neg
+from math import inf
+from operator import attrgetter, itemgetter, neg
 from typing import Final, NamedTuple
 
 LINE_BREAK_HYPHEN: Final = "\ufffe"
 """What PDFium puts for a hyphen after a letter and the line break after it."""
+
+MINUS: Final = "\N{MINUS SIGN}"
+UNKNOWN: Final = "\N{REPLACEMENT CHARACTER}"
 
 RULE_TOLERANCE: Final = 2.5
 """Lines that are this close look like one, or seem to touch."""
@@ -24,6 +28,14 @@ class Box(NamedTuple):
     @property
     def area(self) -> float:
         return max(0, self.right - self.left) * max(0, self.top - self.bottom)
+
+    @property
+    def center(self) -> tuple[float, float]:
+        return (self.left + self.right) / 2, (self.bottom + self.top) / 2
+
+    def contains(self, x: float, y: float, margin: float = 0) -> bool:
+        """Return whether the point is inside, and more than `margin` from the edges."""
+        return self.left + margin < x < self.right - margin and self.bottom + margin < y < self.top - margin
 
     def intersect(self, other: "Box") -> "Box":
         return Box(*map(max, self[:2], other[:2]), *map(min, self[2:], other[2:]))
@@ -78,14 +90,18 @@ class Rule(NamedTuple):
     end: float
 
 
+RulePiece = tuple[float, float, float]
+"""The fields of a `Rule`, which takes longer to make."""
+
+
 class Rules:
     """The rules of one direction, by position. Pieces that touch are one rule."""
 
-    def __init__(self, pieces: Iterable[Rule] = ()) -> None:
+    def __init__(self, pieces: Iterable[RulePiece] = ()) -> None:
         self.all: list[Rule] = []
-        group: list[Rule] = []
+        group: list[RulePiece] = []
         for piece in sorted(pieces):
-            if group and piece.position - group[0].position > RULE_TOLERANCE:
+            if group and piece[0] - group[0][0] > RULE_TOLERANCE:
                 self._add_joined(group)
                 group = []
             group.append(piece)
@@ -99,14 +115,15 @@ class Rules:
         """Return whether a rule between the positions `low` and `high` passes `at`."""
         return any(rule.start <= at <= rule.end for rule in self.find_between(low, high))
 
-    def _add_joined(self, pieces: Sequence[Rule]) -> None:
-        joined: list[Rule] = []
-        for _, start, end in sorted(pieces, key=attrgetter("start")):
-            if joined and start <= joined[-1].end + RULE_TOLERANCE:
-                joined[-1] = Rule(pieces[0].position, joined[-1].start, max(end, joined[-1].end))
-            else:
-                joined.append(Rule(pieces[0].position, start, end))
-        self.all += [rule for rule in joined if rule.end - rule.start > 2 * RULE_TOLERANCE]
+    def _add_joined(self, pieces: Sequence[RulePiece]) -> None:
+        first = last = -inf
+        for _, start, end in [*sorted(pieces, key=itemgetter(1)), (0, inf, inf)]:
+            if start > last + RULE_TOLERANCE:
+                if last - first > 2 * RULE_TOLERANCE:
+                    self.all.append(Rule(pieces[0][0], first, last))
+                first, last = start, end
+            elif end > last:
+                last = end
 
 
 def turn_boxes(sides: Sequence[list[float]], turns: int) -> Sequence[list[float]]:

@@ -27,7 +27,7 @@ def _bind(function: object, result: type[Any] = ctypes.c_int) -> Any:
 get_code_point: Final = _bind(raw.FPDFText_GetUnicode)
 has_no_unicode: Final = _bind(raw.FPDFText_HasUnicodeMapError)
 count_rectangles: Final = _bind(raw.FPDFText_CountRects)
-get_text_object: Final = _bind(raw.FPDFText_GetTextObject, Handle)
+get_text_address: Final = _bind(raw.FPDFText_GetTextObject, ctypes.c_size_t)
 get_page_object: Final = _bind(raw.FPDFPage_GetObject, Handle)
 get_form_object: Final = _bind(raw.FPDFFormObj_GetObject, Handle)
 count_form_objects: Final = _bind(raw.FPDFFormObj_CountObjects)
@@ -38,6 +38,7 @@ get_path_point: Final = _bind(raw.FPDFPath_GetPathSegment, Handle)
 get_point_type: Final = _bind(raw.FPDFPathSegment_GetType)
 
 _get_loose_box: Final = _bind(raw.FPDFText_GetLooseCharBox)
+_get_ink_box: Final = _bind(raw.FPDFText_GetCharBox)
 _get_origin: Final = _bind(raw.FPDFText_GetCharOrigin)
 _get_font_size: Final = _bind(raw.FPDFText_GetFontSize, ctypes.c_double)
 _get_text_matrix: Final = _bind(raw.FPDFText_GetMatrix)
@@ -51,6 +52,13 @@ _get_point: Final = _bind(raw.FPDFPathSegment_GetPoint)
 def read_character_boxes(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
     """Return the lefts, tops, rights and bottoms of characters, each as high as its font."""
     return _read_columns(_get_loose_box, [repeat(text_page), indexes], len(indexes), ctypes.c_float, 4, is_struct=True)
+
+
+def read_ink_box(text_page: object, index: int) -> tuple[float, float, float, float]:
+    """Return the left, bottom, right and top of what a character paints."""
+    left, right, bottom, top = (ctypes.c_double() for _ in range(4))
+    _get_ink_box(text_page, index, *map(ctypes.byref, (left, right, bottom, top)))
+    return left.value, bottom.value, right.value, top.value
 
 
 def read_placement(text_page: object, index: int) -> tuple[float, float, float, list[float]]:
@@ -78,9 +86,9 @@ def read_fill_colors(objects: Sequence[Handle]) -> list[list[float]]:
     return _read_columns(_get_fill_color, [objects], len(objects), ctypes.c_uint, 4)
 
 
-def read_stroke_flags(paths: Sequence[Handle]) -> list[float]:
-    """Return for each path whether its outline is drawn."""
-    return _read_columns(_get_draw_mode, [paths], len(paths), ctypes.c_int, 2)[1]
+def read_draw_modes(paths: Sequence[Handle]) -> list[list[float]]:
+    """Return whether paths are filled, and whether their outlines are drawn."""
+    return _read_columns(_get_draw_mode, [paths], len(paths), ctypes.c_int, 2)
 
 
 def read_points(points: Sequence[Handle]) -> list[list[float]]:

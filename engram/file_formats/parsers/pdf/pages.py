@@ -9,7 +9,9 @@ from typing import Final
 from pypdfium2 import raw
 
 from engram.file_formats.markup import format_checkbox, format_text
+from engram.file_formats.parsers.pdf.captions import Captions
 from engram.file_formats.parsers.pdf.characters import Characters
+from engram.file_formats.parsers.pdf.checkboxes import insert_checkboxes, read_checkboxes
 from engram.file_formats.parsers.pdf.columns import find_aligned_tables
 from engram.file_formats.parsers.pdf.fields import read_fields
 from engram.file_formats.parsers.pdf.footnotes import extract_footnotes
@@ -18,6 +20,7 @@ from engram.file_formats.parsers.pdf.graphics import Graphics, read_graphics
 from engram.file_formats.parsers.pdf.grids import find_grids
 from engram.file_formats.parsers.pdf.headings import Outline
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Segment, remove_segments
+from engram.file_formats.parsers.pdf.printed_forms import has_amounts, is_printed_form, is_table_of_form, read_by_line
 from engram.file_formats.parsers.pdf.reading_order import (
     gather_boxes,
     is_one_column,
@@ -26,7 +29,7 @@ from engram.file_formats.parsers.pdf.reading_order import (
     split_zones,
 )
 from engram.file_formats.parsers.pdf.segments import has_right_to_left, read_segments
-from engram.file_formats.parsers.pdf.tables import Cell, IsBold, Table
+from engram.file_formats.parsers.pdf.tables import Table
 from engram.file_formats.unread import UnreadKind
 
 _SCAN_SHARE_MIN: Final = 0.7
@@ -37,6 +40,7 @@ _MARGIN_LINES_MAX: Final = 4
 """So many lines of running headers and footers may stand between the two parts of a table."""
 
 _BOXES: Final = {"☐": format_checkbox(is_checked=False), **dict.fromkeys("☑☒", format_checkbox(is_checked=True))}
+_SURROGATE: Final = re.compile("[\ud800-\udbff]")
 _BREAK_AFTER_NUMBER: Final = re.compile(r"-(?<=\d-) ?\r?\n(?=[^\W_])")
 
 
@@ -46,6 +50,7 @@ class PageReader:
     def __init__(self, form: object, outline: Outline, unread: Counter[UnreadKind]) -> None:
         self._form, self._outline, self._unread = form, outline, unread
         self._open_table: Table | None = None
+        self._captions = Captions()
 
     def read(self, page: object, text_page: object, page_index: int) -> str:
         """Return the Markdown of the next page."""
@@ -60,15 +65,22 @@ class PageReader:
         if hidden:
             self._unread["hidden_parts"] += characters.hide(hidden)
         characters.map_symbols()
-        segments = read_segments(characters, turns, graphics.verticals, has_fields=bool(fields))
+        checkboxes = read_checkboxes(graphics, characters, turns, fields)
+        segments = read_segments(characters, turns, graphics.verticals, graphics.find_dashes(), has_fields=bool(fields))
+        segments = insert_checkboxes(segments, checkboxes) if checkboxes else segments
         self._unread["unknown_symbols"] += characters.unknown_count
         self._count_pictures(graphics.pictures, box, len(characters.text) + sum(len(each.text) for each in fields))
         self._outline.measure(segments)
         segments, notes = extract_footnotes(segments, self._outline.body_size)
         segments, filled = fill_labels(segments, fields) if fields else (segments, set())
-        blocks: dict[Segment, str] = {}
+        tables: dict[Segment, Table] = {}
         if not is_one_column(segments):
-            segments, blocks = self._arrange(segments, filled, characters, graphics, previous_table)
+            segments, tables = self._arrange(segments, filled, characters, graphics, previous_table)
+        captions = self._captions.find_missing(segments, tables, page_index)
+        blocks = {
+            place: f"{format_text(captions.get(place, ''))}\n\n{table.format()}".lstrip("\n")
+            for place, table in tables.items()
+        }
         if headings := self._outline.find_headings(
             [each for each in segments if each not in filled], page_index, box, characters.is_bold
         ):
@@ -83,27 +95,38 @@ class PageReader:
         characters: Characters,
         graphics: Graphics,
         previous: Table | None,
-    ) -> tuple[list[Segment], dict[Segment, str]]:
-        """Return the segments in reading order, and the Markdown of the tables. Right-to-left text keeps PDFium's order."""
-        blocks: dict[Segment, str] = {}
+    ) -> tuple[list[Segment], dict[Segment, Table]]:
+        """Return the segments in reading order, and the tables by the blank ones in their places. Right-to-left text keeps PDFium's order."""
         can_move = not filled and not has_right_to_left(characters.text)
         segments = separate_columns(segments) if can_move else segments
-        tables, boxes = _find_tables(segments, graphics, characters.is_bold)
-        if not can_move:  # the value of a field has its label, and must not get the name of a column as well
-            tables = [
-                table
-                for table in tables
-                if 10 * len(filled.intersection(table.segments)) < len(table.rows)
-                and not any(has_right_to_left(each.text) for each in table.segments)
-            ]
-        if tables:
-            segments = self._take_tables(segments, tables, previous, blocks)
-        return move_values_to_labels(gather_boxes(segments, boxes), boxes) if can_move else segments, blocks
+        tables, boxes = find_grids(segments, graphics.horizontals, graphics.verticals, characters.is_bold)
+        is_form = can_move and bool(graphics.verticals.all) and is_printed_form(segments, tables)
+        tables = list(filter(is_table_of_form, tables)) if is_form else tables
+        taken = set[Segment]().union(*boxes, *(table.segments for table in tables))
+        for zone in split_zones([each for each in segments if each not in taken]):
+            aligned = find_aligned_tables(zone, graphics.horizontals, characters.is_bold)
+            tables += [each for each in aligned if not is_form or (is_table_of_form(each) and has_amounts(each))]
+        if is_form:
+            segments, places = self._take_tables(segments, tables, previous)
+            return gather_boxes(read_by_line(segments, graphics.verticals, characters.is_bold, boxes), boxes), places
+        if can_move:
+            segments, places = self._take_tables(segments, tables, previous)
+            return move_values_to_labels(gather_boxes(segments, boxes), boxes, graphics.horizontals), places
+        tables = [  # the value of a field has its label, and must not get the name of a column as well
+            table
+            for table in tables
+            if 10 * len(filled.intersection(table.segments)) < len(table.rows)
+            and not any(has_right_to_left(each.text) for each in table.segments)
+        ]
+        return self._take_tables(segments, tables, previous)
 
     def _take_tables(
-        self, segments: Sequence[Segment], tables: Sequence[Table], previous: Table | None, blocks: dict[Segment, str]
-    ) -> list[Segment]:
-        """Return the segments with a blank one in the place of each table, whose Markdown is added to `blocks`."""
+        self, segments: list[Segment], tables: Sequence[Table], previous: Table | None
+    ) -> tuple[list[Segment], dict[Segment, Table]]:
+        """Return the segments with a blank one in the place of each table, and the tables by these."""
+        places: dict[Segment, Table] = {}
+        if not tables:
+            return segments, places
         tables = sorted(tables, key=lambda table: -table.box.top)
         first, last = tables[0], min(tables, key=lambda table: table.box.bottom)
         if previous and _count_lines(each for each in segments if each.baseline > first.box.top) <= _MARGIN_LINES_MAX:
@@ -118,10 +141,12 @@ class PageReader:
         for segment in segments:
             if (table := owners.get(segment)) and id(table) not in written:
                 written.add(id(table))
-                result.append(place := Segment(" ", segment.left, segment.left, segment.baseline, 0, is_upright=False))
-                blocks[place] = table.format()
+                result.append(
+                    place := Segment(" ", table.box.left, table.box.right, table.box.top, 0, is_upright=False)
+                )
+                places[place] = table
             result.append(segment)
-        return remove_segments(result, owners)
+        return remove_segments(result, owners), places
 
     def _count_pictures(self, pictures: Iterable[Box], page: Box, character_count: int) -> None:
         shares = [picture.intersect(page).area / (page.area or 1) for picture in pictures]
@@ -135,14 +160,6 @@ def _read_box(page: object) -> Box:
     rectangle = raw.FS_RECTF()
     raw.FPDF_GetPageBoundingBox(page, rectangle)
     return Box(rectangle.left, rectangle.bottom, rectangle.right, rectangle.top)
-
-
-def _find_tables(segments: Sequence[Segment], graphics: Graphics, is_bold: IsBold) -> tuple[list[Table], list[Cell]]:
-    tables, boxes = find_grids(segments, graphics.horizontals, graphics.verticals, is_bold)
-    taken = set[Segment]().union(*boxes, *(table.segments for table in tables))
-    for zone in split_zones([each for each in segments if each not in taken]):
-        tables += find_aligned_tables(zone, graphics.horizontals, is_bold)
-    return tables, boxes
 
 
 def _count_lines(segments: Iterable[Segment]) -> int:
@@ -180,6 +197,8 @@ def _finish(text: str) -> str:
         text = parts[0] + "".join(
             [_choose_hyphen(before, after, compounds) + after for before, after in pairwise(parts)]
         )
+    if not _SURROGATE.search(text):
+        return text
     return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")  # joins pairs of surrogates
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import groupby, pairwise
 from typing import Final
 
-from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Segment, group_lines, remove_segments
+from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Rules, Segment, group_lines, remove_segments
 
 _PROSE_LINES_MIN: Final = 4
 _PROSE_CHARACTERS_MIN: Final = 22
@@ -76,7 +76,9 @@ def _reorder(old: Sequence[Segment], new: list[Segment]) -> list[Segment]:
     return new
 
 
-def move_values_to_labels(segments: Sequence[Segment], boxes: Sequence[list[Segment]]) -> list[Segment]:
+def move_values_to_labels(
+    segments: Sequence[Segment], boxes: Sequence[list[Segment]], horizontals: Rules
+) -> list[Segment]:
     """Return the segments, with each short text that was drawn apart from its label after that label."""
     gathered = [box for box in boxes if 1 < len(box) <= _BOX_SEGMENTS_MAX]
     fixed = {each for lines in [*_find_paragraphs(segments), *gathered] for each in lines}
@@ -85,7 +87,11 @@ def move_values_to_labels(segments: Sequence[Segment], boxes: Sequence[list[Segm
         value: label
         for line in group_lines(segments, tolerance=0.6)
         for label, value in pairwise(line)
-        if order[value] != order[label] + 1 and value not in fixed and label not in fixed and value.start >= 0
+        if order[value] != order[label] + 1
+        and value not in fixed
+        and label not in fixed
+        and value.start >= 0
+        and label.size
     }
     tail = _find_overlay(segments)
     is_overlay = len(tail) > 1 and sum(each in labels and labels[each] not in tail for each in tail) >= 0.7 * len(tail)
@@ -94,9 +100,22 @@ def move_values_to_labels(segments: Sequence[Segment], boxes: Sequence[list[Segm
         is_late = (
             is_overlay and value in tail and order[value] > order[label] and len(label.text) <= _LABEL_CHARACTERS_MAX
         )
-        if (awaits_value(label) or is_late) and not value.text.endswith(":"):
+        if (
+            awaits_value(label) or is_late or _is_written_on_line(label, value, horizontals)
+        ) and not value.text.endswith(":"):
             values[label].append(value)
     return insert_after(remove_segments(segments, {each for moved in values.values() for each in moved}), values)
+
+
+def _is_written_on_line(label: Segment, value: Segment, horizontals: Rules) -> bool:
+    """Return whether a rule that begins just after the label runs below the value, and is longer than an underline."""
+    return any(
+        -label.size < rule.start - label.right < 3 * label.size
+        and rule.start < value.left + 1
+        and rule.end - rule.start > value.right - value.left + value.size
+        and rule.end > value.right - 1
+        for rule in horizontals.find_between(value.baseline - 0.6 * value.size, value.baseline + 1)
+    )
 
 
 def awaits_value(label: Segment) -> bool:

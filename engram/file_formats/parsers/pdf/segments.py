@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from engram.file_formats.markup import format_subscript, format_superscript
 from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.characters import Characters, find_direction
-from engram.file_formats.parsers.pdf.layout import Rules, Segment, remove_segments, turn_boxes
+from engram.file_formats.parsers.pdf.layout import MINUS, Rule, Rules, Segment, remove_segments, turn_boxes
 
 _LEADER: Final = re.compile(r"[-=._…](?:(?<=_)_{2,}|(?<=\.)(?: ?\.){3,}|(?<=…)[….]+|(?<=[-=])[-=]{5,})")
 """Dots that lead to a value, a line to write on, or a typed rule. They are a gap."""
@@ -23,11 +23,13 @@ _CHARACTER: Final = re.compile(r"\S")
 _CURRENCY_BEFORE_NUMBER: Final = re.compile(r"[$£¥](?<=[\d)%—–] .) ?[\d(—–-]")  # noqa: RUF001
 _NUMBER_END: Final = re.compile(r"\d[)%]?$")
 _NUMBER_START: Final = re.compile(r"[-−+($£€]?\.?\d")  # noqa: RUF001
+_UNSIGNED_NUMBER: Final = re.compile(r"[$£€]?\.?\d")
 _RIGHT_TO_LEFT: Final = re.compile("[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
 
 _PROSE_CHARACTERS_MIN: Final = 40
 _PROSE_PITCH_MAX: Final = 0.5
 """The mean width of a character, in heights of the font. A typewriter's is more."""
+_DASHES_PER_LINE_MAX: Final = 50
 _SCRIPT_CHARACTERS_MAX: Final = 12
 _STRETCHED_WORDS_MIN: Final = 3
 """Of four with equal gaps, so many must be words of different lengths."""
@@ -43,12 +45,14 @@ class _Words(NamedTuple):
     lasts: Sequence[list[float]]
 
 
-def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_fields: bool) -> list[Segment]:
-    """Return the segments. With their endings, they have all text of the page."""
+def read_segments(
+    characters: Characters, turns: int, verticals: Rules, dashes: Sequence[Rule], *, has_fields: bool
+) -> list[Segment]:
+    """Return the segments. With their endings, they have all text of the page. `dashes` may be minus signs."""
     text = characters.text
     if any(each in text for each in ("...", "___", ". . .", "…", "---", "===")):
         text = _LEADER.sub(lambda match: " " * len(match[0]), text)
-    if has_fields or verticals.all:
+    if has_fields or verticals.all or dashes:
         words = _measure(characters, list(map(re.Match.span, _WORD.finditer(text))), turns)
     else:
         lines = _measure(characters, list(map(re.Match.span, _LINE.finditer(text))), turns)
@@ -67,7 +71,13 @@ def read_segments(characters: Characters, turns: int, verticals: Rules, *, has_f
         ]
         words = _measure(characters, spans, turns)
     borders = _find_borders(text, words, verticals)
-    pieces = _build_pieces(characters, words, sorted({0, *_find_breaks(words), *borders}), turns)
+    signs = _find_drawn_signs(text, words, dashes) if dashes else {}
+    firsts = sorted({0, *_find_breaks(words), *borders, *signs})
+    pieces = _build_pieces(characters, words, firsts, turns)
+    for index, dash in signs.items():
+        piece = pieces[bisect_left(firsts, index)]
+        if piece.is_upright and 0.17 * piece.size < dash.position - piece.baseline < 0.45 * piece.size:
+            piece.text, piece.left = MINUS + piece.text, dash.start
     pieces = pieces if has_right_to_left(text) else _sort_lines(pieces)
     return _join_pieces(pieces, {words.starts[index] for index in borders})
 
@@ -182,6 +192,24 @@ def _find_borders(text: str, words: _Words, verticals: Rules) -> list[int]:
             and verticals.separate(words.lasts[2][index - 1] - 1, lefts[index] + 1, (bottoms[index] + tops[index]) / 2)
         ]
     return borders
+
+
+def _find_drawn_signs(text: str, words: _Words, dashes: Sequence[Rule]) -> dict[int, Rule]:
+    """Return the numbers, by their index among the words, that have a dash of their own just before them."""
+    dashes = sorted(dashes)
+    positions = [each.position for each in dashes]
+    signs = {}
+    for index, (start, left, bottom, _, top) in enumerate(zip(words.starts, *words.firsts, strict=True)):
+        first = bisect_left(positions, bottom)
+        for dash in dashes[first : bisect_left(positions, top, first, min(len(dashes), first + _DASHES_PER_LINE_MAX))]:
+            height = top - bottom
+            if (
+                -0.1 * height < left - dash.end < 0.25 * height < dash.end - dash.start < 0.9 * height
+                and _UNSIGNED_NUMBER.match(text, start)
+                and not (index and dash.start + 1 < words.lasts[2][index - 1] < left + 1 and text[start - 1] != "\n")
+            ):
+                signs[index] = dash
+    return signs
 
 
 def _build_pieces(characters: Characters, words: _Words, firsts: Sequence[int], turns: int) -> list[Segment]:

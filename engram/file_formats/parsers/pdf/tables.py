@@ -47,6 +47,8 @@ class Table:
     header_count: int
     is_header_certain: bool = False
     """Whether the header looks like one, and is not merely the first row."""
+    is_regular: bool = True
+    """Whether its cells are rectangles."""
 
     @cached_property
     def box(self) -> Box:
@@ -55,7 +57,6 @@ class Table:
         return Box(self.columns[0][0], min(baselines), self.columns[-1][1], max(baselines))
 
     def format(self) -> str:
-
         return format_table(self.rows, self.header_count)
 
     def continue_from(self, previous: "Table") -> None:
@@ -206,7 +207,7 @@ class _Body:
         line, gap, next_gap = self._lines[index], self._gaps[index], self._gaps[index + 1]
         if has_values(line):
             return gap < _OVERLAP_GAP_MAX and not any(upper and lower for upper, lower in zip(row, line, strict=True))
-        if gap > next_gap + _GAP_TOLERANCE:
+        if gap > next_gap + _GAP_TOLERANCE or (not line[0] and _is_group_name(line)):
             return False
         if not line[0] or not row[0] or gap < _OVERLAP_GAP_MAX:
             return True
@@ -218,6 +219,11 @@ class _Body:
         following = self._lines[index + 1][0] if next_gap < inf else []
         is_group = lower.text.endswith(":") or bool(following and following[0].left > lower.left + 1)
         return gap < next_gap - _GAP_TOLERANCE and not is_group and self._is_bold(upper) == self._is_bold(lower)
+
+
+def _is_group_name(line: Row) -> bool:
+    segments = [each for cell in line for each in cell]
+    return len(segments) == 1 and segments[0].text.endswith(":") and segments[0].text[0].isupper()
 
 
 def _starts_in_sentence(text: str) -> bool:
