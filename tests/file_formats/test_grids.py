@@ -1,6 +1,16 @@
 """Tables are found in a grid of texts as people lay them out."""
 
+import pytest
+
 from engram.file_formats.parsers.grids import build_cell, format_grid
+
+
+def bold(*texts: str) -> list[str]:
+    return [build_cell(text, is_bold=True) for text in texts]
+
+
+def merged(text: str, count: int) -> list[str]:
+    return [build_cell(text, is_bold=False, is_merged=True)] * count
 
 
 def read(rows: list[list[str]]) -> list[str]:
@@ -23,3 +33,90 @@ def test_the_unit_and_the_period_above_a_header_are_its_caption() -> None:
     ]
 
     assert read(rows)[::3] == ["In euros | First half", "In euros | Second half"]
+
+
+def test_a_column_of_currency_signs_is_one_with_its_numbers() -> None:
+    rows = [
+        ["Item", *merged("Amount", 2)],
+        ["Rent", "$", "900"],
+        ["Gas", "", "70"],
+        ["Oil", "", "8"],
+        ["Tax", "$", "-"],
+    ]
+
+    assert read(rows) == ["| Item | Amount |", "| Rent | $900 |", "| Gas | 70 |", "| Oil | 8 |", "| Tax | $- |"]
+
+
+def test_values_that_span_columns_are_no_header() -> None:
+    header = ["Item", *merged("Gain", 3), *merged("Loss", 3)]
+    rows = [header, ["Plan A", *[""] * 6], *([name, "$", "(2", ")", "$", "(5", ")"] for name in ("Cloud", "Tools"))]
+
+    assert read(rows) == [
+        "| Item | Gain | Loss |",
+        "| Plan A |  |  |",
+        "| Cloud | $(2) | $(5) |",
+        "| Tools | $(2) | $(5) |",
+    ]
+
+
+def test_columns_without_labels_are_not_cut_off_as_a_table() -> None:
+    rows = [
+        ["Item", "Year", "", "", "", ""],
+        ["Base", "6", "", "", "", ""],
+        ["", "", "", "June", "July", "May"],
+        *([name, "7", "", "8", "9", "5"] for name in ("Sales", "Costs")),
+    ]
+
+    assert read(rows)[-1] == "| Costs | 7 | 8 | 9 | 5 |"
+
+
+@pytest.mark.parametrize("unit", ["'000", "$'000", "(000s)"])
+def test_thousands_are_a_unit_in_the_header(unit: str) -> None:
+    rows = [["", "Staff", "Wages"], ["", unit, "$m"], ["Mining", "485", "5,000"], ["Retail", "493", "6,039"]]
+
+    assert read(rows)[0] == f"|  | Staff {unit} | Wages $m |"
+
+
+def test_the_bold_label_of_the_first_group_is_not_in_the_header() -> None:
+    row = ["", "Cash", "1.5", "2.5", "3.5"]
+
+    lines = read([["", "Fare", "Bus", "Tram", "Train"], bold("Who", "Adults", "", "", ""), row, row])
+
+    assert lines[0] == "|  | Fare | Bus | Tram | Train |"
+
+
+def test_remarks_on_the_first_group_are_not_in_the_header() -> None:
+    row = ["Cash", "1.5", "2.5", "3.5", "4.5"]
+
+    lines = read([["Fare", "Bus", "Tram", "Train", "Ship"], ["Adults", "on request", "sold out", "", ""], row, row])
+
+    assert lines[0] == "| Fare | Bus | Tram | Train | Ship |"
+
+
+def test_a_row_that_names_only_some_columns_leaves_the_header_in_place() -> None:
+    header, row = bold("Model", "Screen", "Battery", "Glass", "Port", "Board"), ["One", "$9", "$8", "$7", "$6", ""]
+
+    lines = list(format_grid([header, row, [""] * 6, ["Tablets", "LCD", "Used", "", "", "On request"], row, row]))
+
+    assert len(lines) == 1
+
+
+def test_a_name_above_values_is_no_label_of_its_row() -> None:
+    rows = [
+        bold("", "June", "May", "All", "Rest"),
+        bold("", "Gross", "Net", "", ""),
+        ["Sales", "70", "80", "150", "2.5"],
+        ["Tax", "5", "6", "11", "1.5"],
+    ]
+
+    assert read(rows)[0] == "|  | June Gross | May Net | All | Rest |"
+
+
+def test_a_very_wide_header_is_read_in_time() -> None:
+    assert len(read([bold(*["Gross", "Net"] * 20_000), ["1.5"] * 40_000])) == 2
+
+
+def test_notes_right_below_a_table_are_not_its_rows() -> None:
+    rows = [["Item", "Cost", "Tax"], ["Rent¹", "900", "90"], ["Gas", "70", "7"], ["¹ Per month.", "", ""]]
+
+    assert read(rows)[-1] == "¹ Per month."

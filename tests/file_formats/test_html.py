@@ -157,3 +157,22 @@ def test_no_word_is_lost_however_the_tags_are_nested(pieces: list[str | None]) -
     text = render("".join(piece or f" w{number}. " for number, piece in enumerate(pieces)))
 
     assert [number for number, piece in enumerate(pieces) if piece is None and f"w{number}." not in text] == []
+
+
+async def test_a_header_may_be_bold_by_its_style_and_have_invisible_fillers() -> None:
+    head = "".join(f'<td><span style="font-weight:700">{name}</span>' for name in ("Room", "Teacher"))
+    page = f"<table><tr>{head}<td>&#8203;<tr><td>Lab<td>Ann<td>&#8203;<tr><td>Gym<td>Bob<td>&#8203;</table>"
+
+    assert (await read(page.encode())).startswith("| Room | Teacher |\n| --- | --- |")
+
+
+async def test_the_numbers_of_a_table_in_a_cell_stay_apart() -> None:
+    page = "<table><tr><th>Item<th>Notes<tr><td>Land<td><table><tr><td>8,163<td>683<tr><td></table></table>"
+
+    assert "| Land | 8,163 / 683 |" in await read(page.encode())
+
+
+async def test_a_note_may_have_a_word_in_its_mark() -> None:
+    page = '<p>1.6<sup><a href="#n">[note 4]</a></sup><ol><li id="n">Without lakes.</ol>'
+
+    assert await read(page.encode()) == "1.6[^1]\n\n[^1]: Without lakes."

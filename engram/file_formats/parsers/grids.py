@@ -1,6 +1,7 @@
 """Finds the tables in a grid of texts, and their titles and headers. No format says reliably which rows name the columns."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import chain, pairwise, takewhile
 from typing import Final, NamedTuple
@@ -17,7 +18,10 @@ NAME_LENGTH_MAX: Final = 120
 GUTTER_WORK_MAX: Final = 300_000
 """Rows times the square of the columns. Larger sheets are lists, and not tables side by side."""
 
-_VALUE: Final = re.compile(r"\W{0,4}(?:[A-Z]{3} |[A-Z]{1,2}\$ ?)?\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?")
+_VALUE: Final = re.compile(
+    r"\W{0,4}(?:[A-Z]{3} |[A-Z]{1,2}\$ ?)?(?!(?<=[^.,])000s?\)?$)\d[\d\W]*+(?:[eE][-+]?\d+|[^\W\d]{1,3}\W{0,2})?"
+)
+"""Not $'000, which is a unit."""
 _PERIOD: Final = re.compile(
     r"(?:19|20)\d\d(?:[-/\N{EN DASH}]\d{2,4}){0,2}(?: ?[^\W\d]{1,2}|\W{1,3})?"
     r"|(?:\d{1,3} ?[-\N{EN DASH}] ?\d{1,4}|[<>≤≥] ?[\d,.]+|[\d,.]+ ?\+)(?: ?[^\W\d]{1,3})?"
@@ -27,6 +31,7 @@ _NO_VALUE: Final = re.compile(r"[-.*\N{EN DASH}\N{EM DASH}…$€£ ]*|n[./]?a\.
 _BOX: Final = re.compile(r"\[[ x]\]|[☐☑☒✓✗]")
 _LEADING_SIGNS: Final = frozenset("$€£¥")
 _TRAILING_SIGNS: Final = frozenset({")", "%", ")%", "%)"})
+_DASHES: Final = frozenset("-\N{EN DASH}\N{EM DASH}")
 _SIGNS: Final = _LEADING_SIGNS | _TRAILING_SIGNS
 
 Row = list[str]
@@ -72,7 +77,9 @@ def _join_signs(row: Row) -> Row:
         last = spans[-1][0] if spans else ""
         if _is_merged(left, cell):
             spans[-1].append(last)
-        elif (last in _LEADING_SIGNS and is_value(cell)) or (cell in _TRAILING_SIGNS and is_value(last)):
+        elif (last in _LEADING_SIGNS and (is_value(cell) or cell in _DASHES)) or (
+            cell in _TRAILING_SIGNS and is_value(last)
+        ):
             spans[-1] = [build_cell(last + cell, is_bold=False, is_merged=True)] * (len(spans[-1]) + 1)
         else:
             spans.append([cell])
@@ -105,7 +112,8 @@ def _are_apart(left: Sequence[Row], right: Sequence[Row]) -> bool:
         }
         for side in (left, right)
     )
-    if left_headers and right_headers and not any(len(left[index]) > 1 for index in right_headers):
+    is_labelled = any(not is_value(row[0]) and is_value(row[-1]) for row in right if row and row[0][0].isalpha())
+    if is_labelled and left_headers and right_headers and not any(len(left[index]) > 1 for index in right_headers):
         return True
     lone_sides = {bool(first) for first, second in zip(left, right, strict=True) if bool(first) != bool(second)}
     return lone_sides == {True, False} and _has_own_labels(right)
@@ -126,7 +134,8 @@ def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
         later = [row for _, each, _ in sections[index + 1 : index + 4] for row in each[:SAMPLE_ROWS]]
         start, end = _find_header(body, later, table, header_count - len(titles) if is_first else 0)
         is_spaced_list = table.body and not table.header and not titles and not _resumes(longest, body)
-        if start == end and (is_spaced_list or _continues(table, body) or not (follows_gap or is_first)):
+        is_attached = not (follows_gap or is_first or (not body and _are_notes(titles)))
+        if start == end and (is_spaced_list or is_attached or _continues(table, body)):
             table.body.extend(titles + body)
             continue
         if start and not _is_caption(body[:start]):
@@ -140,6 +149,11 @@ def _format_column(rows: Sequence[Row], header_count: int) -> Iterator[str]:
         header = longest.header if start == end and _resumes(longest, body) else body[start:end]
         table = _Table(caption, header, body[end:])
     yield from _format_table(table)
+
+
+def _are_notes(titles: Sequence[Row]) -> bool:
+    """Return whether the lone texts that end a table are notes, and not rows without values."""
+    return any(len(cell) > NAME_LENGTH_MAX // 2 or not cell[0].isalpha() for cell in list_cells(titles[0]))
 
 
 def _is_caption(rows: Sequence[Row]) -> bool:
@@ -229,7 +243,8 @@ def _is_title(row: Row, above: Row | None, below: Row) -> bool:
 def _has_only_names(row: Row) -> bool:
     """Return whether a row could name columns. Years, dates and a count such as 1, 2, 3 can."""
     cells = list_cells(row)
-    if any(len(cell) > NAME_LENGTH_MAX * (1 + 2 * _is_bold(row)) or _BOX.search(cell) for cell in cells):
+    length_max = NAME_LENGTH_MAX * (1 + 2 * _is_bold(row))
+    if any(len(cell) > length_max or _BOX.search(cell) for cell in cells):
         return False
     if sum(cell.endswith(":") for cell in cells) in range(1, len(cells)) and cells[0].endswith(":"):
         return False
@@ -267,9 +282,9 @@ def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared:
         # Numbers can name columns, such as the quantities in a price list, and a stray value can stand beside the names.
         is_marked = (is_bold or is_declared) and is_wide and not previous.header and not previous.body
         has_numbers = all(map(is_value, cells[-2:])) and not _has_only_names(below[0]) and not cells[0].endswith(":")
-        return (is_marked and has_numbers) or count > PAIR * max(1, sum(map(is_value, cells)))
+        return (is_marked and has_numbers) or count > PAIR * max(1, sum(map(is_value, row)))
     if previous.header and named <= _find_columns(previous.header):  # so it may be one more row of that table
-        is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(named) >= len(columns) - 1
+        is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(columns - named) <= 1
         return is_varied and (is_bold or count > 1 or 2 * count >= len(cells))
     has_bold_labels = _is_bold(cells[:1]) and not _is_bold(row)
     if not is_wide and all(len(list_cells(each)) <= PAIR for each in below):
@@ -306,20 +321,26 @@ def _is_group_row(row: Row) -> bool:
 
 
 def _find_header_end(rows: Sequence[Row], start: int, end: int) -> int:
-    while end < min(len(rows) - 1, start + HEADER_ROWS_MAX) and _has_only_names(row := rows[end]):
-        above, below = rows[end - 1], rows[end + 1 : end + 1 + SAMPLE_ROWS]
-        splits_group = any(
-            _is_merged(*pair) and all(names) and not _is_merged(*names)
-            for pair, names in zip(pairwise(above), pairwise(row), strict=True)
-        )
-        label = next(index for index, cell in enumerate(row) if cell or above[index])
-        has_own_label = row[label] and above[label] and not _is_merged(row[label], above[label])
-        count = _count_named_values(row, below)
-        is_continued = not has_own_label and (count > 0 or _is_bold(row))
-        if not (splits_group or is_continued or (count > 1 and 2 * count >= len(set(row) - {""}))):
-            break
+    end_max = min(len(rows) - 1, start + HEADER_ROWS_MAX)
+    while end < end_max and _extends_header(rows[end], rows[end - 1], rows[end + 1 : end + 1 + SAMPLE_ROWS]):
         end += 1
     return end
+
+
+def _extends_header(row: Row, above: Row, below: Sequence[Row]) -> bool:
+    named = [index for index, cell in enumerate(row) if not _NO_VALUE.fullmatch(cell)]
+    if not named or not _has_only_names(row):
+        return False
+    if any(_is_merged(above[i], above[j]) and not _is_merged(row[i], row[j]) for i, j in pairwise(named)):
+        return True
+    label = next(index for index, cell in enumerate(row) if cell or above[index])
+    is_label_column = not all(any(each[:label]) for each in below)
+    has_own_label = is_label_column and row[label] and above[label] and not _is_merged(row[label], above[label])
+    count = _count_named_values(row, below)
+    if has_own_label:
+        return count > 1 and 2 * count >= len(_find_columns([row, *below]))
+    names_group = 2 * named[-1] < len(row) - 1 and row[named[-1]][0].isalpha()  # of the first rows, and is no unit
+    return count > 0 or (_is_bold(row) and not names_group)
 
 
 def _continues(table: _Table, rows: Sequence[Row]) -> bool:
@@ -337,13 +358,13 @@ def _continues(table: _Table, rows: Sequence[Row]) -> bool:
 
 def _fill_groups(header: list[Row]) -> list[Row]:
     """Return a header in which the name of a group is above all its columns, also where it only looks merged."""
-    names = [name for name in header[-1] if name] if header else []
-    if len(set(names)) == len(names):
+    counts = Counter(filter(None, header[-1] if header else ()))
+    if len(counts) == counts.total():
         return header
     filled = [list(row) for row in header]
     for row, below in pairwise(filled):
         for index in range(1, len(row)):
-            if not row[index] and below[index] and names.count(header[-1][index]) > 1 and index > 1:
+            if not row[index] and below[index] and counts[header[-1][index]] > 1 and index > 1:
                 row[index] = row[index - 1]
     return filled
 
@@ -353,19 +374,29 @@ def _format_table(table: _Table) -> Iterator[str]:
         yield markup.format_text("\n".join(" ".join(" | ".join(list_cells(row)).split()) for row in table.titles))
     rows = _fill_groups(table.header) + table.body
     if any(isinstance(cell, Cell) for cell in chain.from_iterable(rows)):
-        rows = _remove_repeats(rows, has_header=bool(table.header))
+        rows = _remove_repeats(rows, len(table.header))
     check_text_size(sum(map(len, chain.from_iterable(rows))) // 2)  # a merged cell multiplies its text
     if rows:
         yield markup.format_table(rows, len(table.header) if table.body else 0)
 
 
-def _remove_repeats(rows: list[Row], *, has_header: bool) -> list[Row]:
+def _remove_repeats(rows: list[Row], header_count: int) -> list[Row]:
     """Return the rows without the columns that only merged cells reach into. Without a header, no column needs a repeat."""
-    if not has_header:
+    if not header_count:
         return [["" if _is_merged(left, cell) else cell for left, cell in pairwise(["", *row])] for row in rows]
-    kept = [
-        index
-        for index in range(len(rows[0]))
-        if index == 0 or any(row[index] and not _is_merged(row[index - 1], row[index]) for row in rows)
-    ]
-    return rows if len(kept) == len(rows[0]) else [[row[index] for index in kept] for row in rows]
+    columns: list[Sequence[str]] = []
+    for left, column in pairwise([(), *zip(*rows, strict=True)]):
+        if left and all(not cell or _is_merged(each, cell) for each, cell in zip(left, column, strict=True)):
+            continue
+        if left and _are_one_column(columns[-1], column, header_count):
+            columns[-1] = [each or cell for each, cell in zip(columns[-1], column, strict=True)]
+        else:
+            columns.append(column)
+    return rows if len(columns) == len(rows[0]) else [list(row) for row in zip(*columns, strict=True)]
+
+
+def _are_one_column(left: Sequence[str], right: Sequence[str], header_count: int) -> bool:
+    """Return whether two columns have one name, and no row has a text in each, as where the left is for currency signs."""
+    has_one_name = any(left[:header_count]) and list(left[:header_count]) == list(right[:header_count])
+    pairs = zip(left[header_count:], right[header_count:], strict=True)
+    return has_one_name and all(not each or not cell or _is_merged(each, cell) for each, cell in pairs)

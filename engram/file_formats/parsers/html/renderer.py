@@ -27,8 +27,10 @@ _MATH: Final[dict[str, Callable[[str, str], str]]] = {
     "msub": lambda base, index: base + markup.format_subscript(index),
     "mfrac": lambda top, bottom: f" ({top})/({bottom})",
 }
-_FOOTNOTE_MARK: Final = re.compile(r"\[?(\d{1,3}|[a-z]|[*†‡]{1,3})\]?")
+_FOOTNOTE_MARK: Final = re.compile(r"\[?((?:(?:n|nb|note) )?\d{1,3}|[a-z]|[*†‡]{1,3})\]?")
 _FOOTNOTE_TAGS: Final = frozenset({"li", "p", "div", "aside", "dd"})
+_FILLER: Final = "\N{ZERO WIDTH SPACE}"
+"""Some editors write it into each empty cell."""
 _SPACES: Final = re.compile(r"[ \t\n\r\f]+")
 
 
@@ -183,7 +185,7 @@ class _Renderer:
         if self._is_inline:
             cells = [[self._read([cell]).strip() for cell in row.find(CELL_TAGS)] for row in rows]
             self._write_all(_list_strays(table))
-            self._words.append(f" {'; '.join(', '.join(filter(None, row)) for row in cells)} ")
+            self._words.append(f" {'; '.join(' / '.join(filter(None, row)) for row in cells if any(row))} ")
         elif is_layout(table, rows):
             self._write_all(table.children)
         else:
@@ -192,7 +194,7 @@ class _Renderer:
             shown = [row for row in rows if "hidden" not in self._styles.list_effects(row)]
             self._unread["hidden_parts"] += len(rows) - len(shown)
             shown.sort(key=lambda row: row.parent is not None and row.parent.tag == "tfoot")
-            self._blocks += format_rows(shown, lambda cell: " ".join(self._read([cell]).split()))
+            self._blocks += format_rows(shown, lambda cell: " ".join(self._read([cell]).replace(_FILLER, "").split()))
 
     def _write_link(self, link: Element) -> None:
         target = link.attributes.get("href", "")

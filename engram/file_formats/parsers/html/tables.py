@@ -1,5 +1,6 @@
 """Places the cells of an HTML table in a grid."""
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import takewhile
 from typing import Final
@@ -15,6 +16,8 @@ COLUMN_SPAN_MAX: Final = 1_000
 """As in browsers."""
 
 GRID_CELLS_MAX: Final = 2_000_000
+
+_BOLD: Final = re.compile(r"font-weight\s*+:\s*+(?:bold|[6-9]00)", re.IGNORECASE)
 
 
 def is_layout(table: Element, rows: Sequence[Element]) -> bool:
@@ -38,8 +41,7 @@ def format_rows(rows: Sequence[Element], read_cell: Callable[[Element], str]) ->
                 column += 1
             row_span = parse_number(cell, "rowspan", 1) or len(rows)
             column_span = min(max(parse_number(cell, "colspan", 1), 1), COLUMN_SPAN_MAX)
-            is_bold = cell.tag == "th" or any(cell.find(("b", "strong")))
-            text = build_cell(read_cell(cell), is_bold=is_bold, is_merged=row_span * column_span > 1)
+            text = build_cell(read_cell(cell), is_bold=_has_bold(cell), is_merged=row_span * column_span > 1)
             for _ in range(column_span):
                 texts[column] = text
                 if row_span > 1:
@@ -64,6 +66,12 @@ def _check_size(cell_count: int, text_size: int) -> None:
     check_text_size(text_size)
     if cell_count > GRID_CELLS_MAX:
         raise UnreadableFileError(f"a table of the file has at least {cell_count} cells; the limit is {GRID_CELLS_MAX}")
+
+
+def _has_bold(element: Element) -> bool:
+    if element.tag in {"th", "b", "strong"} or _BOLD.search(element.attributes.get("style", "")):
+        return True
+    return any(_has_bold(each) for each in element.children if isinstance(each, Element) and each.tag != "table")
 
 
 def _is_header(row: Element) -> bool:
