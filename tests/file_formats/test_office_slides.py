@@ -71,3 +71,21 @@ def test_the_values_of_a_chart_keep_their_categories_and_one_without_any_is_coun
         "|  | Share |\n| --- | --- |\n| April | 50% |\n| May |  |\n| June | 7% |"
     )
     assert read(build_slides(frame, chart="<c:ser/>"))[1] == {"charts": 1}
+
+
+def test_the_text_above_a_table_comes_before_it_whenever_it_was_drawn() -> None:
+    def place(left: int) -> tuple[str, str]:
+        return (
+            f'<a:off x="{left}" y="0"/><a:ext cx="90" cy="10"/>',
+            f'<a:off x="{left}" y="20"/><a:ext cx="90" cy="50"/>',
+        )
+
+    tables, labels = "", ""
+    for left, year in ((0, "2024"), (100, "2025")):
+        above, below = place(left)
+        cell = f"<a:tc><a:txBody><a:p><a:r><a:t>Sales {left}</a:t></a:r></a:p></a:txBody></a:tc>"
+        table = f'<a:graphicData uri="http://schemas.openxmlformats.org/drawingml/2006/table"><a:tbl><a:tr>{cell}</a:tr></a:tbl></a:graphicData>'
+        tables += f"<p:graphicFrame><p:xfrm>{below}</p:xfrm><a:graphic>{table}</a:graphic></p:graphicFrame>"
+        labels += shape(year).replace("<p:spPr/>", f"<p:spPr><a:xfrm>{above}</a:xfrm></p:spPr>")
+
+    assert read(build_slides(tables + labels))[0].split("\n\n")[1:] == ["2024", "Sales 0", "2025", "Sales 100"]

@@ -1,6 +1,6 @@
 """Rewrites what anydoc misreads or skips in a .pptx file."""
 
-from typing import Final
+from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
 from engram.file_formats.parsers import check_text_size
@@ -12,6 +12,16 @@ from engram.file_formats.parsers.office.source import Source
 
 _LAYOUT: Final = frozenset({"p:spPr", "p:style", "p:extLst", "p:timing", "a:tcPr", "a:endParaRPr", "a:bodyPr"})
 """What anydoc does not need. Dropping it saves the time that rewriting takes."""
+
+SHAPES_MAX: Final = 200
+"""A slide with more is a drawing, and keeps its order."""
+
+
+class _Box(NamedTuple):
+    left: int
+    right: int
+    middle: int
+    """From the top. Boxes are often higher than their text, and overlap."""
 
 
 def rewrite(data: bytes, unread: Unread) -> Source:
@@ -34,6 +44,7 @@ def rewrite(data: bytes, unread: Unread) -> Source:
             folder, _, name = path.rpartition("/")
             package.parts.pop(f"{folder}/_rels/{name}.rels", None)  # and with them, its notes
         else:
+            _move_captions(shapes)
             _rewrite_children(slide, footers, unread)
             shapes.insert(0, _build_shape(f"{marks.SLIDE}{number}"))
             _rewrite_related(package, path, unread)
@@ -52,6 +63,31 @@ def _rewrite_related(package: Package, slide_path: str, unread: Unread) -> None:
         notes = package.read(path)
         _rewrite_children(notes, [], unread)
         package.write(path, notes)
+
+
+def _move_captions(shapes: Element) -> None:
+    """Put the text that stands above a table before it. Shapes are stored in the order in which they were drawn."""
+    tables = [shape for shape in shapes if find(shape, "a:graphic", "a:graphicData", "a:tbl") is not None]
+    if not tables or len(shapes) > SHAPES_MAX:
+        return
+    boxes = {shape: box for shape in shapes if (box := _find_box(shape))}
+    for table in filter(boxes.__contains__, tables):
+        left, right, middle = boxes[table]
+        above = [shape for shape, box in boxes.items() if box.middle < middle and box.left < right and left < box.right]
+        nearest = max(above, key=lambda shape: boxes[shape].middle, default=table)
+        if nearest.tag == "p:sp":
+            shapes.remove(nearest)
+            shapes.insert(list(shapes).index(table), nearest)
+
+
+def _find_box(shape: Element) -> _Box | None:
+    """Return where a shape with text is, unless it inherits its place."""
+    frame = find(shape, "p:spPr", "a:xfrm") if shape.tag == "p:sp" else find(shape, "p:xfrm")
+    offset, size = find(frame, "a:off"), find(frame, "a:ext")
+    if offset is None or size is None or not any(text.text for text in shape.iter("a:t")):
+        return None
+    left, top = int(offset.get("x", 0)), int(offset.get("y", 0))
+    return _Box(left, left + int(size.get("cx", 0)), top + int(size.get("cy", 0)) // 2)
 
 
 def _build_shape(text: str) -> Element:
