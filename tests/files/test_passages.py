@@ -217,3 +217,45 @@ def test_the_caption_of_a_table_does_not_end_the_table_before_it() -> None:
         ("In 2025", 1),
         ("In 2024", 1),
     ]
+
+
+def find_start(rows: list[list[str]], text: str) -> list[str]:
+    """Return the lines of the passage that begins with the row that has `text`, which is made too long to join another."""
+    padded = [[*row[:-1], row[-1] and "9" * 500] for row in rows]
+    table = format_table([["Name", "Kind", "Value"], *padded])
+    return next(each for each in split_texts(table) if text in each).split("\n")[1:-1]
+
+
+@pytest.mark.parametrize(
+    ("rows", "lines"),
+    [
+        ([["Area", "", ""], ["• Land", "", "1"], ["GDP", "2018", "1"], ["• Last", "", "1"]], ["| GDP |"]),
+        ([["Area", "", ""], ["• Land", "", "1"], ["Last", "", "1"]], []),
+        ([["Travel", "Bus", "1"], ["", "Tram", "1"], ["", "Last", "1"]], ["| Travel |"]),
+        ([["Travel", "", ""], ["", "Tram", "1"], ["", "Last", "1"]], ["| Travel |"]),
+        ([["Travel", "Bus", "1"], ["", "Total Last", "1"]], []),
+        ([["Travel", "", ""], ["Bus", "", "1"], ["Subtotal Last", "", "1"]], ["| Travel |"]),
+        ([["Travel", "", ""], ["Bus", "", "1"], ["Sub-total", "", "1"], ["Last", "", "1"]], []),
+        ([["Travel", "", ""], ["Rooms " * 25, "", ""], ["Hotel", "", "1"], ["Last", "", "1"]], []),
+    ],
+)
+def test_a_passage_names_the_group_of_its_first_row_and_no_earlier_one(rows: list[list[str]], lines: list[str]) -> None:
+    assert find_start(rows, "Last") == lines
+
+
+def test_each_part_of_a_long_row_has_the_cells_that_name_it() -> None:
+    table = format_table([["Area", "Year", *(f"Crime {n}" for n in range(90))], ["North", "2015", *["1,234"] * 90]])
+
+    assert {text[:23] for text in split_texts(table)} == {"Area: North; Year: 2015"}
+
+
+def test_the_end_of_a_long_sentence_that_leads_to_a_table_is_its_caption() -> None:
+    texts = split_texts(f"{'Words and more. ' * 20}The stock was (in thousands):\n\n{format_table(ROWS)}")
+
+    assert all("(in thousands):" in text for text in texts)
+
+
+def test_dots_that_lead_to_a_value_are_left_out() -> None:
+    assert split_texts(format_table([["Month", "Units"], ["May . . . . . .", "7"]])) == [
+        "| Month | Units |\n| May | 7 |"
+    ]
