@@ -50,6 +50,7 @@ nav:
           - users.md
           - forgetting.md
           - files.md
+          - file-formats.md
           - knowledge.md
           - learning.md
           - models.md

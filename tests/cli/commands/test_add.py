@@ -8,11 +8,13 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
+from hashlib import sha256
 from pathlib import Path
 
 import httpx2
 import pytest
 
+from engram.api.handlers.files import EXTRACTED_TYPE
 from engram.limits import FILE_BYTES_MAX
 from engram_client import Engram, User
 from tests.cli.conftest import Output, Run
@@ -71,6 +73,24 @@ def test_a_file_may_have_the_name_of_a_route(add: Run, user: User) -> None:
     write({"search": b"Milk"})
 
     assert (add("search").code, list_names(user)) == (0, ["search"])
+
+
+def test_a_file_of_an_earlier_reader_is_read_anew_and_what_is_unread_is_listed(
+    add: Run, user: User, node: ServerProcess
+) -> None:
+    text = "![plan](plan.png) The garden."
+    write({"notes/a.md": text.encode()})
+    content = {"text": text, "format": "markdown", "size_bytes": len(text), "sha256": sha256(text.encode()).hexdigest()}
+    url, headers = f"{node.url}/files/notes%2Fa.md", {"Content-Type": EXTRACTED_TYPE}
+    httpx2.put(url, params={"user_id": user.user_id}, json=content, headers=headers).raise_for_status()
+
+    first, second = add("notes").out.splitlines(), add("notes").out.splitlines()
+
+    assert first[-2:] == [
+        "not read in notes/a.md: pictures (1)",
+        "0 added, 1 replaced, 0 unchanged, 0 skipped, 0 failed",
+    ]
+    assert second[-1] == "0 added, 0 replaced, 1 unchanged, 0 skipped, 0 failed"
 
 
 def test_only_changed_files_are_sent_again(add: Run, user: User) -> None:

@@ -75,6 +75,16 @@ async def test_a_long_file_is_read_in_parts(node: ServerProcess, user: User) -> 
     assert [("Rule 0 " in each, "Rule 999 " in each) for each in (first, second)] == [(True, False), (False, True)]
 
 
+async def test_a_label_has_all_headings_and_still_reads_its_page(node: ServerProcess, user: User) -> None:
+    user.add_file(LEASE, name="lease.pdf")
+    user.add_file(b"# Children\n## Dose\nGive 100 mg. ![box](box.png)", name="leaflet.md")
+
+    async with connect(node.url, user.user_id) as host:
+        assert (await call(host, "recall", query="dose for children")).startswith("[leaflet.md, Children > Dose] Give")
+        assert (await call(host, "recall", id="[lease.pdf, page 3, A > B]")).strip() == f"[lease.pdf, page 3] {CATS}"
+        assert "(not read: pictures: 1)" in await call(host, "recall")
+
+
 async def test_only_the_id_of_the_whole_file_erases_it(node: ServerProcess, user: User) -> None:
     user.add_file(LEASE, name="lease.pdf")
     user.add_file(LEASE, name="lease.pdf.old")
