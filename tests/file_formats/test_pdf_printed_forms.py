@@ -45,7 +45,7 @@ def test_a_box_around_a_digit_is_no_checkbox() -> None:
 
 
 def test_a_box_below_a_field_is_read_once() -> None:
-    assert read(square(100, 700) + at(113, 700, "Cash"), checkbox(100, 700, "Yes")) == "[x] Cash"
+    assert read(at(70, 700, "Cash") + square(100, 700), checkbox(100, 700, "Yes")) == "Cash: [x]"
 
 
 def test_a_value_on_a_line_follows_its_label() -> None:

@@ -187,3 +187,17 @@ def test_a_title_that_each_page_repeats_is_a_heading_only_once() -> None:
 )
 def test_capitals_above_the_middle_of_a_text_are_a_heading(x: float, title: str, headings: list[str]) -> None:
     assert find_headings(at(x, 620, title) + lines(38, 600, [LONG] * 5)) == headings
+
+
+@pytest.mark.parametrize(
+    ("line", "headings"),
+    [
+        (flow(620, ("Water quality", "B")), ["# Water quality"]),
+        (flow(620, ("Water", "B"), " quality"), []),
+        (flow(620, ("Table 2 Water quality", "B")), []),
+        (flow(620, ("Do not drink it.", "B")), []),
+        (at(50, 632, LONG) + flow(620, ("Water quality", "B")), []),
+    ],
+)
+def test_a_bold_line_of_its_own_above_a_paragraph_is_a_heading(line: str, headings: list[str]) -> None:
+    assert find_headings(line + lines(50, 600, [LONG] * 5)) == headings

@@ -16,6 +16,7 @@ from engram.file_formats.parsers.symbol_fonts import SYMBOL_CHARACTERS
 
 _DIRECTION_SAMPLE_COUNT: Final = 9
 _FONT_NAME_BYTES: Final = 128
+_FONT_NAME_LENGTH: Final = ctypes.c_ulong(_FONT_NAME_BYTES)
 _INK_HEIGHT_MIN: Final = 0.01
 _DASH_HEIGHT_MAX: Final = 0.125
 _DASH_BOTTOM_MIN: Final = 0.12
@@ -64,11 +65,8 @@ class Characters:
     def count_turns(self) -> int:
         """Return how many quarter turns clockwise make most of the text upright."""
         indexes = range(0, len(self.text), 1 + len(self.text) // _DIRECTION_SAMPLE_COUNT)
-        turns = [
-            find_direction(*native.read_placement(self.text_page, each)[3][:2])
-            for each in indexes
-            if self.text[each] > " "
-        ]
+        matrices = native.read_text_matrices(self.text_page, [each for each in indexes if self.text[each] > " "])
+        turns = list(map(find_direction, *matrices[:2]))
         return max(range(4), key=turns.count)
 
     def hide(self, addresses: Collection[int | None]) -> bool:
@@ -104,7 +102,7 @@ class Characters:
         return segment.start >= 0 and _is_bold_font(self.read_font_name(segment.start))
 
     def read_font_name(self, index: int) -> str:
-        size = raw.FPDFText_GetFontInfo(self.text_page, index, self._name_buffer, _FONT_NAME_BYTES, None)
+        size = native.get_font_info(self.text_page, index, self._name_buffer, _FONT_NAME_LENGTH, None)
         return self._name_buffer.value.decode("latin-1") if 0 < size <= _FONT_NAME_BYTES else ""
 
     def _replace_symbol(self, match: re.Match[str]) -> str:

@@ -60,10 +60,10 @@ class Graphics:
         if self._point_count > _POINTS_MAX:
             return []
         dashes = {Rule(*each) for each in self._pieces[0] if shortest < each[2] - each[1] < longest}
+        if not dashes:
+            return []
         heights = {round(each.position) for each in dashes}
-        rows = sorted(
-            {(round(each[0]), each[1], each) for each in self._pieces[0] if round(each[0]) in heights} if dashes else ()
-        )
+        rows = sorted({(round(each[0]), each[1], each) for each in self._pieces[0] if round(each[0]) in heights})
         for (height, _, left), (next_height, _, right) in pairwise(rows):
             if height == next_height and right[1] - left[2] < longest / 2:
                 dashes.difference_update((left, right))

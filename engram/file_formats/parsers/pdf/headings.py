@@ -3,6 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from math import inf
 from typing import Final, NamedTuple
 
@@ -15,7 +16,11 @@ _CHARACTERS_MAX: Final = 120
 _LINES_MAX: Final = 3
 _PER_PAGE_MAX: Final = 6
 _LETTERS_MIN: Final = 3
-_CENTERED_LOOKAHEAD: Final = 5
+_TITLE_LOOKAHEAD: Final = 5
+_TITLE_CHARACTERS_MAX: Final = 80
+_BOLD_DEPTH: Final = 6
+"""Below all numbered headings."""
+_CAPTION: Final = re.compile(r"(?:Tab|Fig|Abb|Chart|Exhibit)\w*\.? ?[A-Z]?\d")
 _PROSE_CHARACTERS_MIN: Final = 40
 _CAPITALS: Final = re.compile(r"[A-ZÀ-ÞА-Я][^a-z]{3,}(?:$|[Cc]ont)")
 _NUMBER: Final = re.compile(
@@ -72,7 +77,7 @@ class Outline:
             is_plain = (
                 segment.size < size_min and not bookmarks and not (_NUMBER.match(segment.text) and is_bold(segment))
             )
-            if index < end or (is_plain and not _CAPITALS.match(segment.text)):
+            if index < end or (is_plain and not _may_be_title(segments, index, is_bold)):
                 continue
             lines = _read_lines(segments, index, is_bold)
             end = index + len(lines)
@@ -80,12 +85,8 @@ class Outline:
             if not _can_be_heading(segments, index, end, text):
                 continue
             depth = self._find_depth(lines, text, bookmarks, size_min, is_bold)
-            if (
-                depth is None
-                and segment.size > 0.85 * self.body_size
-                and _is_centered_title(segments, index, end, text)
-            ):
-                depth = 1 if is_bold(segment) else 2
+            if depth is None and segment.size > 0.85 * self.body_size and _may_be_title(segments, index, is_bold):
+                depth = _find_title_depth(segments, index, end, is_bold)
             is_footer = lines[-1].baseline <= bottom < page.bottom + 0.15 * (
                 page.top - page.bottom
             ) and not _NUMBERED.match(text)
@@ -179,20 +180,37 @@ def _can_be_heading(segments: Sequence[Segment], start: int, end: int, text: str
     return letter_count >= max(_LETTERS_MIN, len(text) / 2.5) and not shares_line and first.start >= 0
 
 
-def _is_centered_title(segments: Sequence[Segment], start: int, end: int, text: str) -> bool:
-    """Return whether the lines are in capitals, as small capitals are too, and stand apart above the middle of a text or a table."""
-    first, last = segments[start], segments[end - 1]
-    if not CONTINUED.sub("", text).isupper() or text.endswith((".", ",", ";", ":")) or text.startswith(("(", "[")):
+def _may_be_title(segments: Sequence[Segment], index: int, is_bold: IsBold) -> bool:
+    """Return whether a line of ordinary size has space above it, and is bold or in capitals, as small capitals are too."""
+    segment = segments[index]
+    if index and -1 < segments[index - 1].baseline - segment.baseline < 1.45 * segment.size:
         return False
-    if start and 0 < segments[start - 1].baseline - first.baseline < 1.4 * first.size:
-        return False
-    below = [each for each in segments[end : end + _CENTERED_LOOKAHEAD] if each.baseline < last.baseline]
-    if not below or last.baseline - below[0].baseline > 5 * last.size:
-        return False
-    left, right = min(each.left for each in below), max(each.right for each in below)
+    return (
+        len(segment.text) <= _TITLE_CHARACTERS_MAX
+        and segment.text[0].isupper()
+        and (bool(_CAPITALS.match(segment.text)) or is_bold(segment))
+    )
+
+
+def _find_title_depth(segments: Sequence[Segment], start: int, end: int, is_bold: IsBold) -> int | None:
+    """Return the depth of lines that stand above the middle of a text or table, or are bold above a paragraph; else None."""
+    first, last, text = segments[start], segments[end - 1], CONTINUED.sub("", join_text(segments[start:end]))
+    if text.endswith((".", ",", ";", ":")):
+        return None
+    below = [each for each in segments[end : end + _TITLE_LOOKAHEAD] if each.baseline < last.baseline]
     has_body = any(not each.size or len(each.text) > _PROSE_CHARACTERS_MIN for each in below)
+    if not has_body or last.baseline - below[0].baseline > 5 * last.size:
+        return None
+    left, right = min(each.left for each in below), max(each.right for each in below)
     stands_out = last.left - left > 2 * last.size or all(each.size < 0.92 * last.size for each in below)
-    return has_body and stands_out and abs((left + right) / 2 - last.center) < last.size
+    is_centered = stands_out and abs((left + right) / 2 - last.center) < last.size
+    if is_centered and text.isupper():
+        return 1 if is_bold(first) else 2
+    is_all_bold = is_bold(first) and not last.marks and is_bold(replace(last, start=last.start + len(last.text) - 1))
+    is_above_text = len(below[0].text) > _PROSE_CHARACTERS_MIN and not is_bold(below[0])
+    if not (is_all_bold and is_above_text) or _CAPTION.match(text) or len(text) > _TITLE_CHARACTERS_MAX:
+        return None
+    return _BOLD_DEPTH - text.isupper() if is_centered or last.left < below[0].left + 1 else None
 
 
 def _to_letters(text: str) -> str:

@@ -28,6 +28,7 @@ get_code_point: Final = _bind(raw.FPDFText_GetUnicode)
 has_no_unicode: Final = _bind(raw.FPDFText_HasUnicodeMapError)
 count_rectangles: Final = _bind(raw.FPDFText_CountRects)
 get_text_address: Final = _bind(raw.FPDFText_GetTextObject, ctypes.c_size_t)
+get_font_info: Final = _bind(raw.FPDFText_GetFontInfo)
 get_page_object: Final = _bind(raw.FPDFPage_GetObject, Handle)
 get_form_object: Final = _bind(raw.FPDFFormObj_GetObject, Handle)
 count_form_objects: Final = _bind(raw.FPDFFormObj_CountObjects)
@@ -67,6 +68,13 @@ def read_placement(text_page: object, index: int) -> tuple[float, float, float, 
     _get_origin(text_page, index, ctypes.byref(x), ctypes.byref(y))
     _get_text_matrix(text_page, index, matrix)
     return x.value, y.value, _get_font_size(text_page, index), matrix[:]
+
+
+def read_text_matrices(text_page: object, indexes: Sequence[int]) -> list[list[float]]:
+    """Return the a, b, c, d, e and f of characters."""
+    return _read_columns(
+        _get_text_matrix, [repeat(text_page), indexes], len(indexes), ctypes.c_float, 6, is_struct=True
+    )
 
 
 def read_object_matrix(page_object: Handle) -> list[float]:

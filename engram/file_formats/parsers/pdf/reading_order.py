@@ -80,19 +80,18 @@ def move_values_to_labels(
     segments: Sequence[Segment], boxes: Sequence[list[Segment]], horizontals: Rules
 ) -> list[Segment]:
     """Return the segments, with each short text that was drawn apart from its label after that label."""
-    gathered = [box for box in boxes if 1 < len(box) <= _BOX_SEGMENTS_MAX]
-    fixed = {each for lines in [*_find_paragraphs(segments), *gathered] for each in lines}
     order = {segment: index for index, segment in enumerate(segments)}
     labels = {
         value: label
         for line in group_lines(segments, tolerance=0.6)
         for label, value in pairwise(line)
-        if order[value] != order[label] + 1
-        and value not in fixed
-        and label not in fixed
-        and value.start >= 0
-        and label.size
+        if order[value] != order[label] + 1 and value.start >= 0 and label.size
     }
+    if not labels:
+        return list(segments)
+    gathered = [box for box in boxes if 1 < len(box) <= _BOX_SEGMENTS_MAX]
+    fixed = {each for lines in [*_find_paragraphs(segments), *gathered] for each in lines}
+    labels = {value: label for value, label in labels.items() if value not in fixed and label not in fixed}
     tail = _find_overlay(segments)
     is_overlay = len(tail) > 1 and sum(each in labels and labels[each] not in tail for each in tail) >= 0.7 * len(tail)
     values: dict[Segment, list[Segment]] = defaultdict(list)
