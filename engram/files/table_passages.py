@@ -21,7 +21,7 @@ KEYS_MAX: Final = 3
 """So many cells, such as a state, an area and a year, may name a row."""
 
 _LABELLED: Final = re.compile(r"[^\W\d]+\.? [A-Z]?\d[\d.]*[.:]? [A-Z]")
-"""A long caption, such as "Table 3. Doses of …"."""
+"""The start of a caption, such as "Table 3. Doses of …"."""
 _LEADER: Final = re.compile(r"(?<=[^ .…])(?: ?[.…]){4,}+$")
 _SUBTOTAL: Final = re.compile(r"sub[- ]?total", re.IGNORECASE)
 _BULLETS: Final = ("•", "·", "- ", "\N{EN DASH} ")
@@ -35,6 +35,8 @@ def find_caption(lines_above: Sequence[str]) -> str:
         if len("\n".join([line, *lines]).encode()) > CAPTION_BYTES_MAX or line.startswith(("```", "~~~", "[picture: ")):
             break
         lines.insert(0, line)
+        if _LABELLED.match(line):  # what is above it belongs to something else
+            break
     if not lines and lines_above and _LABELLED.match(lines_above[-1]):
         return lines_above[-1].encode()[: CAPTION_BYTES_MAX - len("…".encode())].decode(errors="ignore") + "…"
     if not lines and lines_above and lines_above[-1].endswith(":"):  # as in "… were as follows (in millions):"

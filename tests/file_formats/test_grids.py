@@ -120,3 +120,9 @@ def test_notes_right_below_a_table_are_not_its_rows() -> None:
     rows = [["Item", "Cost", "Tax"], ["Rent¹", "900", "90"], ["Gas", "70", "7"], ["¹ Per month.", "", ""]]
 
     assert read(rows)[-1] == "¹ Per month."
+
+
+def test_a_row_with_a_tick_does_not_join_the_header() -> None:
+    rows = [["", "Director", "", "Owner"], ["X", "Officer", "", "Other"], ["", "Engineer", "", ""]]
+
+    assert "| X | Officer | Other |" in read(rows)

@@ -259,3 +259,13 @@ def test_dots_that_lead_to_a_value_are_left_out() -> None:
     assert split_texts(format_table([["Month", "Units"], ["May . . . . . .", "7"]])) == [
         "| Month | Units |\n| May | 7 |"
     ]
+
+
+def test_numbered_notes_may_have_a_title_and_a_labelled_caption_begins_with_its_label() -> None:
+    table = format_table([ROWS[0], ["Hinge⁽¹⁾", "2", "1"], *ROWS[1:]])
+
+    texts = split_texts(f"Your reasons:\nPart 3: Parts\n\n{table}\n\nExplanations:\n1. Brass.", "html")
+
+    assert texts[1].startswith("Part 3: Parts\n| Article")
+    assert [text.endswith("|\n1. Brass.") for text in texts if "Hinge" in text] == [True]
+    assert "Brass" not in split_texts(f"{table}\n\n1. Brass.", "html")[0]

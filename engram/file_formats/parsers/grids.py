@@ -246,6 +246,8 @@ def _has_only_names(row: Row) -> bool:
     length_max = NAME_LENGTH_MAX * (1 + 2 * _is_bold(row))
     if any(len(cell) > length_max or _BOX.search(cell) for cell in cells):
         return False
+    if {"x", "y"}.intersection(map(str.lower, cells)) == {"x"}:  # a tick, unless it names an axis
+        return False
     if sum(cell.endswith(":") for cell in cells) in range(1, len(cells)) and cells[0].endswith(":"):
         return False
     values = [cell for cell in cells if is_value(cell)]
