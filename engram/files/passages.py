@@ -119,6 +119,7 @@ class _Footnotes:
         if not isinstance(block, Footnote):
             return block
         has_moved = block.label in self._referenced and self.texts.get(block.label) == block.text
+        self._referenced.discard(block.label)  # a second footnote with this label stays
         return Text("" if has_moved else self._format(block.label, block.text))
 
     def attach(self, body: str) -> list[str]:
