@@ -113,3 +113,13 @@ def test_boxes_that_are_drawn_after_their_line_stand_in_its_gaps() -> None:
     words = "BT /R 10 Tf 50 700 Td [(Allowed:) -2000 (Pets) -2000 (Smoking)] TJ ET\n"
 
     assert read(words + at(94, 700, "þ", "W") + at(134, 700, "¨", "W")) == "Allowed: [x] Pets [ ] Smoking"
+
+
+def test_fields_in_high_rows_keep_their_whole_label_and_their_year() -> None:
+    wrapped = ["2 Receipts from admissions and", "from goods that were sold or", "from services that were", "performed"]
+    page = at(320, 700, "2024") + at(420, 700, "2025") + lines(50, 686, ["1 Gifts", *wrapped])
+    fields = [
+        text_field(x, y, value) for x, y, value in [(300, 686, ""), (400, 686, ""), (300, 638, ""), (400, 638, "58")]
+    ]
+
+    assert read(page, *fields).endswith(f"\n1 Gifts\n{' '.join(wrapped)}: 2025: 58")

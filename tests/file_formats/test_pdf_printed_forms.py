@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.file_formats.pdf_samples import at, checkbox, grid, read, read_rows, rule, square, table
+from tests.file_formats.pdf_samples import at, checkbox, grid, lines, read, read_rows, rule, square, table
 
 OPTIONS = at(50, 700, "Method:") + square(100, 700) + at(113, 700, "Cash") + square(150, 700) + at(163, 700, "Accrual")
 
@@ -66,3 +66,13 @@ def test_answers_in_ruled_columns_have_their_question_and_the_name_of_their_colu
 
     assert "Any pets? ... No: X\nAny cars? ... Yes: X\nAny debts? ... No: X" in text
     assert read_rows(text) == [["Name", "Hours", "Pay"], ["Ann", "40", "620"], ["Bob", "2", "31"]]
+
+
+def test_amounts_of_a_form_keep_their_whole_label_and_their_year() -> None:
+    labels = ["1 Gifts and grants that were", "received ......", "2 Fees ......", "3 Other ......"]
+    page = square(50, 750) + at(63, 750, "Amended") + lines(50, 686, labels)
+    page += grid([300, 380, 460], [710, 696, 670, 658, 646]) + at(320, 700, "2024") + at(400, 700, "Total")
+
+    text = read(page + at(350, 674, "21", "B") + at(430, 674, "7", "B") + at(430, 662, "2000", "B"))
+
+    assert "\n1 Gifts and grants that were received ... 2024: 21 Total: 7\n2 Fees ... Total: 2000\n" in text

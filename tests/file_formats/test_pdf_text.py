@@ -201,3 +201,13 @@ def test_capitals_above_the_middle_of_a_text_are_a_heading(x: float, title: str,
 )
 def test_a_bold_line_of_its_own_above_a_paragraph_is_a_heading(line: str, headings: list[str]) -> None:
     assert find_headings(line + lines(50, 600, [LONG] * 5)) == headings
+
+
+def test_a_numbered_line_that_only_begins_in_bold_is_no_heading() -> None:
+    row = flow(700, ("8 Public support. ", "B"), "(Subtract line 7 from")
+
+    assert "#" not in read(row + lines(50, 688, PROSE))
+
+
+def test_a_small_denominator_on_the_baseline_is_lowered() -> None:
+    assert read(flow(700, "more than 33", ("1", 3), ("/3", 0), "% of it")) == "more than 33¹/₃% of it"

@@ -14,15 +14,11 @@ import pypdfium2
 from pypdfium2 import raw
 
 from engram.errors import UnreadableFileError
-from engram.file_formats.parsers import PASSWORD_MESSAGE, ParsedFile
+from engram.file_formats.parsers import PASSWORD_MESSAGE, TEXT_BYTES_MAX, ParsedFile, check_text_size
 from engram.file_formats.parsers.pdf.characters import Characters
 from engram.file_formats.parsers.pdf.headings import Outline
 from engram.file_formats.parsers.pdf.pages import PageReader
-from engram.file_formats.plain_text import TextTooLargeError
 from engram.file_formats.unread import UnreadKind
-
-TEXT_BYTES_MAX: Final = 3 * 1024**2
-"""The limit of `engram.limits`, which takes too long to import for each file."""
 
 _SAMPLE_BYTES: Final = 64 * 1024
 """After so much text, the size of the whole is estimated."""
@@ -69,8 +65,7 @@ def _check_size(document: pypdfium2.PdfDocument, start: int, size_bytes: int) ->
     for index in range(start, len(document)):
         with _open_page(document, index) as (_, text_page):
             size_bytes += len(" ".join(Characters(text_page).text.split()).encode(errors="replace"))
-        if size_bytes > TEXT_BYTES_MAX:
-            raise TextTooLargeError(size_bytes, TEXT_BYTES_MAX)
+        check_text_size(size_bytes)
 
 
 @contextmanager

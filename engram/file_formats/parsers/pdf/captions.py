@@ -1,22 +1,78 @@
-"""Repeats the caption of a table, which often has its unit, above the part in the next column or page."""
+"""Puts the caption of a table, which often has its unit, above it, and above its part in the next column or page."""
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from math import inf
 from typing import Final
 
-from engram.file_formats.parsers.pdf.layout import Segment, group_lines, join_text
+from engram.file_formats.parsers.pdf.layout import Segment, group_lines, join_text, remove_segments
 from engram.file_formats.parsers.pdf.tables import Table
 
 CONTINUED: Final = re.compile(
     r"[-\u2013—,: (\[]{1,4}(?:continued|concluded|cont(?:['\u2019]?d)?\.?)[)\]]?$", re.IGNORECASE
 )
 
+_LABEL: Final = re.compile(
+    r"(?i:Tab(?:le|elle|leau|ella|ela|el|la|\.)) ?[A-Z]?[\dIVX][\d.IVX-]{0,6}(?:[.:]|$| ?[|—\u2013-]| [A-Z])"
+)
+"""Unlike "Table 2 shows"."""
+_WRAPPED_SEGMENTS_MAX: Final = 30
 _TABLES_MAX: Final = 30
 """On one page. Each looks at all its segments."""
 _CHARACTERS_MAX: Final = 120
 _LINES_MAX: Final = 3
 _NUMBER_END_MAX: Final = 10
 """As in "Table 12. Prices."."""
+
+
+def attach_captions(segments: list[Segment], tables: Mapping[Segment, Table]) -> list[Segment]:
+    """Return the segments with each numbered caption as one, and above its table even if it is printed below."""
+    if not 0 < len(tables) <= _TABLES_MAX:
+        return segments
+    captions: dict[Segment, list[Segment]] = {}
+    for index in [index for index, each in enumerate(segments) if _LABEL.match(each.text)]:
+        lines = _read_paragraph(segments[index : index + _WRAPPED_SEGMENTS_MAX])
+        gaps = {place: _measure_gap(lines, table) for place, table in tables.items()}
+        place = min(gaps, key=gaps.__getitem__)
+        if gaps[place] < 4 * lines[0].size and (place not in captions or lines[0].baseline > place.baseline):
+            captions[place] = lines
+    before: dict[Segment, Segment] = {}
+    for place, lines in captions.items():
+        caption = replace(lines[0], text=join_text(lines), right=max(each.right for each in lines), ending="\n")
+        caption.baseline = max(lines[-1].baseline, place.baseline + caption.size)
+        before[lines[0] if lines[0].baseline > place.baseline else place] = caption
+    result: list[Segment] = []
+    for segment in segments:
+        if segment in before and result and "\n" not in result[-1].ending:
+            result[-1].ending += "\n"
+        result += [before[segment], segment] if segment in before else [segment]
+    return remove_segments(result, {each for lines in captions.values() for each in lines})
+
+
+def _read_paragraph(segments: Sequence[Segment]) -> list[Segment]:
+    """Return the first segments that go on in one size. A unit in brackets keeps its line, as a long caption may be cut."""
+    lines = [segments[0]]
+    for segment in segments[1:]:
+        drop, size = lines[-1].baseline - segment.baseline, lines[0].size
+        is_beside = abs(drop) < 0.5 * size and 0 < segment.left - lines[-1].right < 3 * size
+        is_below = 0.5 * size < drop < 1.5 * size and segment.left < lines[-1].right
+        is_unit = segment.text[0] in "([" and segment.text[-1] in ")]"
+        if (
+            not (is_beside or is_below)
+            or abs(segment.size - size) > 0.05 * size
+            or is_unit
+            or _LABEL.match(segment.text)
+        ):
+            break
+        lines.append(segment)
+    return lines
+
+
+def _measure_gap(lines: Sequence[Segment], table: Table) -> float:
+    left, bottom, right, top = table.box
+    gap = max(lines[-1].baseline - top, bottom - lines[0].baseline)
+    return gap if gap > 0 and any(left < each.right and each.left < right for each in lines) else inf
 
 
 class Captions:
@@ -75,4 +131,4 @@ def _read_caption(segments: Sequence[Segment], table: Table) -> list[str]:
 def _is_title(line: str) -> bool:
     """Return whether the line is no part of a paragraph."""
     is_sentence = line.endswith((".", "。")) and not any(map(str.isdigit, line[:_NUMBER_END_MAX]))
-    return len(line) <= _CHARACTERS_MAX and not line[0].islower() and not is_sentence
+    return bool(_LABEL.match(line)) or (len(line) <= _CHARACTERS_MAX and not line[0].islower() and not is_sentence)

@@ -9,8 +9,9 @@ from collections.abc import Sequence
 from itertools import pairwise, takewhile
 from typing import Final
 
+from engram.file_formats.parsers.pdf.graphics import Graphics
 from engram.file_formats.parsers.pdf.headers import name_columns
-from engram.file_formats.parsers.pdf.layout import Line, Rules, Segment, group_lines, join_text
+from engram.file_formats.parsers.pdf.layout import Line, Segment, group_lines, join_text
 from engram.file_formats.parsers.pdf.reading_order import is_prose
 from engram.file_formats.parsers.pdf.tables import (
     PAIR,
@@ -44,7 +45,7 @@ _RETRIED_LINES_MAX: Final = 40
 _FILLED_SHARE_MIN: Final = 0.3
 
 
-def find_aligned_tables(segments: Sequence[Segment], horizontals: Rules, is_bold: IsBold) -> list[Table]:
+def find_aligned_tables(segments: Sequence[Segment], graphics: Graphics, is_bold: IsBold) -> list[Table]:
     """Return the tables. No segment is in two."""
     originals = group_lines(segments)
     if sum(len(line) > 1 for line in originals) <= 1:
@@ -56,7 +57,7 @@ def find_aligned_tables(segments: Sequence[Segment], horizontals: Rules, is_bold
     for seed in seeds:
         if seed in tried or seed in taken:
             continue
-        candidate = _Candidate(lines, seed, taken, horizontals, is_bold)
+        candidate = _Candidate(lines, seed, taken, graphics, is_bold)
         tried.update(range(candidate.first, candidate.last + 1))
         if table := candidate.build_table():
             indexes = range(candidate.first, candidate.last + 1)
@@ -103,8 +104,9 @@ def _rename(segment: Segment, text: str) -> Segment:
 class _Candidate:
     """The lines from `first` to `last`, which share their columns."""
 
-    def __init__(self, lines: list[Line], seed: int, taken: set[int], horizontals: Rules, is_bold: IsBold) -> None:
-        self._lines, self._taken, self._horizontals, self._is_bold = lines, taken, horizontals, is_bold
+    def __init__(self, lines: list[Line], seed: int, taken: set[int], graphics: Graphics, is_bold: IsBold) -> None:
+        self._lines, self._taken, self._graphics, self._is_bold = lines, taken, graphics, is_bold
+        self._horizontals = graphics.horizontals
         self._lefts: list[float] = []
         self._rights: list[float] = []
         self._add(lines[seed])
@@ -126,7 +128,7 @@ class _Candidate:
             return None
         self.first -= len(upper) if header else 0
         extents = list(zip(self._lefts, self._rights, strict=True))
-        columns = name_columns(list(map(self._divide, header)), extents, self._horizontals)
+        columns = name_columns(list(map(self._divide, header)), extents, self._graphics)
         texts = [
             [join_text(row[each.source]) if each.source >= 0 else "" for each in columns]
             for row in self._join_rows(rows[count:])

@@ -10,7 +10,7 @@ from typing import Final
 
 from engram.file_formats.parsers.pdf.fields import Field
 from engram.file_formats.parsers.pdf.layout import Box, Segment, join_text, remove_segments
-from engram.file_formats.parsers.pdf.reading_order import awaits_value, insert_after
+from engram.file_formats.parsers.pdf.reading_order import awaits_value, insert_after, unwrap_labels
 
 _REACH: Final = 16.0
 """How far a label may be above or below its field, or beside its box, in points."""
@@ -18,8 +18,8 @@ _TOLERANCE: Final = 3.0
 _NEIGHBOURS_MAX: Final = 200
 _NAME_LINES_MAX: Final = 4
 _ANSWER_CHARACTERS_MAX: Final = 4
-_WORD: Final = re.compile(r"[^\W\d]{3}|[^\0-\u2e7f\ufffd]|^[^\W\d]{2}\W?$")
-"""A label has one, unlike the "2a" or "$" between it and its field."""
+_WORD: Final = re.compile(r"[^\W\d]{3}|[^\0-\u2e7f\ufffd]|^[^\W\d]{2}\W?$|\b(?:19|20)\d\d\b")
+"""A label has one, or a year, unlike the "2a" or "$" between it and its field."""
 _PRINTED_BOX: Final = re.compile("^[☐□❏❐❑❒○◯\ufffd] *")
 
 
@@ -44,7 +44,8 @@ def fill_labels(segments: Sequence[Segment], fields: Sequence[Field]) -> tuple[l
         result += [segment, *(lines := form.lines.pop(segment, []))]
         segment.ending = "\n" if lines else segment.ending
     result[:0] = form.lines.pop(None, [])
-    return result, {*form.boxes, *form.values, *(each for each in result if each.start < 0)}
+    wrapped = unwrap_labels(result, form.values, form.row_labels)
+    return result, {*form.boxes, *form.values, *wrapped, *(each for each in result if each.start < 0)}
 
 
 class _Form:
@@ -66,6 +67,8 @@ class _Form:
         for field in self.fields:
             if upper := self._find_upper_field(field.box):
                 self._column_tops[field.box] = self._column_tops.setdefault(upper, upper)
+        self.row_labels = {label for each in fields if (label := self._find_left(each.box))}
+        """Also those of empty fields."""
         gaps = [
             (self._find_above(each.box)[1], self._find_below(each.box)[1]) for each in fields if not each.is_checkbox
         ]
@@ -150,9 +153,15 @@ class _Form:
         row = self._find_boxes(box.bottom - _TOLERANCE, box.top - _TOLERANCE)
         return any(label.right - _TOLERANCE < each.left < box.left - _TOLERANCE for each in row)
 
+    def _find_row_height(self, box: Box) -> float:
+        """Return how far the row above may be. Fields side by side are a row of a table, which is as high as its label."""
+        row = self._find_boxes(box.bottom - 1, box.bottom + 1)
+        gaps = [max(each.left - box.right, box.left - each.right) for each in row if each != box]
+        return _REACH * (6 if min(gaps, default=inf) < _REACH else 1)
+
     def _find_upper_field(self, box: Box) -> Box | None:
         """Return the field directly above in the same column, if no text stands between them."""
-        for upper in self._find_boxes(box.top - _TOLERANCE, box.top + _REACH):
+        for upper in self._find_boxes(box.top - _TOLERANCE, box.top + self._find_row_height(box)):
             if abs(upper.left - box.left) + abs(upper.right - box.right) < 2 * _TOLERANCE and upper.top > box.top:
                 return (
                     None
@@ -178,7 +187,11 @@ class _Form:
             ),
             len(names),
         )
-        return names[:count][::-1] if names and names[0].baseline < top.top + 1.5 * _REACH else []
+        return (
+            names[:count][::-1]
+            if names and names[0].baseline < top.top + _REACH / 2 + self._find_row_height(top)
+            else []
+        )
 
     def _find_above(self, box: Box) -> tuple[Segment | None, float]:
         """Return the label above the field or in its upper corner, and the gap to it."""

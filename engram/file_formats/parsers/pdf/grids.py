@@ -220,14 +220,13 @@ def _find_edges(rules: Sequence[Rule], crossing: Sequence[Rule]) -> list[float]:
 
 
 def _has_overlaps(areas: Iterable[_Area]) -> bool:
-    """Return whether merged cells reach into each other, because the rules around them form no rectangles."""
+    """Return whether a merged cell reaches into another cell, because the rules around them form no rectangles."""
     covered: set[tuple[int, int]] = set()
     for area in areas:
-        if area[:2] != area[2:]:
-            positions = set(product(range(area.top, area.bottom + 1), range(area.left, area.right + 1)))
-            if not covered.isdisjoint(positions):
-                return True
-            covered |= positions
+        positions = list(product(range(area.top, area.bottom + 1), range(area.left, area.right + 1)))
+        if not covered.isdisjoint(positions):
+            return True
+        covered.update(positions)
     return False
 
 

@@ -3,8 +3,10 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 from typing import Final
 
+from engram.file_formats.parsers.pdf.graphics import Graphics
 from engram.file_formats.parsers.pdf.layout import Line, Rules, Segment, join_text
 from engram.file_formats.parsers.pdf.tables import PAIR
 
@@ -28,7 +30,7 @@ class Column:
         return join_text(self.names)
 
 
-def name_columns(header: Sequence[Line], extents: Sequence[tuple[float, float]], horizontals: Rules) -> list[Column]:
+def name_columns(header: Sequence[Line], extents: Sequence[tuple[float, float]], graphics: Graphics) -> list[Column]:
     """Return the columns of the body, and one for each name that has no values."""
     columns = [Column(left, right, index) for index, (left, right) in enumerate(extents)]
     lowest = [[part for each in header[-1] for part in _divide_name(each, columns)]] if header else []
@@ -36,7 +38,8 @@ def name_columns(header: Sequence[Line], extents: Sequence[tuple[float, float]],
         groups = _find_repeated_groups(line, columns)
         for index, segment in reversed(list(enumerate(line))):
             covered = columns[:1] if len(line) == 1 and _UNIT_NOTE.fullmatch(segment.text) else groups.get(segment)
-            covered = covered or _find_underlined(segment, line, columns, horizontals)
+            covered = covered or _find_underlined(segment, line, columns, graphics.horizontals)
+            covered = covered or _find_enclosed(segment, line, columns, graphics.verticals)
             covered = covered or _find_covered(
                 segment, line[max(0, index - 1) : index] + line[index + 1 : index + 2], columns
             )
@@ -77,7 +80,8 @@ def _find_overlapped(segment: Segment, columns: Sequence[Column]) -> list[Column
 
 def _find_repeated_groups(line: Line, columns: Sequence[Column]) -> dict[Segment, list[Column]]:
     """Return the columns of each name, if the same lower names repeat below each: "2024" and "2025" above "Q1 Q2 Q1 Q2"."""
-    upper = [each for each in line if each.left > columns[0].right]
+    stub = [columns[0], *takewhile(lambda each: not each.names, columns[1:])]
+    upper = [each for each in line if each.left > stub[-1].right]
     if len(upper) <= 1:
         return {}
     names = [column.name for column in columns]
@@ -104,6 +108,22 @@ def _find_underlined(segment: Segment, line: Line, columns: Sequence[Column], ho
             if covered and covered[0] is not columns[0] and (len(covered) == 1 or any(each.names for each in covered)):
                 return covered
     return []
+
+
+def _find_enclosed(segment: Segment, line: Line, columns: Sequence[Column], verticals: Rules) -> list[Column]:
+    """Return the named columns between two vertical rules, or one and the edge, that have only this name above their middle."""
+    start, end = columns[0].left, columns[-1].right
+    rules = verticals.find_between(start, end)
+    edges = [
+        each.position for each in rules if each.start < segment.middle and segment.baseline - segment.size < each.end
+    ]
+    left = max([each for each in edges if each < segment.center], default=start)
+    right = min([each for each in edges if each > segment.center], default=end)
+    is_alone = [each for each in line if left < each.center < right] == [segment]
+    if left == start or not is_alone or abs((left + right) / 2 - segment.center) > 1.5 * segment.size:
+        return []
+    covered = [each for each in columns if left < (each.left + each.right) / 2 < right]
+    return covered if all(each.names for each in covered) else []
 
 
 def _find_covered(segment: Segment, neighbours: Line, columns: Sequence[Column]) -> list[Column]:

@@ -102,7 +102,9 @@ class Outline:
     ) -> int | None:
         """Return how deep the heading is among those of its size; None if it is no heading."""
         number = _NUMBERED.match(text)
-        stands_out = lines[0].size >= size_min or is_bold(lines[0])
+        stands_out = lines[0].size >= size_min or (
+            _is_all_bold(lines, is_bold) if text[0].isdigit() else is_bold(lines[0])
+        )
         depth = bookmarks.get(_to_letters(text))
         if depth is not None and (stands_out or lines[0].size > 1.03 * self.body_size):
             return depth + 1
@@ -206,11 +208,18 @@ def _find_title_depth(segments: Sequence[Segment], start: int, end: int, is_bold
     is_centered = stands_out and abs((left + right) / 2 - last.center) < last.size
     if is_centered and text.isupper():
         return 1 if is_bold(first) else 2
-    is_all_bold = is_bold(first) and not last.marks and is_bold(replace(last, start=last.start + len(last.text) - 1))
+    is_all_bold = not last.marks and _is_all_bold(segments[start:end], is_bold)
     is_above_text = len(below[0].text) > _PROSE_CHARACTERS_MIN and not is_bold(below[0])
     if not (is_all_bold and is_above_text) or _CAPTION.match(text) or len(text) > _TITLE_CHARACTERS_MAX:
         return None
     return _BOLD_DEPTH - text.isupper() if is_centered or last.left < below[0].left + 1 else None
+
+
+def _is_all_bold(lines: Sequence[Segment], is_bold: IsBold) -> bool:
+    """Return whether the end is bold too. A row of a form or a clause often has only its number and first words in bold."""
+    last = lines[-1]
+    end = last.start + len(CONTINUED.sub("", last.text)) - 1
+    return is_bold(lines[0]) and (bool(last.marks) or is_bold(replace(last, start=max(last.start, end))))
 
 
 def _to_letters(text: str) -> str:

@@ -9,7 +9,7 @@ from typing import Final
 from pypdfium2 import raw
 
 from engram.file_formats.markup import format_checkbox, format_text
-from engram.file_formats.parsers.pdf.captions import Captions
+from engram.file_formats.parsers.pdf.captions import Captions, attach_captions
 from engram.file_formats.parsers.pdf.characters import Characters
 from engram.file_formats.parsers.pdf.checkboxes import insert_checkboxes, read_checkboxes
 from engram.file_formats.parsers.pdf.columns import find_aligned_tables
@@ -76,6 +76,7 @@ class PageReader:
         tables: dict[Segment, Table] = {}
         if not is_one_column(segments):
             segments, tables = self._arrange(segments, filled, characters, graphics, previous_table)
+        segments = attach_captions(segments, tables)
         captions = self._captions.find_missing(segments, tables, page_index)
         blocks = {
             place: f"{format_text(captions.get(place, ''))}\n\n{table.format()}".lstrip("\n")
@@ -104,7 +105,7 @@ class PageReader:
         tables = list(filter(is_table_of_form, tables)) if is_form else tables
         taken = set[Segment]().union(*boxes, *(table.segments for table in tables))
         for zone in split_zones([each for each in segments if each not in taken]):
-            aligned = find_aligned_tables(zone, graphics.horizontals, characters.is_bold)
+            aligned = find_aligned_tables(zone, graphics, characters.is_bold)
             tables += [each for each in aligned if not is_form or (is_table_of_form(each) and has_amounts(each))]
         if is_form:
             segments, places = self._take_tables(segments, tables, previous)
@@ -115,7 +116,8 @@ class PageReader:
         tables = [  # the value of a field has its label, and must not get the name of a column as well
             table
             for table in tables
-            if 10 * len(filled.intersection(table.segments)) < len(table.rows)
+            if table.is_regular
+            and 10 * len(filled.intersection(table.segments)) < len(table.rows)
             and not any(has_right_to_left(each.text) for each in table.segments)
         ]
         return self._take_tables(segments, tables, previous)

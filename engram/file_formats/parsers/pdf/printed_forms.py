@@ -9,9 +9,11 @@ from math import inf
 from typing import Final
 
 from engram.file_formats.parsers.pdf.layout import Line, Rule, Rules, Segment, group_lines, join_text
+from engram.file_formats.parsers.pdf.reading_order import unwrap_labels
 from engram.file_formats.parsers.pdf.tables import Cell, IsBold, Table, is_amount, is_value
 
-_NAME: Final = re.compile(r"[\d( ]*[^\W\d]")
+_NAME: Final = re.compile(r"[\d( ]*[^\W\d]|(?:19|20)\d\d$")
+_LINE_NUMBER: Final = re.compile(r"\d{1,3}[a-z]?\.?")
 _LEADERS_MIN: Final = 3
 _NAME_CHARACTERS_MAX: Final = 60
 _RULES_MAX: Final = 100
@@ -48,13 +50,17 @@ def read_by_line(
     """Return the segments as they are seen, each answer after the name of its column, as in "No: X"."""
     lines = group_lines(segments, tolerance=0.6)
     labelled = {each for box in boxes for each in box[1:]}
+    labels = {line[0] for line in lines if len(line) > 1 and _is_answer(line[-1].text, "")}
+    ends = {line[-1] for line in lines if line[0] in labels or any(map(_has_leader, line))}
     for rule, column in _collect_columns(lines, verticals).items():
         _name_answers(rule, [each for each in column if each not in labelled], lines, is_bold)
     for line in lines:
         for segment in line:
             segment.ending = " ... " if _has_leader(segment) else " "
         line[-1].ending = "\n"
-    return [each for line in lines for each in line]
+    ordered = [each for line in lines for each in line]
+    unwrap_labels(ordered, labels, ends)
+    return ordered
 
 
 def _collect_columns(lines: Sequence[Line], verticals: Rules) -> dict[Rule, list[Segment]]:
@@ -75,9 +81,15 @@ def _name_answers(rule: Rule, column: Sequence[Segment], lines: Sequence[Line], 
     top = list(takewhile(lambda each: rule.end - each.baseline < 4 * each.size and not is_value(each.text), column))
     name = join_text(top or _find_name_above(rule, column, lines))
     if len(name) <= _NAME_CHARACTERS_MAX and _NAME.match(name) and not is_value(name):
-        for segment in takewhile(lambda each: is_value(each.text) or each.text == name, column[len(top) :]):
-            if segment.text != name and not is_bold(segment):  # a bold one is the number of the line
+        for segment in takewhile(lambda each: _is_answer(each.text, name), column[len(top) :]):
+            is_line_number = _LINE_NUMBER.fullmatch(segment.text) and segment.left - rule.position < 1.5 * segment.size
+            if segment.text != name and not (is_line_number and is_bold(segment)):
                 segment.text = f"{name}: {segment.text}"
+
+
+def _is_answer(text: str, name: str) -> bool:
+    """Return whether a column goes on. An amount may look like a year, but below a year that is the next name."""
+    return is_value(text) or text == name or (text.isdigit() and not name.isdigit())
 
 
 def _find_name_above(rule: Rule, column: Sequence[Segment], lines: Sequence[Line]) -> list[Segment]:

@@ -1,8 +1,9 @@
 """Tells columns of prose from other text, and brings values that were printed onto a template to their labels."""
 
+import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from itertools import groupby, pairwise
 from typing import Final
 
@@ -12,6 +13,8 @@ _PROSE_LINES_MIN: Final = 4
 _PROSE_CHARACTERS_MIN: Final = 22
 _LABEL_CHARACTERS_MAX: Final = 60
 _BOX_SEGMENTS_MAX: Final = 5
+_ITEM: Final = re.compile(r"\(?(?:\d{1,2}[a-z]?|[a-z])[.)]?(?:$| +[A-Z])|[☐☒\[]")
+"""The number or the box with which a line of a form begins."""
 
 
 def is_one_column(segments: Sequence[Segment]) -> bool:
@@ -120,6 +123,32 @@ def _is_written_on_line(label: Segment, value: Segment, horizontals: Rules) -> b
 def awaits_value(label: Segment) -> bool:
     """Return whether a colon, dots or a line to write on follow the words."""
     return label.text.endswith(":") or "___" in label.ending or ".." in label.ending.replace(" ", "")
+
+
+def unwrap_labels(
+    segments: Sequence[Segment], labels: Collection[Segment], others: Collection[Segment]
+) -> set[Segment]:
+    """Put the lines of each label on one, so that its values stay with its start, and return them. It has none of `others`."""
+    joined: set[Segment] = set()
+    lower = None
+    for segment in reversed(segments):
+        if segment in labels:
+            lower = segment
+        elif lower and segment not in others and _wraps(segment, lower):
+            segment.ending = LINE_BREAK_HYPHEN if LINE_BREAK_HYPHEN in segment.ending else " "
+            joined.add(lower := segment)
+        else:
+            lower = None
+    return joined
+
+
+def _wraps(upper: Segment, lower: Segment) -> bool:
+    drop, indent = upper.baseline - lower.baseline, lower.left - upper.left
+    if abs(drop) < 0.3 * lower.size:
+        return indent > 0
+    is_short = upper.right < lower.right or len(upper.text) < _PROSE_CHARACTERS_MIN
+    is_item = _ITEM.match(lower.text) or (lower.text[0].isupper() and is_short)
+    return 0 < drop < 1.5 * lower.size and -1 < indent < 3 * lower.size and not is_item and not awaits_value(upper)
 
 
 def gather_boxes(segments: Sequence[Segment], boxes: Sequence[list[Segment]]) -> list[Segment]:

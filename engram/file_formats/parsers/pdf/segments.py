@@ -24,6 +24,7 @@ _CURRENCY_BEFORE_NUMBER: Final = re.compile(r"[$£¥](?<=[\d)%—–] .) ?[\d(�
 _NUMBER_END: Final = re.compile(r"\d[)%]?$")
 _NUMBER_START: Final = re.compile(r"[-−+($£€]?\.?\d")  # noqa: RUF001
 _UNSIGNED_NUMBER: Final = re.compile(r"[$£€]?\.?\d")
+_DENOMINATOR: Final = re.compile(r"[/\u2044]\d+")
 _RIGHT_TO_LEFT: Final = re.compile("[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
 
 _PROSE_CHARACTERS_MIN: Final = 40
@@ -380,6 +381,13 @@ def _is_raised_prefix(first: Segment, piece: Segment) -> bool:
     )
 
 
+def _lower_denominators(parts: Sequence[tuple[int, Segment]], size: float) -> None:
+    """Mark the small "/3" after the raised 1 of a fraction, although it stands on the baseline."""
+    for (upper_level, _), (level, piece) in pairwise(parts):
+        if upper_level > level == 0 and piece.size < 0.8 * size and _DENOMINATOR.fullmatch(piece.text):
+            piece.text = piece.text[0] + format_subscript(piece.text[1:])
+
+
 def _build_segment(base: Segment, parts: Sequence[tuple[int, Segment]]) -> Segment:
     pieces = [piece for _, piece in parts]
     first, last = pieces[0], pieces[-1]
@@ -390,6 +398,7 @@ def _build_segment(base: Segment, parts: Sequence[tuple[int, Segment]]) -> Segme
         if "\n" in piece.ending:  # PDFium takes a step up or down for a new line
             piece.ending = " " if following.left - piece.right > 0.12 * base.size or not piece.is_upright else ""
     last.ending = ""
+    _lower_denominators(parts, base.size)
     for level, group in groupby(parts, itemgetter(0)):
         text = "".join([piece.text + piece.ending for _, piece in group])
         segment.text += format_superscript(text) if level > 0 else format_subscript(text) if level else text
