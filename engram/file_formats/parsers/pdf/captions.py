@@ -39,7 +39,8 @@ def attach_captions(segments: list[Segment], tables: Mapping[Segment, Table]) ->
             captions[place] = lines
     before: dict[Segment, Segment] = {}
     for place, lines in captions.items():
-        caption = replace(lines[0], text=join_text(lines), right=max(each.right for each in lines), ending="\n")
+        text = " ".join("".join([each.text + each.ending for each in lines]).split())
+        caption = replace(lines[0], text=text, right=max(each.right for each in lines), ending="\n")
         caption.baseline = max(lines[-1].baseline, place.baseline + caption.size)
         before[lines[0] if lines[0].baseline > place.baseline else place] = caption
     result: list[Segment] = []
@@ -55,15 +56,11 @@ def _read_paragraph(segments: Sequence[Segment]) -> list[Segment]:
     lines = [segments[0]]
     for segment in segments[1:]:
         drop, size = lines[-1].baseline - segment.baseline, lines[0].size
-        is_beside = abs(drop) < 0.5 * size and 0 < segment.left - lines[-1].right < 3 * size
+        is_beside = abs(drop) < 0.5 * size and abs(segment.left - lines[-1].right) < 3 * size
         is_below = 0.5 * size < drop < 1.5 * size and segment.left < lines[-1].right
+        is_below = is_below and abs(segment.size - size) < 0.05 * size
         is_unit = segment.text[0] in "([" and segment.text[-1] in ")]"
-        if (
-            not (is_beside or is_below)
-            or abs(segment.size - size) > 0.05 * size
-            or is_unit
-            or _LABEL.match(segment.text)
-        ):
+        if not (is_beside or is_below) or is_unit or _LABEL.match(segment.text):
             break
         lines.append(segment)
     return lines

@@ -44,8 +44,8 @@ def fill_labels(segments: Sequence[Segment], fields: Sequence[Field]) -> tuple[l
         result += [segment, *(lines := form.lines.pop(segment, []))]
         segment.ending = "\n" if lines else segment.ending
     result[:0] = form.lines.pop(None, [])
-    wrapped = unwrap_labels(result, form.values, form.row_labels)
-    return result, {*form.boxes, *form.values, *wrapped, *(each for each in result if each.start < 0)}
+    unwrap_labels(result, form.values, form.row_labels)
+    return result, {*form.boxes, *form.values, *(each for each in result if each.start < 0)}
 
 
 class _Form:

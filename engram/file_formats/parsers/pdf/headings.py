@@ -172,7 +172,8 @@ def _can_be_heading(segments: Sequence[Segment], start: int, end: int, text: str
     ):
         return False
     letter_count = sum(map(str.isalpha, text))
-    if start and not segments[start - 1].ends_line:
+    goes_on = last.ending == " " and text[:1].isdigit()  # the wrapped label of a numbered row
+    if goes_on or (start and not segments[start - 1].ends_line):
         return False
     shares_line = any(
         abs(other.baseline - own.baseline) < 0.5 * own.size

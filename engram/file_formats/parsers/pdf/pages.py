@@ -101,8 +101,10 @@ class PageReader:
         can_move = not filled and not has_right_to_left(characters.text)
         segments = separate_columns(segments) if can_move else segments
         tables, boxes = find_grids(segments, graphics.horizontals, graphics.verticals, characters.is_bold)
-        is_form = can_move and bool(graphics.verticals.all) and is_printed_form(segments, tables)
-        tables = list(filter(is_table_of_form, tables)) if is_form else tables
+        is_form = bool(graphics.verticals.all) and is_printed_form(segments, tables)
+        if is_form:
+            tables = [each for each in tables if (is_table_of_form(each) if can_move else each.is_regular)]
+        is_form = is_form and can_move
         taken = set[Segment]().union(*boxes, *(table.segments for table in tables))
         for zone in split_zones([each for each in segments if each not in taken]):
             aligned = find_aligned_tables(zone, graphics, characters.is_bold)
@@ -116,8 +118,7 @@ class PageReader:
         tables = [  # the value of a field has its label, and must not get the name of a column as well
             table
             for table in tables
-            if table.is_regular
-            and 10 * len(filled.intersection(table.segments)) < len(table.rows)
+            if 10 * len(filled.intersection(table.segments)) < len(table.rows)
             and not any(has_right_to_left(each.text) for each in table.segments)
         ]
         return self._take_tables(segments, tables, previous)

@@ -125,21 +125,17 @@ def awaits_value(label: Segment) -> bool:
     return label.text.endswith(":") or "___" in label.ending or ".." in label.ending.replace(" ", "")
 
 
-def unwrap_labels(
-    segments: Sequence[Segment], labels: Collection[Segment], others: Collection[Segment]
-) -> set[Segment]:
-    """Put the lines of each label on one, so that its values stay with its start, and return them. It has none of `others`."""
-    joined: set[Segment] = set()
+def unwrap_labels(segments: Sequence[Segment], labels: Collection[Segment], others: Collection[Segment]) -> None:
+    """Put the lines of each label on one, so that its values stay with its start. It has none of `others`."""
     lower = None
     for segment in reversed(segments):
         if segment in labels:
             lower = segment
         elif lower and segment not in others and _wraps(segment, lower):
             segment.ending = LINE_BREAK_HYPHEN if LINE_BREAK_HYPHEN in segment.ending else " "
-            joined.add(lower := segment)
+            lower = segment
         else:
             lower = None
-    return joined
 
 
 def _wraps(upper: Segment, lower: Segment) -> bool:
