@@ -101,10 +101,9 @@ class PageReader:
         can_move = not filled and not has_right_to_left(characters.text)
         segments = separate_columns(segments) if can_move else segments
         tables, boxes = find_grids(segments, graphics.horizontals, graphics.verticals, characters.is_bold)
-        is_form = bool(graphics.verticals.all) and is_printed_form(segments, tables)
-        if is_form:
-            tables = [each for each in tables if (is_table_of_form(each) if can_move else each.is_regular)]
-        is_form = is_form and can_move
+        has_questions = bool(graphics.verticals.all) and is_printed_form(segments, tables)
+        is_form = can_move and has_questions
+        tables = list(filter(is_table_of_form, tables)) if is_form else tables
         taken = set[Segment]().union(*boxes, *(table.segments for table in tables))
         for zone in split_zones([each for each in segments if each not in taken]):
             aligned = find_aligned_tables(zone, graphics, characters.is_bold)
@@ -118,7 +117,8 @@ class PageReader:
         tables = [  # the value of a field has its label, and must not get the name of a column as well
             table
             for table in tables
-            if 10 * len(filled.intersection(table.segments)) < len(table.rows)
+            if (table.is_regular or not has_questions)
+            and 10 * len(filled.intersection(table.segments)) < len(table.rows)
             and not any(has_right_to_left(each.text) for each in table.segments)
         ]
         return self._take_tables(segments, tables, previous)
