@@ -76,3 +76,21 @@ def test_amounts_of_a_form_keep_their_whole_label_and_their_year() -> None:
     text = read(page + at(350, 674, "21", "B") + at(430, 674, "7", "B") + at(430, 662, "2000", "B"))
 
     assert "\n1 Gifts and grants that were received ... 2024: 21 Total: 7\n2 Fees ... Total: 2000\n" in text
+
+
+def framed_picture(y: float, *, has_mark: bool) -> str:
+    pixels = "".join(
+        "00" if {row, column} & {0, 11} or (has_mark and row == column) else "ff"
+        for row in range(12)
+        for column in range(12)
+    )
+    return f"q 10 0 0 10 50 {y - 1} cm BI /W 12 /H 12 /CS /G /BPC 8 /F /AHx ID {pixels}> EI Q\n"
+
+
+def test_boxes_that_are_pictures_are_read_but_a_lone_icon_is_none() -> None:
+    cats, dogs = (
+        framed_picture(700, has_mark=True) + at(65, 700, "Cats"),
+        framed_picture(680, has_mark=False) + at(65, 680, "Dogs"),
+    )
+
+    assert (read(cats + dogs), read(cats)) == ("[x] Cats\n[ ] Dogs", "Cats")

@@ -45,6 +45,7 @@ class Graphics:
     def __init__(self, page: object, turns: int, *, step: int = 1) -> None:
         """Between two text objects that are `step` apart, the others are taken for text unseen."""
         self.pictures: list[Box] = []
+        self.picture_handles: list[native.Handle] = []
         self.small_paths: list[SmallPath] = []
         self._turns = turns
         self._texts: list[tuple[list[native.Handle], Matrix]] = []
@@ -127,6 +128,7 @@ class Graphics:
             self._painted += boxes
             if kind == raw.FPDF_PAGEOBJ_IMAGE:
                 self.pictures += map(Box._make, boxes)
+                self.picture_handles += each
             elif kind == raw.FPDF_PAGEOBJ_PATH:
                 self._read_rules(each, boxes, matrix)
 

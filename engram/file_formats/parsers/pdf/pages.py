@@ -20,6 +20,7 @@ from engram.file_formats.parsers.pdf.graphics import Graphics, read_graphics
 from engram.file_formats.parsers.pdf.grids import find_grids
 from engram.file_formats.parsers.pdf.headings import Outline
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, Box, Segment, remove_segments
+from engram.file_formats.parsers.pdf.picture_boxes import read_picture_boxes
 from engram.file_formats.parsers.pdf.printed_forms import has_amounts, is_printed_form, is_table_of_form, read_by_line
 from engram.file_formats.parsers.pdf.reading_order import (
     gather_boxes,
@@ -66,6 +67,7 @@ class PageReader:
             self._unread["hidden_parts"] += characters.hide(hidden)
         characters.map_symbols()
         checkboxes = read_checkboxes(graphics, characters, turns, fields)
+        checkboxes |= {} if fields else read_picture_boxes(graphics.pictures, graphics.picture_handles)
         segments = read_segments(characters, turns, graphics.verticals, graphics.find_dashes(), has_fields=bool(fields))
         segments = insert_checkboxes(segments, checkboxes) if checkboxes else segments
         self._unread["unknown_symbols"] += characters.unknown_count
