@@ -29,12 +29,14 @@ _FORMULA_WITHOUT_VALUE: Final = re.compile(
 _HIDDEN: Final = re.compile(rb'hidden="(?:1|true)"')
 _HIDDEN_ROW: Final = re.compile(rb"<row\b[^<>]*?" + _HIDDEN.pattern + rb"[^<>]*+>(?=(\s*+<c\b)?)")
 _COLUMN: Final = re.compile(rb"<col\s[^<>]*+>")
-_FILTER: Final = re.compile(rb'<autoFilter\s[^<>]*?ref="\D*(\d+):\D*(\d+)"[^<>]*+>\s*+<filterColumn')
+_FILTER: Final = re.compile(
+    rb'<autoFilter\s[^<>]*?ref="[$A-Za-z]{0,5}(\d{1,9}):[$A-Za-z]{0,5}(\d{1,9})"[^<>]*+>\s*+<filterColumn'
+)
 _ADVANCED_FILTER: Final = re.compile(rb'<sheetPr\s[^<>]*?filterMode="(?:1|true)"')
 _MARGIN: Final = re.compile(rb"<odd(?:Header|Footer)>[^<]*+</odd(?:Header|Footer)>")
 _FAR_COLUMN: Final = re.compile(rb'<c r="([A-Z]{2,3})')
 _STRING: Final = re.compile(rb"<si\b")
-_STRING_INDEX: Final = re.compile(rb't="s"[^<>]*+><v>(\d{1,9})<')
+_STRING_INDEX: Final = re.compile(rb't="s"[^<>]{0,200}+><v>(\d{1,9})<')
 _TEXT: Final = re.compile(rb"<t(?: [^<>/]*)?>([^<&]*)")
 _DIGITS: Final = re.compile(rb"<v>(-?\d{0,11}(?:\.\d\d?)?)")
 

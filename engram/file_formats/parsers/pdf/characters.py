@@ -46,7 +46,9 @@ _SYMBOLS_BY_FONT: Final = {
     "opensymbol": {ord("m"): "µ"},  # LibreOffice's stand-in for all of these fonts
     "advmath": dict(zip(b"\xbc\xfe\xf0\xde", "=+()", strict=True)),
 }
-_SYMBOL_FONT: Final = re.compile(r"wingdings[23]?|dingbats|(?<![a-z])(?:open)?symbol|(advp4c4e74|advm\w*thsy|advmt_sy)")
+_SYMBOL_FONT: Final = re.compile(
+    r"wingdings[23]?|dingbats|(?<![a-z])(?:open)?symbol|(advp4c4e74|advm\w{0,20}thsy|advmt_sy)"
+)
 
 
 class Characters:
