@@ -19,7 +19,7 @@ from engram_hooks.files import HookError
 from engram_hooks.ids import build_session_id
 from engram_hooks.local_node import POLL_S, NodeStartingError
 from engram_hooks.node import wait_for_node
-from engram_hooks.open_turn import drop_turn, end_turn, hold_prompt, spool_abandoned_turns
+from engram_hooks.open_turn import drop_turn, end_turn, find_transcript, hold_prompt, spool_abandoned_turns
 from engram_hooks.recall import mark_said, recall
 from engram_hooks.scope import find_repository, get_user, is_turned_off
 from engram_hooks.spool import send_spooled
@@ -165,7 +165,7 @@ def _leaves_no_trace(host: str, event: Json) -> bool:
     if event["hook_event_name"] != "Stop" or not event.get("transcript_path"):
         return False
     deadline_s = monotonic_s() + TRANSCRIPT_S_MAX
-    while not Path(event["transcript_path"]).exists():
+    while not find_transcript(event["transcript_path"]).exists():
         if monotonic_s() > deadline_s:
             return True
         time.sleep(POLL_S)

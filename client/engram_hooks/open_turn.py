@@ -5,6 +5,7 @@ a prompt went through. For a turn without one, which may have been interrupted, 
 """
 
 import json
+import os
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -32,7 +33,7 @@ def hold_prompt(conversation: Conversation, source: Json, message: Json | None) 
         _spool_without_answer(held)
         held = {}
     if not held:
-        transcript = Path(source["transcript"])
+        transcript = find_transcript(source["transcript"])
         offset = transcript.stat().st_size if transcript.is_file() else 0
         held = {
             **source,
@@ -84,6 +85,19 @@ def spool_abandoned_turns() -> None:
                 remove_file(path)
 
 
+def find_transcript(named: str) -> Path:
+    """Return the transcript that a host has named, or else the file of that name in another project's folder, if there is one.
+
+    After Claude Code enters a worktree, it may name the worktree's folder and go on writing in the first (anthropics/claude-code#44450).
+    """
+    path = Path(named)
+    with suppress(OSError):
+        for folder in () if path.exists() else path.parent.parent.iterdir():
+            if os.path.isfile(folder / path.name):  # noqa: PTH113 - it does not raise for a folder that cannot be read
+                return folder / path.name
+    return path
+
+
 def _spool_without_answer(held: Json) -> None:
     entries = _read_entries(held)
     if received := _find_received(held, entries):
@@ -114,7 +128,8 @@ def _read_entries(held: Json) -> list["Entry"]:
     from engram_hooks.transcripts import Transcript  # noqa: PLC0415 - most prompts follow a turn that has ended
 
     try:
-        entries = Transcript(held["host"], Path(held["transcript"])).read_since(held["offset"], held["folder"])
+        transcript = Transcript(held["host"], find_transcript(held["transcript"]))
+        entries = transcript.read_since(held["offset"], held["folder"])
     except OSError:
         return []
     prompts = [
@@ -127,7 +142,7 @@ def _read_entries(held: Json) -> list["Entry"]:
 def _is_scripted(source: Json) -> bool:
     from engram_hooks.transcripts import Transcript  # noqa: PLC0415
 
-    transcript = Transcript(source["host"], Path(source["transcript"]))
+    transcript = Transcript(source["host"], find_transcript(source["transcript"]))
     with suppress(OSError):
         transcript.read_start()
     return transcript.is_scripted or bool(source["is_scripted"])

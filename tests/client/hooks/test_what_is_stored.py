@@ -133,6 +133,18 @@ def test_a_run_without_a_transcript_leaves_no_trace(connected: Home, transcript:
     assert (connected.list_stored(), connected.find_files_with("invoice")) == ([], [])
 
 
+def test_a_transcript_that_stays_behind_when_the_agent_enters_a_worktree_is_found(connected: Home) -> None:
+    conversation = Conversation(connected, "a", connected.path)
+    named = {"transcript_path": str(conversation.path.parents[1] / "shop--worktree" / conversation.path.name)}
+    connected.event("UserPromptSubmit", "a", connected.path, prompt_id="1", prompt="interrupted", **named)
+    conversation.write(claude_prompt("1", "interrupted"))
+
+    connected.turn("a", connected.path, "2", PROMPT, ANSWER, **named)
+    connected.turn("b", connected.path, "1", "unsaved", transcript_path=str(conversation.path.with_name("b.jsonl")))
+
+    assert connected.list_stored() == ["interrupted", PROMPT, ANSWER]
+
+
 def test_decisions_and_changed_files_are_stored_as_the_import_stores_them(connected: Home, engram: Engram) -> None:
     shop = connected.repository("shop")
     connected.git(shop, "switch", "-c", "rounding")
