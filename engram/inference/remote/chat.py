@@ -93,12 +93,45 @@ class _Usage(msgspec.Struct):
     prompt_tokens: int | None = None
     completion_tokens: int | None = None
     total_tokens: int | None = None
+    # The counts of a cache are not standardized, so no form of them may make an answer unreadable.
+    prompt_tokens_details: object = None
+    cached_tokens: object = None
+    prompt_cache_hit_tokens: object = None
+    cache_read_input_tokens: object = None
+    cache_creation_input_tokens: object = None
+    cache_read_tokens: object = None
+    cache_write_tokens: object = None
+
+    @property
+    def input_tokens(self) -> int:
+        """The tokens of the prompt, cached ones included; 0: unknown.
+
+        OpenAI's counts of cached tokens are a part of `prompt_tokens`, and Anthropic's come on top. Gateways mix both, under either name.
+        """
+        details = self.prompt_tokens_details if isinstance(self.prompt_tokens_details, dict) else {}
+        as_openai = max(
+            _plausible_count(details.get("cached_tokens")) + _plausible_count(details.get("cache_write_tokens")),
+            _plausible_count(self.cached_tokens),
+            _plausible_count(self.prompt_cache_hit_tokens),
+        )
+        as_anthropic = max(
+            _plausible_count(self.cache_read_input_tokens) + _plausible_count(self.cache_creation_input_tokens),
+            _plausible_count(self.cache_read_tokens) + _plausible_count(self.cache_write_tokens),
+        )
+        prompt_tokens, cached = _plausible_count(self.prompt_tokens), max(as_openai, as_anthropic)
+        is_on_top = not as_openai or cached > prompt_tokens or self.non_completion_tokens == prompt_tokens + cached
+        return prompt_tokens + cached if is_on_top and self.prompt_tokens is not None else prompt_tokens
+
+    @property
+    def non_completion_tokens(self) -> int:
+        """What the total has beside the answer: the prompt, and on some servers a model's reasoning; 0: unknown."""
+        completion_tokens = _plausible_count(self.completion_tokens)
+        return max(0, _plausible_count(self.total_tokens) - completion_tokens) if completion_tokens else 0
 
     @property
     def output_tokens(self) -> int:
         """The tokens that are billed as output; 0: unknown. Gemini and Grok count a model's reasoning only in the total."""
-        prompt_tokens = _plausible_count(self.prompt_tokens)
-        beyond_prompt = _plausible_count(self.total_tokens) - prompt_tokens if prompt_tokens else 0
+        beyond_prompt = _plausible_count(self.total_tokens) - self.input_tokens if self.input_tokens else 0
         return max(_plausible_count(self.completion_tokens), beyond_prompt)
 
 
@@ -278,7 +311,7 @@ class RemoteChat:
             raise
         response = _decode_response(body, self._service_name)
         reported = response.usage or _Usage()
-        input_tokens = _plausible_count(reported.prompt_tokens) or estimated_input
+        input_tokens = reported.input_tokens or estimated_input
         output_tokens = reported.output_tokens or len(response.text) // CHARACTERS_PER_TOKEN
         usage.input += input_tokens
         usage.output += max(output_tokens, _plausible_count(reported.total_tokens) - input_tokens)
@@ -297,9 +330,9 @@ def estimate_min_tokens(text: str) -> int:
     return len(_dense.findall(text)) // 2 + sum(1 for _ in _token.finditer(_dense.sub(" ", text)))
 
 
-def _plausible_count(tokens: int | None) -> int:
+def _plausible_count(tokens: object) -> int:
     """Return a server's count, or 0 if it cannot be true: one absurd number must not use up a day's budget."""
-    return tokens if tokens is not None and 0 < tokens <= REPORTED_TOKENS_MAX else 0
+    return tokens if isinstance(tokens, int) and 0 < tokens <= REPORTED_TOKENS_MAX else 0
 
 
 def _decode_response(body: bytes, service_name: str) -> _ChatResponse:
@@ -347,7 +380,8 @@ def _check_finish_reason(reason: str, service_name: str) -> None:
 
 def _check_prompt_not_truncated(usage: _Usage | None, sent: int, service_name: str) -> None:
     """Raise if the prompt was truncated: some servers cut one that is too long for the model, and only the token count shows it."""
-    read = None if usage is None else usage.prompt_tokens
+    # Some gateways count cached tokens only in the total.
+    read = max(usage.input_tokens, usage.non_completion_tokens) if usage is not None and usage.input_tokens else 0
     if read and sent > UNCHECKED_PROMPT_TOKENS_MAX and read < READ_SHARE_MIN * sent:
         raise ChatError(
             f"{service_name} read {read} tokens of {sent} or more: its context is too short",

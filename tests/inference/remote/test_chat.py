@@ -166,6 +166,41 @@ async def test_reasoning_is_counted_once(server, chat, counts):
     assert usage.total == 900
 
 
+@pytest.mark.parametrize(
+    "counts",
+    [
+        {"prompt_tokens": 200, "total_tokens": 2040, "cache_read_input_tokens": 1800},
+        {"prompt_tokens": 200, "total_tokens": 240, "cache_read_input_tokens": 1800},
+        {"prompt_tokens": 1100, "cache_read_input_tokens": 300, "cache_creation_input_tokens": 600},
+        {"prompt_tokens": 0, "cache_read_tokens": 1500, "cache_write_tokens": 500},
+        {"prompt_tokens": 200, "total_tokens": 240, "prompt_tokens_details": {"cached_tokens": 1800}},
+        {"prompt_tokens": 1100, "total_tokens": 2040, "prompt_tokens_details": {"cached_tokens": 900}},
+        {"prompt_tokens": 200, "prompt_tokens_details": {"cached_tokens": 0, "cache_write_tokens": 1800}},
+        {"prompt_tokens": 200, "cached_tokens": 1800},
+        {"prompt_tokens": 200, "prompt_cache_hit_tokens": 1800},
+        {"prompt_tokens": 200, "total_tokens": 2040},
+        {"prompt_tokens": 2000, "total_tokens": 2040, "prompt_tokens_details": {"cached_tokens": 1800}},
+        {"prompt_tokens": 2000, "cache_read_input_tokens": 1800, "prompt_tokens_details": {"cached_tokens": 1800}},
+        {"prompt_tokens": 2000, "cached_tokens": "many", "prompt_tokens_details": [], "cache_read_tokens": 10**12},
+    ],
+)
+async def test_cached_tokens_were_read_and_are_counted_once(server, chat, counts):
+    script(server, lambda *_: answer(completion_tokens=40, **counts))
+    usage = TokenUsage()
+
+    text = await chat.complete(ask("word " * 2000), usage)
+
+    assert (text, usage.total) == ("{}", 2040)
+
+
+async def test_truncation_is_noticed_although_a_part_of_the_prompt_was_cached(server, chat):
+    counts = {"prompt_tokens": 1024, "total_tokens": 1064, "prompt_tokens_details": {"cached_tokens": 1000}}
+    script(server, lambda *_: answer(completion_tokens=40, **counts))
+
+    with pytest.raises(ChatError, match="read 1024 tokens of 2000"):
+        await chat.complete(ask("word " * 2000))
+
+
 async def test_limit_is_raised_for_reasoning_that_only_the_total_shows(server, chat):
     cut = {"prompt_tokens": 100, "completion_tokens": 3, "total_tokens": 2100}
     script(server, lambda fields, _: answer("length", **cut) if fields["max_tokens"] == 2000 else None)
