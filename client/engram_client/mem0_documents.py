@@ -35,13 +35,24 @@ SESSION_FIELD: Final = "engram_session"
 """Of a message that was passed to the node's model: the session that has it, under the document's key."""
 CORRECTIONS_FIELD: Final = "engram_corrections"
 """Of such a message: the updated texts of its notes, so that searches find them."""
-LEARNING_FIELDS: Final = (SESSION_FIELD, CORRECTIONS_FIELD)
+REST_FIELD: Final = "engram_rest"
+"""Of such a message: what searches may show of it beside its notes. True: its text; else what an update or a deletion has left.
+
+Earlier versions wrote no such field, and deleted notes without a trace. Their messages show nothing, so that no deleted note returns.
+"""
+LEARNING_FIELDS: Final = (SESSION_FIELD, CORRECTIONS_FIELD, REST_FIELD)
 RESERVED_FIELDS: Final = frozenset({*TOP_LEVEL_FIELDS, *LEARNING_FIELDS, "data", "hash", "created_at", "updated_at"})
 
 NO_USER_LABEL: Final = "%"
 """Namespace of memories without a user: a user's has `%` only before two digits."""
 
 ID_LENGTH: Final = 36
+
+REST_ID: Final = "00000000-0000-7000-8000-000000000000"
+"""Takes the place of a note's id in the id of the *rest* of a message: the part that no note quotes."""
+
+SHORT_WORD_LETTERS: Final = 3
+"""A word such as "and" between two quotes is no part of the rest."""
 
 DEFAULT_LIMIT, DEFAULT_LIMIT_V1 = 20, 100
 
@@ -71,8 +82,39 @@ def derive_session_id(collection: str, fields: Payload) -> str:
 
 def view_note_as_document(message: DocumentHitView, note: NoteView) -> DocumentHitView:
     """Return a note as a copy of its message's document."""
-    value = {**message.value, "data": note.text, "hash": _hash_text(note.text)}
-    return msgspec.structs.replace(message, key=f"{message.key}.{note.id}", value=value)
+    return _view_as_document(message, note.id, note.text)
+
+
+def view_rest_as_document(message: DocumentHitView, notes: Sequence[NoteView]) -> DocumentHitView | None:
+    """Return the rest of a message as a copy of its document; None if it has none."""
+    text = find_rest(message.value, notes) if notes else ""
+    return _view_as_document(message, REST_ID, text) if text else None
+
+
+def find_rest(payload: Payload, notes: Sequence[NoteView]) -> str:
+    """Return the pieces of a message that none of its notes quotes, replaced ones included."""
+    stored = payload.get(REST_FIELD)
+    if stored is not True:
+        return stored if isinstance(stored, str) else ""
+    text = " ".join(payload["data"].split())
+    spans = sorted(span for note in notes if note.quote for span in _find_spans(note.quote, text))
+    pieces, position = [], 0
+    for start, end in (*spans, (len(text), len(text))):
+        pieces.append(text[position:start].lstrip(" .,;:!?\u3001\u3002\uff0c").rstrip())
+        position = max(position, end)
+    return " … ".join(piece for piece in pieces if len(piece) > SHORT_WORD_LETTERS)
+
+
+def _find_spans(part: str, text: str) -> Iterator[tuple[int, int]]:
+    end = 0
+    while (start := text.find(part, end)) >= 0:
+        end = start + len(part)
+        yield start, end
+
+
+def _view_as_document(message: DocumentHitView, note_id: str, text: str) -> DocumentHitView:
+    value = {**message.value, "data": text, "hash": _hash_text(text)}
+    return msgspec.structs.replace(message, key=f"{message.key}.{note_id}", value=value)
 
 
 def _hash_text(text: str) -> str:

@@ -67,6 +67,66 @@ def test_search_has_current_notes_and_what_the_model_missed(memory: Memory) -> N
     ]
 
 
+PARTLY_NOTED = "My boat is called Otter. [diet] I am vegan [home] I live in Oslo"
+REST = "My boat is called Otter. [diet] … [home]"
+
+
+def search(memory: Memory, query: str, **arguments: Any) -> list[str]:
+    return [each["memory"] for each in memory.search(query, user_id="ann", **arguments)["results"]]
+
+
+def test_search_finds_the_part_of_a_message_that_no_note_covers(memory: Memory) -> None:
+    add(memory, PARTLY_NOTED, metadata={"via": "chat"})
+
+    [rest] = memory.search("what is the boat called", user_id="ann", limit=1)["results"]
+
+    assert (rest["memory"], rest["metadata"]) == (REST, {"via": "chat"})
+    assert memory.get(rest["id"]) == {**rest, "score": None}
+    assert search(memory, "vegan")[-1] == search(memory, "sailing")[-1] == REST
+    assert texts(memory.get_all(user_id="ann")) == TWO_NOTES
+
+
+def test_a_replaced_or_deleted_note_does_not_return_in_the_rest_of_its_message(memory: Memory) -> None:
+    vegan, _ = add(memory, PARTLY_NOTED)
+    add(memory, "[home replaces Oslo] I live in Porto")
+
+    memory.delete(vegan)
+
+    assert sorted(search(memory, "vegan boat")) == [REST, "Noted: I live in Porto"]
+
+
+def test_the_rest_of_a_message_is_updated_and_deleted_without_its_notes(memory: Memory) -> None:
+    add(memory, PARTLY_NOTED)
+    add(memory, "The zebra crossing is closed")
+    [rest] = memory.search("boat", user_id="ann", limit=1)["results"]
+
+    memory.update(rest["id"], "My canoe is called Zebra Finch")
+    updated = search(memory, "canoe Zebra Finch", limit=1)
+    memory.delete(rest["id"])
+
+    assert updated == ["My canoe is called Zebra Finch"]
+    assert sorted(search(memory, "boat canoe")) == [*TWO_NOTES, "The zebra crossing is closed"]
+    assert memory.get(rest["id"]) is None
+
+
+def test_a_filter_deletes_the_rest_that_it_matches(memory: Memory) -> None:
+    add(memory, PARTLY_NOTED)
+
+    memory.delete_where({"user_id": "ann", "keywords": {"contains": "Otter"}})
+
+    assert sorted(search(memory, "boat")) == TWO_NOTES
+
+
+def test_a_message_of_an_earlier_version_has_no_rest(memory: Memory, learning_engram: Engram, session_id: str) -> None:
+    add(memory, PARTLY_NOTED)
+    [hit] = learning_engram.documents(session_id).search().results
+    earlier = {name: value for name, value in hit.value.items() if name != "engram_rest"}
+
+    learning_engram.documents(*hit.namespace).put(hit.key, earlier)
+
+    assert sorted(search(memory, "boat")) == TWO_NOTES
+
+
 def test_whole_chat_that_is_added_at_every_turn_is_stored_once(memory: Memory, learning_engram: Engram) -> None:
     chat: list[dict[str, str]] = []
     for turn in range(3):

@@ -17,6 +17,8 @@ from engram_client.mem0_documents import (
     CORRECTIONS_FIELD,
     LEARNING_FIELDS,
     OWNER_FIELDS,
+    REST_FIELD,
+    REST_ID,
     SESSION_FIELD,
     UNSET,
     Mem0Item,
@@ -31,6 +33,7 @@ from engram_client.mem0_documents import (
     derive_document_key,
     derive_session_id,
     encode_user_label,
+    find_rest,
     format_memory_id,
     merge_owner_filters,
     merge_payloads,
@@ -42,12 +45,13 @@ from engram_client.mem0_documents import (
     stamp_payload,
     to_mem0_item,
     view_note_as_document,
+    view_rest_as_document,
 )
 from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.mem0_notes import Mem0Learner, Mem0Notes, Purpose, erase_messages
-from engram_client.wire import DocumentHitView, DocumentView
+from engram_client.wire import DocumentHitView, DocumentView, NoteView
 
 INDEXED_FIELDS = ["data"]
 
@@ -287,6 +291,8 @@ class Mem0Store:
         if not note_id:
             return hit
         notes = Mem0Notes(self.client).of_message(hit.key, hit.value)
+        if note_id == REST_ID:
+            return view_rest_as_document(hit, notes)
         return next((view_note_as_document(hit, note) for note in notes if note.id == note_id), None)
 
     def _add_for_model(
@@ -298,7 +304,9 @@ class Mem0Store:
         """
         session_id = derive_session_id(self._collection, payloads[0])
         plain = {new_id(): payload for payload in self._learner.drop_history(session_id, payloads)}
-        linked: dict[str, Payload] = {key: {**payload, SESSION_FIELD: session_id} for key, payload in plain.items()}
+        linked: dict[str, Payload] = {
+            key: {**payload, SESSION_FIELD: session_id, REST_FIELD: True} for key, payload in plain.items()
+        }
         # Documents first: deletions find messages through them.
         check_results(documents.batch([_build_put(*each) for each in linked.items()]))
         try:
@@ -313,8 +321,10 @@ class Mem0Store:
         if memory is None:
             raise _not_found_error(memory_id)
         remaining = dict(changes)
-        if "data" in remaining:
-            key, note_id = split_key(location.key)
+        key, note_id = split_key(location.key)
+        if "data" in remaining and note_id == REST_ID:
+            remaining[REST_FIELD] = remaining.pop("data")
+        elif "data" in remaining:
             try:
                 self.client.session(memory.value[SESSION_FIELD]).notes.correct(note_id, text=remaining.pop("data"))
             except (InvalidError, NotFoundError) as error:
@@ -322,6 +332,13 @@ class Mem0Store:
             notes = Mem0Notes(self.client).of_message(key, memory.value)
             remaining[CORRECTIONS_FIELD] = "\n".join(note.text for note in notes if note.by == "client")
         return remaining
+
+    def _store_rest(self, message: MemoryLocation, notes: Sequence[NoteView], *, is_deleted: bool) -> None:
+        """Store the rest of a message that outlives a deletion: the quote of a deleted note must not become a part of it."""
+        while (document := self._get_document(message)) is not None and document.value.get(REST_FIELD):
+            rest = "" if is_deleted else find_rest(document.value, notes)
+            if rest == document.value[REST_FIELD] or self._try_update(message, message.key, {REST_FIELD: rest}):
+                return
 
     def _find_repeats(self, location: MemoryLocation) -> list[DocumentHitView]:
         """Return the messages without notes that repeat the message of a memory: searches would show them in its place."""
@@ -342,7 +359,10 @@ class Mem0Store:
         if "data" in changes and SESSION_FIELD in payload:  # a message cannot change, so this becomes a plain memory
             erase_messages(self.client.session(payload[SESSION_FIELD]), [document.key])
             payload = {name: value for name, value in payload.items() if name not in LEARNING_FIELDS}
-        index = [*INDEXED_FIELDS, CORRECTIONS_FIELD] if CORRECTIONS_FIELD in payload else INDEXED_FIELDS
+        index = [
+            *INDEXED_FIELDS,
+            *(name for name in (CORRECTIONS_FIELD, REST_FIELD) if isinstance(payload.get(name), str)),
+        ]
         try:
             self._documents_client_for(location).put(document.key, payload, index=index, if_index=document.index)
         except ConflictError as error:
@@ -400,7 +420,9 @@ class Mem0Store:
                 questions_last=query is not None,
             )
             hits = page.results
-            memories = notes.expand([hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose)
+            memories = notes.expand(
+                [hit for hit in hits if (*hit.namespace, hit.key) not in seen], purpose, query or ""
+            )
             yield [memory for memory in memories if where.matches(memory)]
             if len(hits) < size:
                 return
@@ -409,7 +431,13 @@ class Mem0Store:
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
     def _erase_hits(self, hits: Sequence[DocumentHitView], *, with_repeats: bool = False) -> None:
-        finished = Mem0Notes(self.client).erase(hits, with_repeats=with_repeats)
+        notes, keys = Mem0Notes(self.client), {hit.key for hit in hits}
+        for key, hit in {split_key(hit.key)[0]: hit for hit in hits if split_key(hit.key)[1]}.items():
+            own = notes.of_message(key, hit.value)
+            if any(f"{key}.{note.id}" not in keys for note in own):
+                self._store_rest(MemoryLocation(hit.namespace[-1], key), own, is_deleted=f"{key}.{REST_ID}" in keys)
+        erased = [hit for hit in hits if split_key(hit.key)[1] != REST_ID]
+        finished = notes.erase(erased, with_repeats=with_repeats)
         deletions = [{"delete": {"namespace": hit.namespace, "key": split_key(hit.key)[0]}} for hit in finished]
         check_results(self.client.documents().batch(deletions))
 

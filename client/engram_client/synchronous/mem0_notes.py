@@ -6,6 +6,7 @@ where the model reads it. A note is shown as a copy of its message's document, w
 """
 
 import logging
+import re
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -13,7 +14,14 @@ from typing import Final, Literal
 
 from engram_client.clock import monotonic_s
 from engram_client.errors import DeniedError, EngramError, NotFoundError
-from engram_client.mem0_documents import SESSION_FIELD, Payload, deduplication_key, split_key, view_note_as_document
+from engram_client.mem0_documents import (
+    SESSION_FIELD,
+    Payload,
+    deduplication_key,
+    split_key,
+    view_note_as_document,
+    view_rest_as_document,
+)
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.session import Session
 from engram_client.wire import DocumentHitView, NewMessage, NoteView
@@ -23,6 +31,12 @@ STATUS_TTL_S: Final = 10.0
 
 HISTORY_MESSAGES_MIN: Final = 2
 """One message that equals the last one is no history: a second "yes" can say something new."""
+
+REST_WORDS_MIN: Final = 4
+"""A shorter rest of a message, such as "As I said", is a result only if it has a word of the query."""
+
+_WORD: Final = re.compile(r"[\u3040-\u9fff]{1,2}|\w+")
+"""In scripts without spaces, two characters count as a word."""
 
 Purpose = Literal["list", "search", "delete"]
 
@@ -115,19 +129,24 @@ class Mem0Notes:
             self._notes_by_owner[owner] = by_message
         return self._notes_by_owner[owner].get(key, [])
 
-    def expand(self, hits: Sequence[DocumentHitView], purpose: Purpose) -> list[DocumentHitView]:
+    def expand(self, hits: Sequence[DocumentHitView], purpose: Purpose, query: str = "") -> list[DocumentHitView]:
         """Return the hits with each message replaced by its notes: the current ones, or for a deletion all.
 
         A message without notes is left out of a list. A search has it, unless it repeats another hit: the model notes a fact once.
+        A search and a deletion also have what the notes of a message leave out.
         """
         notes_by_hit = [(hit, self.of_message(hit.key, hit.value)) for hit in hits]
         self._shown_texts.update(deduplication_key(hit.value) for hit, notes in notes_by_hit if notes)
         expanded: list[DocumentHitView] = []
         for hit, notes in notes_by_hit:
             if notes:
-                expanded += [
+                shown = [
                     view_note_as_document(hit, note) for note in notes if purpose == "delete" or not note.replaced_by
                 ]
+                rest = view_rest_as_document(hit, notes) if purpose != "list" else None
+                if rest is not None:
+                    shown = _add_rest(shown, rest, query) if purpose == "search" else [*shown, rest]
+                expanded += shown
             elif SESSION_FIELD not in hit.value or purpose == "delete":
                 expanded.append(hit)
             elif purpose == "search" and deduplication_key(hit.value) not in self._shown_texts:
@@ -168,6 +187,19 @@ def erase_messages(session: Session, message_ids: Collection[str]) -> None:
     for message_id in message_ids:
         with suppress(NotFoundError):
             session.forget(message_id)
+
+
+def _add_rest(notes: list[DocumentHitView], rest: DocumentHitView, query: str) -> list[DocumentHitView]:
+    """Return the notes of a message with its rest. They have one score, so the rest comes first if it has more of the query's words."""
+    asked = {word for word in _WORD.findall(query.casefold()) if len(word) > 2 or not word.isascii()}  # noqa: PLR2004 - not "I" or "my"
+
+    def count_asked(hit: DocumentHitView) -> int:
+        return len(asked.intersection(_WORD.findall(hit.value["data"].casefold())))
+
+    if count_asked(rest) > max(map(count_asked, notes), default=0):
+        return [rest, *notes]
+    has_substance = any(len(_WORD.findall(piece)) >= REST_WORDS_MIN for piece in rest.value["data"].split("…"))
+    return [*notes, rest] if has_substance or count_asked(rest) else notes
 
 
 def _build_message(key: str, payload: Payload, timestamp: str | None) -> NewMessage:
