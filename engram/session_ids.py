@@ -4,6 +4,7 @@ They begin with a control character, which no client's id or key prefix can cont
 session of a client, and everything that works for sessions (erasure, history, export, quotas) works for them.
 """
 
+import re
 from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Final, Literal
@@ -47,6 +48,11 @@ def is_files_session(session_id: str) -> bool:
 def is_home_session(session_id: str) -> bool:
     """Return whether a session is the home of a user."""
     return session_id.startswith(HOME_PREFIX)
+
+
+def is_default_session(session_id: str) -> bool:
+    """Return whether an id has the form that `api/default_sessions.py` gives those of `user.add`, with or without a key's prefix."""
+    return re.search(r"user-[0-9a-f]{32}(?:\.default-[0-9a-f]{16})?\Z", session_id) is not None
 
 
 def describe_session(session_id: str) -> str:

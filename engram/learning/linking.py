@@ -74,14 +74,15 @@ def _add_links(note: Note, replaced: Sequence[StoredNote], others: NoteSet) -> N
         for stored in others.notes
         if (successor := others.current_successor(stored)) is not None and successor.note_id in replaced_ids
     ]
-    return _set_links(note, replaced_ids, earlier_links)
+    return set_links(note, replaced_ids, earlier_links)
 
 
 def _copy_links(note: Note, other: Note) -> Note:
-    return _set_links(note, [*note.replaced_ids, *other.replaced_ids], [*other.earlier_links, *note.earlier_links])
+    return set_links(note, [*note.replaced_ids, *other.replaced_ids], [*other.earlier_links, *note.earlier_links])
 
 
-def _set_links(note: Note, replaced_ids: Sequence[str], earlier_links: Sequence[tuple[str, str]]) -> Note:
+def set_links(note: Note, replaced_ids: Sequence[str], earlier_links: Sequence[tuple[str, str]]) -> Note:
+    """Return a note that replaces exactly these notes."""
     first, *further = dict.fromkeys(replaced_ids) or [""]
     return replace(
         note,

@@ -7,6 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from engram.inference.instruction_scope import has_local_sentence
 from engram.knowledge.normalization import replaces_by_default
 from engram.knowledge.statements import SourcedStatement, Statement
 from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow
@@ -30,6 +31,9 @@ TEXT_CHARACTERS_MAX: Final = 300
 
 CUES_MAX: Final = 3
 CUE_CHARACTERS_MAX: Final = 100
+
+LIMIT_DISTANCE_MAX: Final = 400
+"""Characters on each side of a wish's quote in which words such as "for this chat" are looked for."""
 
 EARLIER_NOTES_MAX: Final = 2
 """Replaced notes of a critical kind that are mentioned with a current one."""
@@ -84,6 +88,8 @@ class StoredNote(NamedTuple):
     session: SessionRow
     message: MessageRow
     """Without its content."""
+    is_local: bool = False
+    """It is a wish for the conversation of its message only, or suspends one there. Elsewhere it replaces nothing."""
 
     @property
     def note_id(self) -> str:
@@ -140,6 +146,11 @@ class NoteSet:
     def earlier_critical(self, stored: StoredNote) -> Sequence[StoredNote]:
         """Return the latest notes of a critical kind that a current note has replaced: a wrong link must not hide an allergy."""
         return self._earlier_critical.get(stored.note_id, [])[:EARLIER_NOTES_MAX]
+
+    def find_suspended(self, local: StoredNote) -> list[StoredNote]:
+        """Return the earlier notes that a local wish contradicts. They stay current, since they hold in other conversations."""
+        others = filter(None, map(self.find_original, local.note.replaced_ids))
+        return [other for other in others if other.order < local.order]
 
     def wishes(self) -> Sequence[StoredNote]:
         """Return the wishes that are in force, the last one said first."""
@@ -218,16 +229,37 @@ def _differs_only_in_numbers(earlier: Note, later: Note) -> bool:
 def _decode_rows(rows: Iterable[NoteRow]) -> Iterator[StoredNote]:
     for row in rows:
         try:
-            yield StoredNote(_decoder.decode(row.record.value), row.record, row.session, row.message)
+            note = _decoder.decode(row.record.value)
         except msgspec.MsgspecError:
             continue  # retention has emptied it, or an import brought something else
+        is_local = note.kind == "wish" and _is_local(note, row.message.text)
+        yield StoredNote(note, row.record, row.session, row.message._replace(text=""), is_local)
+
+
+def _is_local(wish: Note, said: str) -> bool:
+    """Return whether a wish was limited to its conversation. A model often leaves the limit out of its quote, so the message decides."""
+    if wish.by == "client":
+        return has_local_sentence(wish.text)
+    said = " ".join(said.split())
+    start = said.find(wish.quote)
+    if start < 0:  # the model read the message without its code and its quoted lines
+        said, start = wish.quote, 0
+    before = said[max(0, start - LIMIT_DISTANCE_MAX) : start]
+    around = before + said[start : start + len(wish.quote) + LIMIT_DISTANCE_MAX]
+    return has_local_sentence(around, len(before), len(before) + len(wish.quote)) or has_local_sentence(wish.question)
 
 
 def _resolve_ids(notes: Sequence[StoredNote]) -> dict[str, StoredNote]:
-    """Return the note that each id stands for. A repeat stands for its original; if that is gone, the oldest repeat does."""
+    """Return the note that each id stands for. A repeat stands for its original; if that is gone, the oldest repeat does.
+
+    A local wish stands only for itself: said again, it may be meant for another conversation, or for all.
+    """
     originals: dict[str, StoredNote] = {}
     for stored in sorted(notes, key=lambda stored: stored.note.repeats is not None):
-        original = stored if stored.note.repeats is None else originals.setdefault(stored.note.repeats, stored)
+        original = stored
+        if stored.note.repeats is not None and not stored.is_local:
+            repeated = originals.setdefault(stored.note.repeats, stored)
+            original = stored if repeated.is_local else repeated
         originals[stored.note_id] = original
         for former_id in stored.note.former_ids:
             originals.setdefault(former_id, original)
@@ -243,7 +275,10 @@ def _resolve_links(notes: Sequence[StoredNote], by_id: Mapping[str, StoredNote])
         other = by_id.get(other_id)
         if other is not None and other is not stored and (stored.note.trusted or not other.note.trusted):
             earlier, later = (other, stored) if other.order < stored.order else (stored, other)
-            if later.note.trusted or not earlier.note.trusted:
+            is_exception = later.is_local and not (
+                earlier.is_local and earlier.message.session_key == later.message.session_key
+            )
+            if (later.note.trusted or not earlier.note.trusted) and not is_exception:
                 replaced_by.setdefault(earlier.note_id, later)
     return replaced_by
 

@@ -16,7 +16,7 @@ from engram.learning.proposals import Proposal, parse_proposal
 from engram.learning.quotes import find_mended_quote, find_quote, fold_text
 
 DropReason = Literal["form", "quote", "secret", "duplicate", "kind", "excess", "cue", "group"]
-"""`excess`: beyond NOTES_MAX. `cue`: only a cue, not its note. `group`: a message or a note of a session with several speakers."""
+"""`excess`: beyond NOTES_MAX. `cue`: only a cue, not its note. `group`: a message or a note of a guest, or of a session with several named speakers."""
 
 QUOTE_CHARACTERS_MAX: Final = 1000
 KEY_CHARACTERS_MIN: Final = 20
@@ -108,6 +108,8 @@ class _Validator:
         self._known_keys = list(map(fold_text, batch.known_texts))
         self._existing_keys = {*self._known_keys, *map(fold_text, existing_texts)}
         self._added_keys: set[str] = set()
+        self._positions: dict[str, int] = {}
+        """In `notes`, by the key of a text."""
         self._excluded_kinds = excluded_kinds
         self._evidence = Evidence(
             batch, (note.object for note in known_notes if note.relation not in _UNNAMED_RELATIONS)
@@ -125,6 +127,7 @@ class _Validator:
             self.dropped.append("duplicate")
             if key not in self._added_keys:
                 self._add_repeat(located, proposal)
+            self._add_links(key, located.turn_index, links)
             return
         twins = (index for index, known_key in enumerate(self._known_keys) if known_key == key)
         valid = self._confirm(located._replace(known_indexes=(*links, *twins)))
@@ -140,10 +143,19 @@ class _Validator:
             self.dropped.append("secret")
         elif (kept_key := fold_text(valid.note.text)) != key and kept_key in self._added_keys:
             self.dropped.append("duplicate")
+            self._add_links(kept_key, valid.turn_index, valid.known_indexes)
         else:
             self._added_keys |= {key, kept_key}
+            self._positions |= dict.fromkeys((key, kept_key), len(self.notes))
             self._existing_keys -= {self._known_keys[index] for index in links}
             self.notes.append(self._add_cues(valid, proposal))
+
+    def _add_links(self, key: str, turn_index: int, links: Sequence[int]) -> None:
+        """Give a note the links of its duplicate: a model may write one change once for each note that it ends."""
+        position = self._positions.get(key)
+        if position is not None and (first := self.notes[position]).turn_index == turn_index:
+            self.notes[position] = first._replace(known_indexes=tuple(dict.fromkeys([*first.known_indexes, *links])))
+            self._existing_keys -= {self._known_keys[index] for index in links}
 
     def _locate(self, proposal: Proposal) -> ValidNote | DropReason:
         """Return a note with its message and its links, before its text is checked."""
@@ -154,7 +166,9 @@ class _Validator:
         if kind is None or not proposal.text or (len(links) < len(proposal.replaces) and kind not in CRITICAL_KINDS):
             return "form"
         if ends and links:
-            kind = self._known_kinds.get(links[0], kind)
+            # The end of a wish is shown nowhere, so it gives its kind only if nothing else ends.
+            link = next((index for index in links if self._known_kinds.get(index) != "wish"), links[0])
+            kind = self._known_kinds.get(link, kind)
         if kind in self._excluded_kinds or (proposal.kind in self._excluded_kinds and not links):
             return "kind"
         source = _find_source(proposal, self._batch.turns)

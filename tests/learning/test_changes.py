@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from tests.learning.conftest import export_from, import_into, start_other_node
+
 pytestmark = pytest.mark.slow
 
 
@@ -18,6 +20,64 @@ async def test_change_ends_all_notes_that_it_contradicts(api):
     await tell(api, "[home] flat in Leeds [work] cycles across Leeds", "[home replaces Leeds] in York")
 
     assert await api.texts() == ["in York"]
+
+
+SHOP = ["owns the shop", "works at the shop"]
+
+
+@pytest.fixture
+async def sold(api):
+    """Return the note of a change that has ended two notes."""
+    await tell(api, f"[other] {SHOP[0]}", f"[work] {SHOP[1]}", "[ended replaces shop] we sold it")
+    [note] = await api.notes()
+    return note
+
+
+async def test_notes_that_one_change_ended_were_current_before_it_and_return_when_it_is_forgotten(api, sold):
+    assert len(sold["replaces"]) == 2
+    assert await api.texts(query=f"as_of={sold['index'] - 1}") == SHOP
+    await api.call("DELETE", f"/users/ann/notes/{sold['id']}")
+    assert await api.texts() == SHOP
+
+
+@pytest.mark.parametrize("session_id", ["s1", "s2"])
+async def test_erasing_one_of_the_ended_notes_does_not_revive_the_other(api, sold, session_id):
+    await api.call("DELETE", f"/sessions/{session_id}")
+
+    assert [(note["id"], len(note["replaces"])) for note in await api.notes()] == [(sold["id"], 1)]
+
+
+async def test_an_import_keeps_all_ends_of_a_change(api, sold, tmp_path):
+    async with start_other_node(tmp_path / "other") as other:
+        await import_into(other, await export_from(api))
+
+        assert [note["replaces"] for note in await other.notes()] == [sold["replaces"]]
+
+
+async def test_a_client_can_name_several_notes_that_one_replaces(api, sold):
+    path, ids = f"/users/ann/notes/{sold['id']}", [each["id"] for each in sold["replaces"]]
+
+    await api.call("PATCH", path, {"replaces": []})
+    await api.call("PATCH", path, {"replaces": [*ids, "unknown"]}, status=404)
+    assert await api.texts() == [SHOP[0], "we sold it", SHOP[1]]
+    await api.call("PATCH", path, {"replaces": ids})
+    assert await api.texts() == ["we sold it"]
+
+
+async def test_a_change_that_the_model_writes_once_for_each_note_ends_them_all(api, model):
+    await tell(api, f"[other] {SHOP[0]}", f"[work] {SHOP[1]}")
+    note = {"message": 1, "quote": "we sold the shop", "text": "The user sold the shop.", "kind": "ended"}
+    model.override = lambda _: json.dumps({"notes": [note | {"replaces": [1]}, note | {"replaces": [2]}]})
+
+    await tell(api, "we sold the shop", first_day=3)
+
+    assert await api.texts() == ["The user sold the shop."]
+
+
+async def test_a_change_that_also_ends_a_wish_is_filed_under_the_other_note(api):
+    await tell(api, "[wish] sign as the shop", f"[work] {SHOP[1]}", "[ended replaces shop] we sold it")
+
+    assert [note["kind"] for note in await api.notes()] == ["work"]
 
 
 async def test_deleting_the_middle_of_three_changes_revives_nothing(api):
@@ -81,6 +141,25 @@ async def test_withdrawal_disappears_with_its_wish(api):
     assert await api.context() == ""
 
 
+@pytest.mark.parametrize("kind", ["wish", "ended"])
+@pytest.mark.parametrize(
+    ("answer", "reply", "stays"),
+    [
+        ("Voilà.", "Perfect, keep it that way.", True),
+        ("Voilà.", "Great, now make it German.", False),
+        ("Shall I go back to English?", "Yes, that is better.", False),
+    ],
+)
+async def test_a_model_cannot_end_a_wish_because_of_praise_alone(api, model, kind, answer, reply, stays):
+    await tell(api, "[wish] French please")
+    note = {"message": 1, "quote": reply, "text": "The user wants it like this.", "kind": kind, "replaces": [1]}
+    model.override = lambda _: json.dumps({"notes": [note]})
+    await api.say("s1", {"role": "assistant", "content": answer}, reply)
+    await api.learn()
+
+    assert ("French please" in await api.context()) == stays
+
+
 async def test_agreed_wish_is_shown_with_its_question(api, model):
     note = {"message": 1, "quote": "Yes please", "text": "The user wants answers in French.", "kind": "wish"}
     model.override = lambda _: json.dumps({"notes": [note]})
@@ -118,6 +197,37 @@ async def test_notes_of_a_session_go_when_a_second_person_speaks(api):
         await api.learn()
 
     assert await api.notes() == []
+
+
+def say_as(name, text):
+    return {"role": "user", "name": name, "content": text}
+
+
+@pytest.mark.parametrize("reads_between", [False, True])
+@pytest.mark.parametrize("guest_first", [False, True])
+async def test_what_a_named_guest_says_is_no_note_about_a_user_without_a_name(api, model, guest_first, reads_between):
+    messages = ["[diet] no meat", say_as("Bo", "[health] I have gout [diet] no meat")]
+    for message in reversed(messages) if guest_first else messages:
+        await api.say("s", message)
+        if reads_between:
+            await api.learn()
+
+    assert [(note["text"], note["quote"]) for note in await api.learn()] == [("Noted: no meat", "no meat")]
+    assert "gout" not in model.prompts[-1]
+    assert (await api.call("GET", "/learning"))["dropped_by_reason"]["group"] > 0
+
+
+@pytest.mark.parametrize(
+    ("name", "other"),
+    [
+        ("Ann", {"role": "user", "content": "hello"}),
+        ("Annie", {"role": "user", "content": [{"type": "tool_result", "tool_use_id": "t", "content": "done"}]}),
+    ],
+)
+async def test_neither_the_users_id_nor_a_name_beside_tool_results_is_a_guest(api, name, other):
+    await api.say("s", say_as(name, "[diet] no meat"), other)
+
+    assert len(await api.learn()) == 1
 
 
 async def test_second_home_without_a_link_ends_no_edge(api):

@@ -19,10 +19,18 @@ LATER = [
     for number in range(330)
     for kind in ("work", "people", "other")
 ]
-NOTES = NoteSet(
-    StoredNote(note, SimpleNamespace(key=str(index)), None, SimpleNamespace(when_ms=index, log_index=index, ordinal=0))
-    for index, note in enumerate([*OLDEST, *LATER])
-)
+
+
+def collect(notes):
+    return NoteSet(
+        StoredNote(
+            note, SimpleNamespace(key=str(index)), None, SimpleNamespace(when_ms=index, log_index=index, ordinal=0)
+        )
+        for index, note in enumerate(notes)
+    )
+
+
+NOTES = collect([*OLDEST, *LATER])
 
 
 @pytest.mark.parametrize(
@@ -41,3 +49,21 @@ def test_best_match_is_kept_when_tokens_are_short():
 
     assert "The user loves espresso." in texts
     assert sum(map(count_tokens, texts)) <= 50
+
+
+def test_model_is_shown_all_notes_on_the_subject_of_one_change():
+    about = [
+        "owns",
+        "works at",
+        "insures",
+        "cleans",
+        "rents out the flat above",
+        "keeps the books of",
+        "drives to",
+        "loves",
+    ]
+    shop = [Note(text=f"The user {each} the shop.", kind="other", quote="") for each in about]
+
+    known = select_known_notes(collect([*shop, *LATER]), [Turn("we sold the shop")], 2000)
+
+    assert {stored.note for stored in known} >= set(shop)

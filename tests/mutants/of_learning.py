@@ -9,8 +9,25 @@ _CHANGES = "tests/learning/test_changes.py"
 _SOURCES, _IMPORTS = "tests/learning/test_sources.py", "tests/learning/test_imports.py"
 _READER = "engram/workers/learning/batch_reader.py"
 _BUDGET, _BUDGET_TESTS = "engram/workers/learning/budget.py", "tests/learning/test_budget.py"
+_LOCAL_WISHES = "tests/learning/test_local_wishes.py"
 
 MUTANTS = (
+    Mutant(
+        "learning-applies-local-wish-everywhere",
+        "a wish for one chat rules the others",
+        "engram/learning/notes.py",
+        'note.kind == "wish" and _is_local(note, row.message.text)',
+        "False",
+        (_LOCAL_WISHES,),
+    ),
+    Mutant(
+        "learning-notes-a-guest",
+        "what a named guest says becomes a note about the user",
+        _READER,
+        "if None in names and (",
+        "if False and (",
+        (_CHANGES,),
+    ),
     Mutant(
         "learning-keeps-note-of-deleted-question",
         "a note outlives the assistant's message that it took a name from",

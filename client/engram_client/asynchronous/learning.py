@@ -1,6 +1,6 @@
 """What the node's chat model does: notes about users, their settings, and answers from memory."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -76,9 +76,9 @@ class AsyncNotes:
         *,
         text: str | None = None,
         kind: str | None = None,
-        replaces: str | UnsetType | None = UNSET,
+        replaces: str | Sequence[str] | UnsetType | None = UNSET,
     ) -> NoteView:
-        """Change a note and return it; what is not given stays. `replaces` is the id of an earlier note, or None for none.
+        """Change a note and return it; what is not given stays. `replaces` is the id of an earlier note, a list of them, or None.
 
         Raises:
             InvalidError: Nothing is given, or a value is out of range.

@@ -150,8 +150,10 @@ async def _read_changes(context: RequestContext) -> NoteChanges:
         raise InvalidError("the body changes nothing; it takes text, kind or replaces")
     if "text" in changes:
         changes["text"] = " ".join(check_text("text", changes["text"]).split())
-    if (replaced_id := changes.get("replaces")) is not None:
-        check_id("replaces", replaced_id)
+    if "replaces" in changes:
+        given = cast("str | list[str] | None", changes["replaces"])
+        replaced_ids = [given] if isinstance(given, str) else given or []
+        changes["replaces"] = [check_id("replaces", each) for each in dict.fromkeys(replaced_ids)]
     await context.wait_for_acknowledged_writes()
     return changes
 

@@ -10,6 +10,7 @@ from engram.api.memory.writes import MemoryWriter
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.events import LEARNED_COLLECTION, NOTES_COLLECTION, record_name
+from engram.learning.linking import set_links
 from engram.learning.notes import CORE_RELATIONS, NO_NOTES, Note, NoteKind, NoteSet, StoredNote, parse_note_rows
 from engram.learning.state import ReadMarker, build_marker_draft, decode_marker
 from engram.projections.primary.note_queries import NoteOwner
@@ -23,7 +24,7 @@ class NoteChanges(TypedDict, total=False):
 
     text: str
     kind: NoteKind
-    replaces: str | None
+    replaces: list[str]
 
 
 class TenantNotes(MemoryWriter):
@@ -44,17 +45,18 @@ class TenantNotes(MemoryWriter):
 
         Raises:
             InvalidError: It is to replace a note that is not from an earlier message.
-            ConflictError, NotFoundError: The note was changed or deleted meanwhile, or the one to replace is unknown.
+            ConflictError, NotFoundError: The note was changed or deleted meanwhile, or one to replace is unknown.
         """
-        note = msgspec.structs.replace(stored.note, **changes)
+        note = msgspec.structs.replace(stored.note, kind=changes.get("kind", stored.note.kind))
         if "text" in changes:
             note = msgspec.structs.replace(
-                note, by="client", trusted=True, relation="", object="", cues=(), question="", ends=False,
-                core=note.core or note.relation in CORE_RELATIONS,
+                note, text=changes["text"], by="client", trusted=True, relation="", object="", cues=(), question="",
+                ends=False, core=note.core or note.relation in CORE_RELATIONS,
             )  # fmt: skip
         if "replaces" in changes:
-            _check_link(notes, stored, note.replaces)
-            note = msgspec.structs.replace(note, also_replaces=(), earlier_links=())
+            for replaced_id in changes["replaces"]:
+                _check_link(notes, stored, replaced_id)
+            note = set_links(note, changes["replaces"], ())
             for earlier in notes.notes:  # a message that was read later has the link on its side
                 kept = [each for each in earlier.note.replaced_ids if notes.find_original(each) is not stored]
                 if len(kept) < len(earlier.note.replaced_ids) and earlier.order < stored.order:
@@ -110,9 +112,7 @@ class TenantNotes(MemoryWriter):
         )
 
 
-def _check_link(notes: NoteSet, stored: StoredNote, replaced_id: str | None) -> None:
-    if replaced_id is None:
-        return
+def _check_link(notes: NoteSet, stored: StoredNote, replaced_id: str) -> None:
     replaced = notes.by_id.get(replaced_id)
     if replaced is None:
         raise NotFoundError("note", replaced_id)

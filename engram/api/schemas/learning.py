@@ -8,6 +8,7 @@ from engram.api.http.common_schemas import NOT_BLANK, Id, NextCursor
 from engram.api.schemas.filters import Rfc3339Time
 from engram.api.schemas.resources import Count, LogIndex
 from engram.learning.notes import TEXT_CHARACTERS_MAX, NoteKind
+from engram.learning.prompt import KNOWN_NOTES_MAX
 from engram.learning.state import INSTRUCTIONS_CHARACTERS_MAX, SkipReason
 from engram.learning.validation import DropReason
 from engram.recall.context.layout.sections import SectionName
@@ -69,9 +70,13 @@ class NoteCorrection(Struct, kw_only=True, forbid_unknown_fields=True):
         | UnsetType
     ) = UNSET
     kind: Annotated[NoteKind, Meta(description="the new category")] | UnsetType = UNSET
-    replaces: Annotated[Id | None, Meta(description="the earlier note that it replaces; null: none")] | UnsetType = (
-        UNSET
-    )
+    replaces: (
+        Annotated[
+            Id | Annotated[list[Id], Meta(max_length=KNOWN_NOTES_MAX)] | None,
+            Meta(description="the earlier note that it replaces, or all of them; null: none"),
+        ]
+        | UnsetType
+    ) = UNSET
 
 
 class LearningProgress(Struct, kw_only=True):

@@ -2,6 +2,7 @@
 
 # ruff: noqa: S608 - queries are put together from constants; values are always bound
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
@@ -12,7 +13,7 @@ from engram.projections.primary.message_columns import encode_message_id
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow, message_key
 from engram.projections.primary.schema import optional_owner_hash
-from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL
+from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, typed_text
 from engram.projections.primary.tables import IS_SKIPPED_SQL
 from engram.projections.state_machine.state import ENTRY_BITS, PRESENT
 
@@ -59,10 +60,10 @@ SELECT name, value FROM records INDEXED BY records_by_message
 WHERE session_key = ? AND message_id = ? AND session_key > 0 AND message_id <> '' AND collection = '{NOTES_COLLECTION}'
   AND json_extract(value, '$.prompt_version') = ?
 """
-_SPEAKERS: Final = """
-SELECT count(DISTINCT name) FROM (
-  SELECT name FROM messages CROSS JOIN contents USING (slot) WHERE session_key = ? AND role = 'user' ORDER BY ordinal DESC LIMIT ?
-)
+_SPEAKERS: Final = f"""
+SELECT DISTINCT (SELECT name FROM contents WHERE contents.slot = latest.slot) FROM (
+  SELECT slot FROM messages WHERE session_key = ? AND {HAS_USER_TEXT_SQL} ORDER BY ordinal DESC LIMIT ?
+) latest
 """
 _PAGE_END: Final = (
     "SELECT coalesce(max(slot), ?1), count(*) FROM (SELECT slot FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2)"
@@ -71,6 +72,8 @@ _NEW_UNREAD: Final = f"""
 SELECT tenant, session_id, session_key, user_hash, ordinal, at_ms FROM messages CROSS JOIN sessions USING (session_key)
 WHERE slot > ? AND slot <= ? AND at_ms >= ? AND {HAS_USER_TEXT_SQL} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
 """
+
+_WISH_KIND: Final = re.compile(r'"kind": ?"wish"')
 
 SPEAKER_WINDOW: Final = 200
 """The latest user messages whose names tell whether several people speak in a session."""
@@ -184,7 +187,10 @@ def owner_notes(connection: Connection, owner: NoteOwner) -> list[NoteRow]:
 
 
 def attach_sources(connection: Connection, session: SessionRow, records: Iterable[RecordRow]) -> list[NoteRow]:
-    """Return the records of a session's notes with their messages; a record whose message is gone is left out."""
+    """Return the records of a session's notes with their messages; a record whose message is gone is left out.
+
+    Only the message of a wish has its text, which says where the wish holds.
+    """
     rows = []
     for record in records:
         source = connection.execute(
@@ -206,6 +212,9 @@ def attach_sources(connection: Connection, session: SessionRow, records: Iterabl
                 metadata={},
                 embedding="done",
             )
+            if _WISH_KIND.search(record.value):
+                said = queries.messages_at(connection, [message_key(message)])
+                message = message._replace(text="".join(map(typed_text, said)))
             rows.append(NoteRow(record, session, message))
     return rows
 
@@ -255,10 +264,9 @@ def count_unread(
     ]
 
 
-def has_several_speakers(connection: Connection, session_key: int) -> bool:
-    """Return whether messages with the role `user` have different names."""
-    (names,) = connection.execute(_SPEAKERS, (session_key, SPEAKER_WINDOW)).fetchone()
-    return bool(names > 1)
+def speaker_names(connection: Connection, session_key: int) -> set[str | None]:
+    """Return the names on the latest messages that users wrote in a session; None stands for those without one."""
+    return {name or None for (name,) in connection.execute(_SPEAKERS, (session_key, SPEAKER_WINDOW))}
 
 
 def scan_new_messages(connection: Connection, *, after_slot: int, since_ms: int, limit: int) -> NewMessagePage:

@@ -10,7 +10,9 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
+from engram.inference.instruction_scope import Sentence, split_sentences
 from engram.recall.text import first_person, query_cues
+from engram.recall.text.instruction_feedback import is_approval, remove_praise
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE, InstructionPhrases
 from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE
 from engram.recall.text.terms import STOP_WORDS, extract_query_terms, split_words, strip_accents, strip_contractions
@@ -31,10 +33,6 @@ STEM_LETTERS: Final = 4
 
 CONJUNCTION_RARITY_MAX: Final = 1.0
 """By `word_rarity.informativeness`: "before" has 0.5, "proofread" several times that."""
-
-_SENTENCE = re.compile(r"(?:[^.!?\n;:]|:(?=\d))+[.!?;:]*")
-_QUOTED = re.compile(r"[\"“„«`][^\"”“»`]*[\"”“»`]?|(?<!\w)['‘].*?(?:['’](?!\w)|\Z)", re.DOTALL)  # noqa: RUF001
-"""A quotation that is not closed runs to the end."""
 
 _IN_THE_FUTURE = re.compile(
     r"\b(?:(?:in|for) (?:the )?future|going forward|in zukunft|à l'avenir|en el futuro|no futuro|in futuro|in de toekomst|i framtiden)\b"
@@ -99,6 +97,8 @@ class NumberedMessage(NamedTuple):
     text: str
     position: int
     """The caller's number of the message."""
+    is_here: bool = True
+    """Whether it is of the present conversation. If not, its local sentences do not count."""
 
 
 class StandingInstruction(NamedTuple):
@@ -184,19 +184,30 @@ def resolve_standing_instructions(messages: Iterable[NumberedMessage]) -> Sequen
     active: list[tuple[StandingInstruction, _ParsedSentence]] = []
     for message in messages:
         for sentence in _parse_instructions_and_revocations(message.text):
-            remaining = [each for each in active if not _withdraws(sentence, each[1])]
-            if len(remaining) == len(active) and (sentence.is_instruction or sentence.may_revoke):
-                remaining = [
-                    each
-                    for each in active
-                    if not _supersedes(sentence.topics, each[1].topics, is_instruction=sentence.is_instruction)
-                ]
+            if sentence.is_local and not message.is_here:
+                continue
+            # What is said elsewhere does not end what was asked for here.
+            exposed = [each for each in active if message.is_here or not each[1].is_local]
+            ended = [each for each in exposed if _withdraws(sentence, each[1])]
+            if not ended and (sentence.is_instruction or sentence.may_revoke):
+                ended = [each for each in exposed if _supersedes(sentence, each[1])]
                 if sentence.is_instruction:
-                    remaining.append(
+                    active.append(
                         (StandingInstruction(message.text[sentence.start : sentence.end], message.position), sentence)
                     )
-            active = remaining
+            active = [each for each in active if not any(each is other for other in ended)]
     return [instruction for instruction, _ in active]
+
+
+def has_local_instruction(text: str) -> bool:
+    """Return whether a message gives or ends an instruction for its own conversation only."""
+    return any(sentence.is_local for sentence in _parse_instructions_and_revocations(text))
+
+
+def is_mostly_instructions(text: str) -> bool:
+    """Return whether more than half of a message is standing instructions."""
+    sentences = _parse_instructions_and_revocations(text)
+    return 2 * sum(each.end - each.start for each in sentences if each.is_instruction) > len(text)
 
 
 class _ParsedSentence(NamedTuple):
@@ -211,6 +222,9 @@ class _ParsedSentence(NamedTuple):
     is_prohibition: bool
     may_revoke: bool
     is_cessation: bool
+    is_approval: bool
+    """It only looks like a revocation if it is about the instruction's own subject: "French is fine"."""
+    is_local: bool
 
 
 CACHE_ENTRIES_MAX: Final = 1024
@@ -236,31 +250,29 @@ def _parse_instructions_and_revocations(text: str) -> Sequence[_ParsedSentence]:
     return parsed
 
 
-class _Sentence(NamedTuple):
-    start: int
-    text: str
-    plain: str
-    """Lower-case, with a `*` for each character that it quotes."""
-    line: int
-
-
-def _parse_sentence(sentence: _Sentence, *, is_instruction: bool) -> _ParsedSentence | None:
+def _parse_sentence(sentence: Sentence, *, is_instruction: bool) -> _ParsedSentence | None:
     may_revoke, is_cessation = _may_revoke(sentence.plain), _is_cessation(sentence.plain)
     if not (is_instruction or may_revoke or is_cessation):
         return None
+    # The words that make it local are no subject: two instructions "for this chat" do not replace each other.
+    text = sentence.plain if sentence.is_local else sentence.text
+    approves = may_revoke and not (is_instruction or is_cessation) and is_approval(sentence.plain)
+    words = remove_praise(split_words(text)) if approves else split_words(text)
     return _ParsedSentence(
         start=sentence.start,
         end=sentence.start + len(sentence.text),
-        topics=_extract_topics(sentence.text),
-        stems=frozenset(hash(word[:STEM_LETTERS]) for word in split_words(sentence.text) if word not in _common_words),
+        topics=_extract_topics(text),
+        stems=frozenset(hash(word[:STEM_LETTERS]) for word in words if word not in _common_words),
         is_instruction=is_instruction,
         is_prohibition=is_instruction and _is_prohibition(sentence),
         may_revoke=may_revoke,
         is_cessation=is_cessation,
+        is_approval=approves,
+        is_local=sentence.is_local,
     )
 
 
-def _is_prohibition(sentence: _Sentence) -> bool:
+def _is_prohibition(sentence: Sentence) -> bool:
     """Return whether an instruction is negated in its own language: "no" is an article in Portuguese."""
     return any(
         patterns.negation.search(sentence.plain)
@@ -269,19 +281,14 @@ def _is_prohibition(sentence: _Sentence) -> bool:
     )
 
 
-def _split_sentences(text: str) -> Iterator[_Sentence]:
-    masked = _QUOTED.sub(lambda quoted: "*" * len(quoted[0]), text[:CHARACTERS_MAX])
-    for match in _SENTENCE.finditer(masked):
-        if sentence := match[0].strip():
-            start = match.start() + match[0].index(sentence)
-            plain = sentence.lower().replace("’", "'").lstrip("¿¡")  # noqa: RUF001
-            yield _Sentence(start, text[start : start + len(sentence)], plain, masked.count("\n", 0, start))
+def _split_sentences(text: str) -> Sequence[Sentence]:
+    return split_sentences(text[:CHARACTERS_MAX])
 
 
-def _find_instruction_sentences(text: str) -> Sequence[_Sentence]:
+def _find_instruction_sentences(text: str) -> Sequence[Sentence]:
     """Return the sentences of a message that are the user's own standing instructions."""
-    sentences = list(_split_sentences(text))
-    instructions: list[_Sentence] = []
+    sentences = _split_sentences(text)
+    instructions: list[Sentence] = []
     follows_task = False
     for sentence in sentences:
         is_own = not follows_task or _opens_with_filler(sentence.plain)
@@ -347,7 +354,7 @@ def _is_lead_in(plain: str) -> bool:
             return False
 
 
-def _is_instruction(sentence: _Sentence) -> bool:
+def _is_instruction(sentence: Sentence) -> bool:
     if len(sentence.text) > SENTENCE_CHARACTERS_MAX:
         return False
     clause = sentence.plain.rpartition(", ")[2]
@@ -421,15 +428,15 @@ def _withdraws(new: _ParsedSentence, old: _ParsedSentence) -> bool:
     )
 
 
-def _supersedes(new: frozenset[str], old: frozenset[str], *, is_instruction: bool) -> bool:
+def _supersedes(new: _ParsedSentence, old: _ParsedSentence) -> bool:
     """Return whether a later sentence ends an earlier instruction, judging by their topics."""
-    both = new & old
-    if not both:
+    both = new.topics & old.topics
+    if not both or (new.is_approval and not old.is_prohibition and new.stems <= old.stems):
         return False
     return (
-        not is_instruction
+        not new.is_instruction
         or not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC))
-        or len(both) >= REPLACEMENT_OVERLAP_MIN * min(len(new), len(old))
+        or len(both) >= REPLACEMENT_OVERLAP_MIN * min(len(new.topics), len(old.topics))
     )
 
 

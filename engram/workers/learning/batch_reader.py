@@ -14,6 +14,7 @@ from engram.commands import RecordDraft, delete_records, put_records
 from engram.events import NOTES_COLLECTION
 from engram.inference.chat import ChatError
 from engram.learning.evidence import Source
+from engram.learning.exchanges import find_question
 from engram.learning.linking import LinkedNotes, link_notes
 from engram.learning.notes import NO_NOTES, Note, NoteSet, StoredNote, parse_note_rows
 from engram.learning.prompt import (
@@ -30,13 +31,14 @@ from engram.learning.prompt import (
     count_free_tokens,
 )
 from engram.learning.state import ReadMarker, TenantSettings, build_marker_draft, compute_version
-from engram.learning.validation import DropReason, validate_answer
+from engram.learning.validation import DropReason, ValidatedAnswer, validate_answer
 from engram.observability.metrics import Metrics
 from engram.projections.primary.note_queries import NoteOwner, UnreadFilter, UnreadMessage
 from engram.projections.primary.rows import MessageRow, SessionRow, message_key
 from engram.projections.primary.speaker_role import typed_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
+from engram.recall.text.instruction_feedback import is_bare_approval
 from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.batch_retries import BatchSizer
@@ -152,6 +154,7 @@ class BatchReader:
                 and stored.session.agent_id == session.agent_id
                 and stored.session.session_id.startswith(prefix)
                 and (stored.note.trusted or not self._is_trusted)
+                and (not stored.is_local or stored.session.session_key == session.session_key)
             ),
         )
         outdated = [stored for stored in notes.with_repeats if message_key(stored.message) in keys]
@@ -176,9 +179,37 @@ class BatchReader:
         self, batch: _LoadedBatch, settings: TenantSettings, payer: Payer
     ) -> tuple[LinkedNotes, Sequence[DropReason]]:
         """Return the notes that pass the checks with the earlier ones that are to be deleted, and why others were dropped."""
-        session, others = batch.session, batch.others
-        if await self._store.has_several_speakers(session.session_key):
+        names = await self._store.speaker_names(batch.session.session_key)
+        names |= {each.message.name or None for each in batch.unread}
+        if len(names - {None}) > 1:
             return await self._pass_over_group(batch)
+        # Beside a user who writes without a name, a name is a guest's, unless it is the user's id.
+        user_id = (batch.session.user_id or "").casefold()
+        if None in names and (guest := next((name for name in names if name and name.casefold() != user_id), None)):
+            return await self._ask_without_guest(batch, guest, settings, payer)
+        return await self._ask_model(batch, settings, payer)
+
+    async def _ask_without_guest(
+        self, batch: _LoadedBatch, guest: str, settings: TenantSettings, payer: Payer
+    ) -> tuple[LinkedNotes, Sequence[DropReason]]:
+        """Return the notes of the user's own messages. Those from before it was clear that the guest is one are to be deleted."""
+        noted = await self._load_model_notes(batch.session)
+        messages = await self._store.messages_at(list({message_key(stored.message) for stored in noted}))
+        keys = {message_key(message) for message in messages if message.name == guest}
+        mistaken = [stored for stored in noted if message_key(stored.message) in keys]
+        is_guests = [each.message.name == guest for each in batch.unread]
+        own = batch._replace(
+            turns=[Turn("") if is_guest else turn for is_guest, turn in zip(is_guests, batch.turns, strict=True)],
+            others=await asyncio.to_thread(batch.others.filter, lambda stored: message_key(stored.message) not in keys),
+        )
+        linked, dropped = await self._ask_model(own, settings, payer)
+        of_guest: list[DropReason] = ["group"] * (sum(is_guests) + len(mistaken))
+        return linked._replace(outdated=[*linked.outdated, *mistaken]), [*dropped, *of_guest]
+
+    async def _ask_model(
+        self, batch: _LoadedBatch, settings: TenantSettings, payer: Payer
+    ) -> tuple[LinkedNotes, Sequence[DropReason]]:
+        others = batch.others
         if not any(turn.user_text for turn in batch.turns):
             return LinkedNotes((), batch.outdated), ()
         known = await asyncio.to_thread(
@@ -198,6 +229,7 @@ class BatchReader:
         )
         if validated.is_full and len(batch.unread) > 1:
             raise ChatError(f"the model has more than {NOTES_MAX} notes for one answer", permanent=False, kind="cut")
+        validated = _drop_approvals(validated, batch.turns)
         positions = {each.message.ordinal: index for index, each in enumerate(batch.unread)}
         previous = [(positions[stored.message.ordinal], stored) for stored in batch.outdated]
         linked = await asyncio.to_thread(
@@ -210,12 +242,16 @@ class BatchReader:
 
     async def _pass_over_group(self, batch: _LoadedBatch) -> tuple[LinkedNotes, Sequence[DropReason]]:
         """Return no notes, as it is unclear whom one would be about. So it is with those from before the second person spoke."""
-        earlier = [
-            stored
-            for stored in (await self._load_notes(batch.session)).with_repeats
-            if stored.session.session_key == batch.session.session_key and stored.note.by == "model"
-        ]
+        earlier = await self._load_model_notes(batch.session)
         return LinkedNotes((), earlier), ["group"] * (len(batch.unread) + len(earlier))
+
+    async def _load_model_notes(self, session: SessionRow) -> Sequence[StoredNote]:
+        """Return the notes of one session that no client has corrected."""
+        return [
+            stored
+            for stored in (await self._load_notes(session)).with_repeats
+            if stored.session.session_key == session.session_key and stored.note.by == "model"
+        ]
 
     async def _find_linked_ids(self, batch: _LoadedBatch, settings: TenantSettings) -> frozenset[str]:
         """Return the ids of the batch's earlier notes that are part of a change, and may stay."""
@@ -273,6 +309,19 @@ class BatchReader:
             and len(messages) == len(keys)
             and remaining_notes.keys() >= batch.others.by_id.keys()
         )
+
+
+def _drop_approvals(answer: ValidatedAnswer, turns: Sequence[Turn]) -> ValidatedAnswer:
+    """Return an answer without the wishes that would end others because the user praised a reply. A yes to a question can end one."""
+    kept = [
+        each
+        for each in answer.notes
+        if not (each.note.kind == "wish" and each.known_indexes)
+        or find_question(turns[each.turn_index])
+        or not is_bare_approval(turns[each.turn_index].user_text)
+    ]
+    duplicates: list[DropReason] = ["duplicate"] * (len(answer.notes) - len(kept))
+    return answer._replace(notes=kept, dropped=[*answer.dropped, *duplicates])
 
 
 def _find_message_ids(batch: _LoadedBatch, sources: Sequence[Source]) -> tuple[str, ...]:

@@ -18,7 +18,7 @@ from engram.recall.text.languages import detect_language
 from engram.recall.text.terms import hash_terms, split_words
 
 SIMILAR_PER_MESSAGE: Final = 3
-"""By words, and as many by meaning."""
+"""By words, and as many by meaning. A batch of few messages gets more, up to `SIMILAR_MAX`: one change can end many notes."""
 
 SIMILAR_MAX: Final = 20
 CHANGING_RELATIONS: Final = frozenset({"lives_in", "works_at", "works_as"})
@@ -45,7 +45,7 @@ def select_known_notes(notes: NoteSet, turns: Sequence[Turn], tokens_max: int) -
     details: list[StoredNote] = []
     if len(rest) > NEWEST_MAX:
         scores = _score_notes(current, turns)
-        similar = _take_best(rest, scores[:, is_rest])[: max(SIMILAR_MAX, 2 * len(turns))]
+        similar = _take_best(rest, scores[:, is_rest], SIMILAR_MAX // len(scores))[: max(SIMILAR_MAX, 2 * len(turns))]
         # A move or a new job also ends details that share no word with it.
         kinds = {each.note.kind for each in _take_best(current, scores) if each.note.relation in CHANGING_RELATIONS}
         details = [stored for stored in reversed(rest) if stored.note.kind in kinds]
@@ -64,9 +64,9 @@ def _take(notes: Sequence[StoredNote], tokens_max: int, line_tokens: int) -> Seq
     return notes
 
 
-def _take_best(notes: Sequence[StoredNote], scores: NDArray[np.float64]) -> list[StoredNote]:
+def _take_best(notes: Sequence[StoredNote], scores: NDArray[np.float64], per_row: int = 0) -> list[StoredNote]:
     """Return the best notes of each row of scores: the first of every row before the second, the newer of two equal ones."""
-    best = np.argsort(scores, axis=1, kind="stable")[:, ::-1][:, :SIMILAR_PER_MESSAGE]
+    best = np.argsort(scores, axis=1, kind="stable")[:, ::-1][:, : max(per_row, SIMILAR_PER_MESSAGE)]
     positions = [int(position) for column in best.T for row, position in enumerate(column) if scores[row, position] > 0]
     return [notes[position] for position in dict.fromkeys(positions)]
 

@@ -197,3 +197,87 @@ def test_only_the_instruction_sentence_of_a_message_is_kept() -> None:
 
 def test_a_repeated_phrase_does_not_take_exponential_time() -> None:
     assert active_instructions("No nunca más, " * 20 + "responde") == []
+
+
+LOCAL_INSTRUCTIONS = [
+    "For this chat, always answer in pirate speak.",
+    "Always answer in rhyme in this chat only.",
+    "For this email, never use contractions.",
+    "For the rest of this conversation, answer in French.",
+    "Only in this chat: always answer in haiku.",
+    "Always answer in capitals. That goes for this chat only.",
+    "In this thread, always answer in JSON. Never use emojis.",
+    "For now, always answer in one sentence.",
+    "Antworte in diesem Chat immer auf Englisch.",
+    "Antworte für den Rest dieses Gesprächs auf Englisch.",
+    "Dans cette conversation, réponds toujours en anglais.",
+    "Responde siempre en verso, solo en este chat.",
+    "Nesta conversa, responda sempre em inglês.",
+    "In questa chat rispondi sempre in inglese.",
+    "Gebruik nooit emoji's in deze chat.",
+    "I det här samtalet, svara alltid kort.",
+]
+GENERAL_INSTRUCTIONS = [
+    "Always answer briefly, in this chat and all others.",
+    "Always use tabs, not just in this conversation.",
+    "Always use tabs in this project.",
+    "Always answer in this style.",
+    "Never mention what I said in this chat.",
+    'Always start with "in this chat".',
+    "I learned a lot in this chat. Always give me examples.",
+    "Antworte immer kurz, nicht nur in diesem Chat.",
+    "Réponds toujours en anglais, dans ce chat et dans tous les autres.",
+]
+
+
+def resolve(*messages: tuple[str, bool]) -> list[str]:
+    """Return the instructions after messages, each with whether it is of the present conversation."""
+    numbered = [NumberedMessage(text, position, is_here) for position, (text, is_here) in enumerate(messages)]
+    return [instruction.text for instruction in resolve_standing_instructions(numbered)]
+
+
+@pytest.mark.parametrize("text", LOCAL_INSTRUCTIONS)
+def test_a_local_instruction_holds_only_in_its_conversation(text: str) -> None:
+    assert detect_instructions(text, split_words(text)).has_instruction
+    assert (bool(resolve((text, True))), resolve((text, False))) == (True, [])
+
+
+@pytest.mark.parametrize("text", GENERAL_INSTRUCTIONS)
+def test_similar_wording_limits_nothing(text: str) -> None:
+    assert len(resolve((text, False))) == 1
+
+
+def test_a_message_can_have_a_general_and_a_local_instruction() -> None:
+    text = "Always cite sources. In this chat, never use lists. From now on call me Sam."
+
+    assert resolve((text, False)) == ["Always cite sources.", "From now on call me Sam."]
+
+
+@pytest.mark.parametrize("local", ["In this chat, always answer in German.", "English again for this chat, please."])
+def test_a_local_sentence_ends_a_general_instruction_only_in_its_conversation(local: str) -> None:
+    general = "Always answer in French."
+
+    assert general not in resolve((general, False), (local, True))
+    assert resolve((general, False), (local, False)) == [general]
+
+
+def test_a_local_instruction_is_ended_neither_from_elsewhere_nor_by_another_limit() -> None:
+    local = ["For this conversation, always answer in German.", "For this conversation, never use emojis."]
+
+    assert resolve((local[0], True), (local[1], True), ("English again, please.", False)) == local
+
+
+@pytest.mark.parametrize(
+    ("instruction", "later", "stays"),
+    [
+        ("Always answer in French.", "French is fine.", True),
+        ("Always answer in French.", "You can keep the French.", True),
+        ("Always answer in French.", "English is fine.", False),
+        ("Always answer in French.", "You can skip the French.", False),
+        ("Never use emojis.", "Emojis are fine.", False),
+    ],
+)
+def test_approving_the_subject_of_an_instruction_revokes_only_a_prohibition(
+    instruction: str, later: str, *, stays: bool
+) -> None:
+    assert active_instructions(instruction, later) == [instruction] * stays

@@ -1,30 +1,57 @@
-"""The user's standing instructions, taken from a search result. Pure."""
+"""The user's standing instructions, taken from a search result and from notes.
+
+A *local* instruction holds only in the conversation in which it was given. That is its session; a default session never ends, so there it is
+the messages up to the next long pause.
+"""
 
 from collections.abc import Collection, Sequence
 from functools import partial
 from operator import attrgetter
+from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.inputs import ContextInputs, ContextReads
 from engram.recall.context.kinds.profile import Profile
 from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
-from engram.recall.context.selection.exclusions import Exclusions
+from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.search_types import InstructionHit, SearchHit, SearchResult
-from engram.recall.text.instructions import NumberedMessage, is_request, resolve_standing_instructions
-from engram.recall.text.small_talk import is_comment_on_previous_turn
+from engram.recall.text.instruction_feedback import is_complaint
+from engram.recall.text.instructions import (
+    NumberedMessage,
+    has_local_instruction,
+    is_mostly_instructions,
+    is_request,
+    resolve_standing_instructions,
+)
+from engram.session_ids import is_default_session
+
+PAGE_MESSAGES: Final = 64
 
 
-def separate_instructions(
-    result: SearchResult, profile: Profile, without: Exclusions, utc_offset_min: int
-) -> tuple[ListSection, Sequence[SearchHit]]:
-    """Return the section of standing instructions, oldest first, and the hits that remain as memories.
+class _Conversation(NamedTuple):
+    """The messages whose local instructions hold in a context."""
+
+    session_key: int | None = None
+    first_ordinal: int = 0
+
+    def has(self, message: MessageRow) -> bool:
+        return message.session_key == self.session_key and message.ordinal >= self.first_ordinal
+
+
+async def separate_instructions(
+    reads: ContextReads, inputs: ContextInputs, result: SearchResult, profile: Profile
+) -> tuple[ListSection, SearchResult]:
+    """Return the section of standing instructions, oldest first, and the result with the hits that remain as memories.
 
     Each row of the section is a message, with only the text of its instruction.
     """
+    without, here = inputs.request.without, await _find_conversation(reads, inputs, result, profile)
     disputed = _find_disputed_instructions(result.instruction_hits)
-    instructions = profile.merge_instructions(_extract_active_instructions(result.instruction_hits, disputed))
+    found_by_rules = _extract_active_instructions(result.instruction_hits, disputed, here)
+    instructions = profile.merge_instructions(found_by_rules, here.has)
     session_ids = {
         **profile.instruction_session_ids,
         **{each.message.log_index: each.session.session_id for each in result.instruction_hits},
@@ -35,24 +62,50 @@ def separate_instructions(
         heading=INSTRUCTIONS_HEADING,
         rows=rows,
         by_priority=rows[::-1],
-        format_prefix=partial(format_memory_prefix, utc_offset_min=utc_offset_min),
+        format_prefix=partial(format_memory_prefix, utc_offset_min=inputs.sources.utc_offset_min),
         get_id=attrgetter("message_id"),
         build_item=build_message_item,
         has_whole_texts=False,
         session_ids=session_ids,
     )
-    return section, without.filter_hits(_drop_instruction_hits(result, instructions, disputed))
+    hits = without.filter_hits(_drop_instruction_hits(result, instructions, disputed))
+    return section, result._replace(hits=list(hits))
+
+
+async def _find_conversation(
+    reads: ContextReads, inputs: ContextInputs, result: SearchResult, profile: Profile
+) -> _Conversation:
+    """Return the present conversation. In a default session, it is followed back only as far as there are local instructions."""
+    session = inputs.sources.session
+    if session is None or not is_default_session(session.session_id):
+        return _Conversation(None if session is None else session.session_key)
+    local = [each.message for each in result.instruction_hits if has_local_instruction(each.message.text)]
+    ordinals = [each.ordinal for each in (*local, *profile.local_messages) if each.session_key == session.session_key]
+    start, start_ms, oldest = session.next_ordinal, inputs.now_ms, min(ordinals, default=session.next_ordinal)
+    while start > oldest and (
+        page := await reads.messages(session.session_key, after=start, limit=PAGE_MESSAGES, descending=True)
+    ):
+        for message in page:
+            if start_ms - message.when_ms > EPISODE_GAP_MS:
+                return _Conversation(session.session_key, start)
+            start, start_ms = message.ordinal, message.when_ms
+    return _Conversation(session.session_key, start)
 
 
 def _drop_instruction_hits(
     result: SearchResult, instructions: Sequence[MessageRow], disputed: Collection[MessageKey]
 ) -> list[SearchHit]:
-    """Return the hits without those that the instructions section shows whole, and without revoked instructions."""
+    """Return the hits without those that the instructions section shows whole, and without instructions that do not hold.
+
+    A local instruction is often a small part of a task, which remains a memory.
+    """
     active_texts = {message_key(instruction): instruction.text for instruction in instructions}
     texts_by_key = {
         key: active_texts.get(key)
         for each in result.instruction_hits
-        if each.is_instruction and (key := message_key(each.message)) not in disputed
+        if each.is_instruction
+        and (key := message_key(each.message)) not in disputed
+        and (not has_local_instruction(each.message.text) or is_mostly_instructions(each.message.text))
     }
     texts_by_key |= active_texts
     return (
@@ -63,11 +116,11 @@ def _drop_instruction_hits(
 
 
 def _extract_active_instructions(
-    instruction_hits: Sequence[InstructionHit], disputed: Collection[MessageKey]
+    instruction_hits: Sequence[InstructionHit], disputed: Collection[MessageKey], here: _Conversation
 ) -> Sequence[MessageRow]:
     """Return the messages whose instructions are still in force, each with its text reduced to these instructions."""
     user_messages = [
-        NumberedMessage(each.message.text, position)
+        NumberedMessage(each.message.text, position, here.has(each.message))
         for position, each in enumerate(instruction_hits)
         if has_user_text(each.message)
     ]
@@ -85,15 +138,15 @@ def _extract_active_instructions(
 
 
 def _find_disputed_instructions(instruction_hits: Sequence[InstructionHit]) -> set[MessageKey]:
-    """Return the session keys and ordinals of the messages whose answer the user commented on: "that got old fast".
+    """Return the session keys and ordinals of the messages whose answer the user complained about: "that got old fast".
 
-    Without a model, a complaint cannot be told from praise. Such an instruction remains an ordinary memory.
+    The complaint may be about something else, so such an instruction remains an ordinary memory.
     """
     return {
         (message.session_key, message.ordinal - 2)
         for _, message, is_instruction in instruction_hits
         if not is_instruction
         and has_user_text(message)
-        and is_comment_on_previous_turn(message.text)
         and not is_request(message.text.lower())
+        and is_complaint(message.text)
     }

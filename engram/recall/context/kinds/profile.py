@@ -75,8 +75,12 @@ class Profile:
         self._sessions = {stored.session.session_key: stored.session for stored in notes.with_repeats}
         self._views: dict[tuple[bool, ...], Profile] = {}
         self._layout: _Layout | None = None
-        wishes = notes.wishes()[:INSTRUCTIONS_MAX]
-        self._instructions = _build_instructions(sorted(wishes, key=attrgetter("order")))
+        wishes = notes.wishes()
+        self._wishes = [stored for stored in wishes if not stored.is_local][:INSTRUCTIONS_MAX]
+        self._instructions = _build_instructions(self._wishes)
+        self._local_wishes = [stored for stored in notes.notes if stored.is_local and notes.is_current(stored)]
+        self.local_messages = [stored.message for stored in self._local_wishes]
+        """Those that give or suspend a wish for their own conversation."""
         self.instruction_session_ids = {stored.message.log_index: stored.session.session_id for stored in wishes}
         """The session of each standing instruction, by the log index of its message."""
         self._instruction_keys = {message_key(each.message) for each in notes.with_repeats if each.note.kind == "wish"}
@@ -92,12 +96,27 @@ class Profile:
             self._views[flags] = Profile(self._notes.filter(lambda stored: stored.session.is_within(reach)))
         return self._views[flags]
 
-    def merge_instructions(self, found_by_rules: Sequence[MessageRow]) -> Sequence[MessageRow]:
-        """Return the standing instructions, oldest first. Where the model has noted one of a message, its notes count instead."""
+    def merge_instructions(
+        self, found_by_rules: Sequence[MessageRow], is_here: Callable[[MessageRow], bool]
+    ) -> Sequence[MessageRow]:
+        """Return the standing instructions, oldest first. Where the model has noted one of a message, its notes count instead.
+
+        `is_here` says whether a message is of the present conversation, whose local wishes suspend those that they contradict.
+        """
+        noted = self._instructions
+        if local := [stored for stored in self._local_wishes if is_here(stored.message)][-INSTRUCTIONS_MAX:]:
+            suspended = {stored.note_id for each in local for stored in self._notes.find_suspended(each)}
+            noted = _build_instructions(
+                [
+                    stored
+                    for stored in (*self._wishes, *local)
+                    if stored.note_id not in suspended and not stored.note.ends
+                ]
+            )
         if not self._instruction_keys or not found_by_rules:
-            return found_by_rules or self._instructions
+            return found_by_rules or noted
         others = [message for message in found_by_rules if message_key(message) not in self._instruction_keys]
-        return sorted([*others, *self._instructions], key=attrgetter("when_ms", "log_index", "ordinal"))
+        return sorted([*others, *noted], key=attrgetter("when_ms", "log_index", "ordinal"))
 
     def build_sections(
         self, hits: Sequence[SearchHit], utc_offset_min: int, count_tokens: Callable[[str], int]
@@ -189,13 +208,13 @@ def _may_be_name(stored: StoredNote) -> bool:
 
 
 def _build_instructions(wishes: Sequence[StoredNote]) -> Sequence[MessageRow]:
-    """Return the messages of these notes, each with its text reduced to their quotes.
+    """Return the messages of these notes, oldest first, each with its text reduced to their quotes.
 
     A model obeys this section, so it has the user's own words, or a client's correction, and never the note-taker's. "Yes, please"
     comes with the question that it answers.
     """
     messages: dict[MessageKey, MessageRow] = {}
-    for stored in wishes:
+    for stored in sorted(wishes, key=attrgetter("order")):
         text = stored.note.text if stored.note.by == "client" else stored.note.quote
         if stored.note.question:
             text += f' (in reply to "{stored.note.question}")'
