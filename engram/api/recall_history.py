@@ -1,13 +1,14 @@
 """The latest recalls: contexts and searches that this node answered, kept so that they can be inspected and repeated.
 
-They are only in memory, never on disk. A query can quote messages, so a deletion in a session drops the recalls of that session.
+They are only in memory, never on disk. A query or a filter can quote messages, so a deletion in a session drops that session's recalls
+that have one. Forgetting a user drops the others, too, for their ids.
 """
 
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, Literal
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from engram.events import Scalar
 from engram.projections.primary.rows import SessionName
@@ -16,8 +17,8 @@ from engram.projections.primary.store import PrimaryStore
 QUERY_CHARACTERS_MAX: Final = 8_000
 """Length of a query that is kept; a search uses no more of it."""
 
-TOTAL_QUERY_CHARACTERS_MAX: Final = 2_000_000
-"""Length of all kept queries together."""
+TOTAL_CHARACTERS_MAX: Final = 4_000_000
+"""Length of all kept queries and JSON parameters together."""
 
 TRACKED_DELETIONS_MAX: Final = 10_000
 """Limit on remembered deletions: a frontend process may report an older recall afterwards."""
@@ -40,6 +41,8 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     """None: the last message of the user was searched for."""
     parameters: Mapping[str, Scalar]
     """The other parameters of the request, by their names there."""
+    json_parameters: tuple[str, ...] = ()
+    """The names of those that are lists or objects, and are kept as JSON text."""
     index: int
     """The log index that the response is as of."""
     now_ms: int
@@ -52,6 +55,13 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     """Pieces or messages in the response."""
     took_ms: float = 0.0
     trace_id: str | None = None
+    checksum: int | None = None
+    has_outlived_deletion: bool = False
+    """Whether something was deleted in its session since, which may be the session itself."""
+
+    def count_characters(self) -> int:
+        """Return the length of its query and its JSON parameters."""
+        return len(self.query or "") + sum(len(str(self.parameters[name])) for name in self.json_parameters)
 
 
 class RecallHistory:
@@ -63,7 +73,7 @@ class RecallHistory:
             store.add_watcher(self.drop_after_deletions)
         self._count_max = count_max
         self._recalls: deque[RecallRecord] = deque()
-        self._query_characters = 0
+        self._characters = 0
         self._last_deletion_by_session: OrderedDict[SessionName, int] = OrderedDict()
         """By session: the log index of its latest deletion."""
         self._last_deletion_by_tenant: dict[str, int] = {}
@@ -71,15 +81,15 @@ class RecallHistory:
 
     def add(self, recall: RecallRecord) -> None:
         """Keep a recall, unless something that it can quote was deleted since."""
-        if not self._count_max or self._predates_deletion(recall):
+        if not self._count_max or (kept := self._apply_deletions(recall)) is None:
             return
-        self._recalls.append(recall)
-        self._query_characters += len(recall.query or "")
-        while len(self._recalls) > self._count_max or self._query_characters > TOTAL_QUERY_CHARACTERS_MAX:
-            self._query_characters -= len(self._recalls.popleft().query or "")
+        self._recalls.append(kept)
+        self._characters += kept.count_characters()
+        while len(self._recalls) > self._count_max or self._characters > TOTAL_CHARACTERS_MAX:
+            self._characters -= self._recalls.popleft().count_characters()
 
     def drop_after_deletions(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
-        """Drop the recalls of sessions in which something was deleted. The store calls this as its `JoinListener`."""
+        """Drop the recalls that can quote what was deleted. The store calls this as its `JoinListener`."""
         if not shrunk:
             return
         for name in shrunk:
@@ -88,8 +98,8 @@ class RecallHistory:
             self._last_deletion_by_tenant[name.tenant] = log_index
         while len(self._last_deletion_by_session) > TRACKED_DELETIONS_MAX:
             self._last_deletion_by_session.popitem(last=False)
-        self._recalls = deque(recall for recall in self._recalls if not self._predates_deletion(recall))
-        self._query_characters = sum(len(recall.query or "") for recall in self._recalls)
+        self._recalls = deque(filter(None, map(self._apply_deletions, self._recalls)))
+        self._characters = sum(recall.count_characters() for recall in self._recalls)
 
     def list_latest(
         self, tenant: str, *, session_id: str | None, request_id: str | None, before: int | None = None
@@ -103,6 +113,15 @@ class RecallHistory:
                 and (before is None or recall.index < before)
             ):
                 yield recall
+
+    def _apply_deletions(self, recall: RecallRecord) -> RecallRecord | None:
+        """Return the recall as it may be kept; None if it may hold something that was deleted."""
+        if not self._predates_deletion(recall):
+            return recall
+        last_forgotten_user = self._last_deletion_by_session.get(SessionName(recall.tenant, ""), 0)
+        if recall.query is not None or recall.json_parameters or recall.index < last_forgotten_user:
+            return None
+        return recall if recall.has_outlived_deletion else structs.replace(recall, has_outlived_deletion=True)
 
     def _predates_deletion(self, recall: RecallRecord) -> bool:
         if recall.session_id is None or not recall.has_session:

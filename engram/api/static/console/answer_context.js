@@ -1,38 +1,83 @@
 // Finds the context that an agent had for an answer: its recorded recall, or else the state of memory just before the answer.
 
-import { request } from "./api.js";
+import { ignoreForbidden, request } from "./api.js";
 
-/** @import { MessageList, MessageView, RecallList, RecallView, SessionView } from "./answers.d.ts" */
+/** @import { Context, MessageList, MessageView, RecallList, RecallView, SessionView } from "./answers.d.ts" */
 /** @import { Route } from "./router.js" */
 /** @typedef {{ route: Route, answer?: MessageView, recall?: RecallView }} ContextRequest */
 
 const PRECEDING_MESSAGES = 20;
 const QUERY_MAX = 500;
+const RECALLS_MAX = 200;
+
+/** The API parameter for each query parameter of the context screen. Any other is in `more`, a JSON object. */
+export const API_PARAMETER_NAMES = {
+  q: "query",
+  budget: "max_tokens",
+  recall: "recall",
+  max_matches: "max_matches",
+  top: "long_term_top_k",
+  threshold: "similarity_threshold",
+  scope: "scope",
+  at: "as_of",
+  now: "now",
+  today: "today",
+  profile: "profile",
+  files: "files",
+  summaries: "summaries",
+  format: "format",
+};
 
 /**
- * Convert the parameters of a recorded recall to the query of the context screen.
+ * Return the route of the context screen that repeats a recorded recall, with all of its parameters. The link is complete
+ * without the trace, and `sent` in it describes the original response.
  *
  * @param {RecallView} recall
- * @returns {Record<string, string | number | null>}
+ * @returns {Route}
  */
-export function recallToQuery({ query, index, now, parameters, session_id: session }) {
-  const options = /** @type {Record<string, string | number | null>} */ (parameters);
+export function recallToRoute(recall) {
+  const { session_id: session, parameters: { user_id: user, agent_id: agent } } = recall;
+  /** @type {Record<string, unknown>} */
+  const more = { ...recall.parameters, query: recall.query, as_of: recall.index, now: recall.now };
+  for (const name of recall.json_parameters ?? []) more[name] = JSON.parse(String(more[name]));
+  if (session) more.scope ??= "session";
+  else delete more[user ? "user_id" : "agent_id"];
+  const query = new URLSearchParams();
+  for (const [name, parameter] of Object.entries(API_PARAMETER_NAMES)) {
+    if ((more[parameter] ?? null) !== null) query.set(name, String(more[parameter]));
+    delete more[parameter];
+  }
+  if (Object.keys(more).length) query.set("more", JSON.stringify(more));
+  query.set("sent", `${recall.tokens}-${recall.checksum}`);
+  const owner = session ? ["sessions", session] : user ? ["users", String(user)] : ["agents", String(agent)];
+  return { path: [...owner, "context"], query };
+}
+
+/**
+ * Compare a context with the response that the route's trace describes; null if the route repeats no trace.
+ *
+ * @param {Route} route
+ * @param {Context} context
+ */
+export function compareWithTrace({ query }, context) {
+  const [tokens, checksum] = query.get("sent")?.split("-") ?? [];
+  if (!tokens) return null;
+  const items = context.sections.flatMap((section) => section.items);
+  const lines = items.map((item) => `${item.index} ${item.tokens} ${item.id}\n`).join("");
   return {
-    q: query,
-    at: index,
-    now,
-    today: options.today,
-    profile: options.profile,
-    files: options.files,
-    budget: options.max_tokens,
-    format: options.format,
-    summaries: options.summaries,
-    recall: options.turns ? "strict" : options.recall, // this screen cannot ask for turns, which have no guesses
-    max_matches: options.max_matches,
-    top: options.long_term_top_k,
-    threshold: options.similarity_threshold,
-    scope: session ? options.scope ?? "session" : null,
+    tokens: Number(tokens),
+    isSame: context.tokens === Number(tokens) && computeCrc32(lines) === Number(checksum),
   };
+}
+
+/** @param {string} text */
+function computeCrc32(text) {
+  let crc = -1;
+  for (const byte of new TextEncoder().encode(text)) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xEDB88320 : 0);
+  }
+  return ~crc >>> 0;
 }
 
 /**
@@ -52,36 +97,61 @@ export async function resolveContextRequest(route, session, signal) {
     /** @type {Promise<MessageView>} */ (request(["sessions", id, "messages", answerId], { signal })),
     /** @type {Promise<MessageList>} */ (request(["sessions", id, "messages"], { parameters, signal })),
   ]);
-  const { recalls } = await /** @type {Promise<RecallList>} */ (
-    request(["recalls"], { parameters: { session_id: id, before: answer.index, limit: 20 }, signal })
-  ).catch(() => ({ recalls: [] })); // the key may not see them
-  const question = messages.findIndex((message) => message.role === "user");
-  const earlier = messages.slice(question + 1).find((message) => message.role === "assistant" && message.content);
-  const recall = recalls.find((candidate) => candidate.kind === "context" && candidate.index >= (earlier?.index ?? 0));
-  const state = recall ? recallToQuery(recall) : buildQueryBeforeAnswer(answer, messages[question]);
-  const entries = Object.entries(state).filter(([, value]) => value !== null && value !== undefined && value !== "");
-  const merged = new URLSearchParams(entries.map(([name, value]) => [name, String(value)]));
-  for (const [name, value] of query) merged.set(name, value);
-  // Before its first log entry the session did not exist, so use the context of its user or agent.
-  let { path } = route;
-  if (!recall && messages.every((message) => message.index === answer.index)) {
-    const { user_id: user, agent_id: agent } = session;
-    if (user) path = ["users", user, "context"];
-    else if (agent) path = ["agents", agent, "context"];
-    else merged.set("at", String(answer.index));
+  const position = messages.findIndex((message) => message.role === "user");
+  const question = messages[position];
+  const earlier = messages.slice(position + 1).find((message) => message.role === "assistant" && message.content);
+  const recall = await findRecall(session, question, earlier?.index ?? 0, answer.index, signal);
+  const found = recall ? recallToRoute(recall) : buildRouteBeforeAnswer(session, answer, question, messages);
+  for (const [name, value] of query) {
+    if (name in API_PARAMETER_NAMES && found.query.get(name) !== value) found.query.delete("sent");
+    found.query.set(name, value);
   }
-  return { route: { path, query: merged }, answer, recall };
+  return { route: found, answer, recall };
 }
 
 /**
- * Return the query for the moment before an answer. If one write stored both question and answer, that moment precedes the
+ * Return the last context that was requested between two log indexes: of the session, or else of its owner. An owner has other
+ * conversations, so that context must be for this question, or leave out this session, as the one under way.
+ *
+ * @param {SessionView} session
+ * @param {MessageView | undefined} question
+ * @param {number} from
+ * @param {number} before
+ * @param {AbortSignal} signal
+ */
+async function findRecall({ session_id: id, user_id: user, agent_id: agent }, question, from, before, signal) {
+  const listContexts = async (/** @type {Record<string, string | null>} */ owner) => {
+    const parameters = { ...owner, before, limit: RECALLS_MAX };
+    /** @type {RecallList | null} */
+    const list = await request(["recalls"], { parameters, signal }).catch(ignoreForbidden);
+    return list?.recalls.filter((recall) => recall.kind === "context" && recall.index >= from) ?? [];
+  };
+  const [ofSession] = await listContexts({ session_id: id });
+  if (ofSession || !(user || agent)) return ofSession;
+  return (await listContexts({ user_id: user })).find(({ session_id: session, query, parameters }) =>
+    !session && (parameters.user_id ?? null) === user && (parameters.agent_id ?? agent) === agent &&
+    (query === question?.content || JSON.parse(String(parameters.without ?? "{}")).sessions?.includes(id))
+  );
+}
+
+/**
+ * Return the route for the moment before an answer. If one write stored both question and answer, that moment precedes the
  * question too, so the question is passed as `q`.
  *
+ * @param {SessionView} session
  * @param {MessageView} answer
  * @param {MessageView | undefined} question
- * @returns {Record<string, string | number | null>}
+ * @param {MessageView[]} preceding
+ * @returns {Route}
  */
-function buildQueryBeforeAnswer(answer, question) {
-  const isStoredEarlier = question && question.index < answer.index;
-  return { at: answer.index - 1, q: isStoredEarlier ? null : question?.content.slice(0, QUERY_MAX) ?? null };
+function buildRouteBeforeAnswer({ session_id: id, user_id: user, agent_id: agent }, answer, question, preceding) {
+  const query = new URLSearchParams({ at: String(answer.index - 1) });
+  if (question?.content && question.index >= answer.index) query.set("q", question.content.slice(0, QUERY_MAX));
+  // Before its first log entry the session did not exist, so use the context of its user or agent.
+  if (preceding.every((message) => message.index === answer.index)) {
+    if (user) return { path: ["users", user, "context"], query };
+    if (agent) return { path: ["agents", agent, "context"], query };
+    query.set("at", String(answer.index));
+  }
+  return { path: ["sessions", id, "context"], query };
 }

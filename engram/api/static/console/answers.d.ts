@@ -1129,12 +1129,14 @@ export interface RecallView {
   query: string | null;
   meant: string | null;
   parameters: Record<string, string | number | boolean | null>;
+  json_parameters?: string[];
   index: number;
   now: string;
   tokens: number | null;
   results: number;
   took_ms: number;
   trace_id: string | null;
+  checksum?: number | null;
 }
 
 export interface RecordEmbeddingStatus {
@@ -1181,6 +1183,16 @@ export interface RelatedView {
 export interface ReplacedNote {
   id: string;
   text: string;
+}
+
+export interface Rewind {
+  to: string;
+  replacement?: NewMessage[] | null;
+}
+
+export interface RewindDone {
+  erased: number;
+  messages: MessageDone[];
 }
 
 export interface Rotation {
@@ -1238,6 +1250,7 @@ export interface SessionContextBody {
   max_matches?: number | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
+  same_agent?: boolean | null;
 }
 
 export interface SessionIfNew {

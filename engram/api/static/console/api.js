@@ -126,6 +126,22 @@ export async function request(path, { parameters, method = "GET", body, signal }
   throw Object.assign(new ApiError(problem?.detail ?? text, problem?.code ?? "", response.status), { body: problem });
 }
 
+const URL_LENGTH_MAX = 4000;
+
+/**
+ * Return the request for a context: a GET, or a POST if a URL cannot hold the parameters.
+ *
+ * @param {string[]} path
+ * @param {Record<string, any>} parameters
+ * @returns {{ parameters: Parameters, method?: string, body?: unknown }}
+ */
+export function buildContextRequest(path, parameters) {
+  const isFlat = Object.values(parameters).every((value) => value === null || typeof value !== "object");
+  if (isFlat && buildApiUrl(path, parameters).length <= URL_LENGTH_MAX) return { parameters };
+  const { as_of, ...body } = parameters;
+  return { parameters: { as_of }, method: "POST", body };
+}
+
 /**
  * Return null for a 403 error, and rethrow any other.
  *

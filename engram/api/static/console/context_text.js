@@ -1,6 +1,6 @@
 // Renders the text of a context item by item, each with the reason why it is included.
 
-import { buildApiUrl, request } from "./api.js";
+import { buildApiUrl, buildContextRequest, request } from "./api.js";
 import { copyToClipboard, h, setChildren, userText } from "./dom.js";
 import { findItemLoader } from "./editables.js";
 import { linkToFile, renderForgetFile, renderPlace } from "./files.js";
@@ -11,15 +11,17 @@ import { explainItem, findCandidate, renderScores } from "./explanations.js";
 import { formatCount, formatDate, formatTime } from "./format.js";
 
 /** @import { Context, Item } from "./answers.d.ts" */
-/** @import { Parameters } from "./api.js" */
 /** @typedef {{ section: string, item: Item, text: string }} Piece */
 /** @typedef {{ user: string | null, at: unknown }} View The user and the moment of a context. */
 /** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
 
 const PREFIX_LENGTH = 120;
 
+/** @type {Record<string, string>} The formats that have messages. */
+export const FORMAT_LABELS = { openai: "OpenAI", anthropic: "Anthropic" };
+
 /**
- * Split the text of a context into its items, each located by its prefix; null if one is not found.
+ * Split the text of a context into its items, each located by its prefix; null if they do not add up to the text.
  *
  * @param {Context} context
  * @returns {Section[] | null}
@@ -29,7 +31,8 @@ export function splitContextText({ context: text, sections }) {
   const starts = [];
   let from = 0;
   for (const section of sections) {
-    for (const [position, item] of section.items.entries()) {
+    // A message that only calls tools may have no line.
+    for (const [position, item] of section.items.filter((item) => item.excerpt).entries()) {
       const prefix = item.file && position ? "\n- [" : (item.excerpt ?? "").split("\n")[0].slice(0, PREFIX_LENGTH);
       const at = text.indexOf(prefix, from);
       if (at < 0) return null;
@@ -39,7 +42,7 @@ export function splitContextText({ context: text, sections }) {
       from = at + prefix.length;
     }
   }
-  return sections.filter((section) => section.items.length).map(({ name }) => {
+  const split = sections.filter(({ items }) => items.some((item) => item.excerpt)).map(({ name }) => {
     const sectionStarts = starts.filter((entry) => entry.section === name);
     const pieces = sectionStarts.map(({ item, start }) => {
       const next = starts.find((entry) => entry.start > start);
@@ -49,15 +52,18 @@ export function splitContextText({ context: text, sections }) {
     });
     return { name, heading: sectionStarts[0].heading, pieces };
   });
+  const shown = split.flatMap(({ heading, pieces }) => [heading, ...pieces.map((piece) => piece.text)]).join("");
+  return shown.replaceAll("\n", "") === text.replaceAll("\n", "") ? split : null;
 }
 
 /**
  * @param {Context} context
  * @param {string[]} path The API path.
- * @param {Parameters} parameters
+ * @param {Record<string, any>} parameters
  * @param {string | null} user
+ * @param {boolean} wasSent Whether the model got this context.
  */
-export function renderContextText(context, path, parameters, user) {
+export function renderContextText(context, path, parameters, user, wasSent) {
   const text = h("div", { class: "sheet", role: "group", "aria-label": "The text that the model gets" });
   const sections = splitContextText(context);
   let displayedText = context.context;
@@ -77,9 +83,11 @@ export function renderContextText(context, path, parameters, user) {
   async function showFormat(format) {
     if (format === "text") showAsText();
     else {
-      displayedText = format === "curl"
-        ? `curl '${buildApiUrl(path, parameters).replaceAll("'", "%27")}'`
-        : formatModelInput(/** @type {Context} */ (await request(path, { parameters: { ...parameters, format } })));
+      displayedText = format === "curl" ? formatCurl(path, parameters) : formatModelInput(
+        format === parameters.format
+          ? context
+          : await request(path, buildContextRequest(path, { ...parameters, format })),
+      );
       setChildren(text, [h("pre", {}, userText(displayedText))]);
     }
     for (const button of formats.querySelectorAll("button")) {
@@ -89,15 +97,20 @@ export function renderContextText(context, path, parameters, user) {
   const formats = h(
     "div",
     { class: "formats", role: "group", "aria-label": "Form" },
-    ...[["text", "Text"], ["openai", "OpenAI"], ["anthropic", "Anthropic"], ["curl", "curl"]].map(([name, label]) =>
+    ...Object.entries({ text: "Text", ...FORMAT_LABELS, curl: "curl" }).map(([name, label]) =>
       h(
         "button",
-        { "data-format": name, "aria-pressed": String(name === "text"), onclick: () => showFormat(name) },
+        { "data-format": name, onclick: () => showFormat(name) },
         label,
+        wasSent && name === (parameters.format ?? "text") && h("span", { role: "img", "aria-label": "as sent" }, " ✓"),
       )
     ),
   );
-  showAsText();
+  // The text lacks tool calls, images and reasoning, which the messages have.
+  const isTextComplete = (context.messages ?? []).every(({ role: _, content, name: _name, ...others }) =>
+    typeof content === "string" && !Object.keys(others).length
+  );
+  showFormat(wasSent && !isTextComplete ? parameters.format : "text");
   return h(
     "div",
     { class: "paper" },
@@ -117,6 +130,17 @@ export function renderContextText(context, path, parameters, user) {
   );
 }
 
+/**
+ * @param {string[]} path
+ * @param {Record<string, any>} contextParameters
+ */
+function formatCurl(path, contextParameters) {
+  const { parameters, body } = buildContextRequest(path, contextParameters);
+  const command = `curl '${buildApiUrl(path, parameters).replaceAll("'", "%27")}'`;
+  if (!body) return command;
+  return `${command} -H 'Content-Type: application/json' -d '${JSON.stringify(body).replaceAll("'", "\\u0027")}'`;
+}
+
 /** @param {Context} context */
 function formatModelInput({ system, messages }) {
   return JSON.stringify(system ? { system, messages } : messages, null, 2);
@@ -128,13 +152,13 @@ function formatModelInput({ system, messages }) {
  * @param {View} view
  */
 function renderSection(context, { name, heading, pieces }, view) {
-  const [title, notice] = heading.split("\n");
+  const [title, ...notices] = heading.split("\n");
   let previousReason = "";
   return h(
     "section",
     { class: `part ${name}` },
     h("h3", {}, title),
-    notice ? h("p", { class: "guess-notice" }, notice) : "",
+    notices.map((notice) => h("p", { class: "guess-notice" }, notice)),
     ...pieces.map((piece, position) => {
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
       const isSame = short === previousReason && !piece.item.guess; // other repeated reasons are shown once

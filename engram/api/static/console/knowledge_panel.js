@@ -89,7 +89,7 @@ function renderLazyList(title, className, load) {
   const ontoggle = async () => {
     if (!list.childElementCount) setChildren(list, await load().catch((error) => [h("li", {}, error.message)]));
   };
-  return h("details", { class: "summaries", ontoggle }, h("summary", {}, title), list);
+  return h("details", { class: "lazy-list", ontoggle }, h("summary", {}, title), list);
 }
 
 /**

@@ -57,7 +57,7 @@ export function createMessageRenderer(session) {
 const NOTES = /** @type {const} */ ({
   fact: ["fact", "Remembered: "],
   deletion: ["gone", "A message was forgotten"],
-  summary: ["summary", "Older messages were summarized. The model gets that in their place"],
+  summary: ["summary", "Older messages were summarized. A context with summaries has that in their place"],
 });
 
 /** @param {Note} note */

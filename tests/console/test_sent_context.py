@@ -1,0 +1,244 @@
+"""The console shows the context that a model got, or says that it cannot: `make console`."""
+
+import json
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+import pytest
+
+pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
+
+from playwright.sync_api import Browser, Page, Route, expect
+
+from tests.console.looking import call_api, check_looks, open_screen
+from tests.server_process import ServerProcess, find_free_port
+
+QUESTION = "What do you know about my dog?"
+SAME, DIFFERENT = "This is what the model got.", "This is not what the model got."
+UNKNOWN = "The model may have got another text."
+SHOWN_LINES = """() => [...document.querySelectorAll('.sheet :is(h3, .guess-notice, summary .text, pre)')]
+    .flatMap((element) => element.textContent.split('\\n')).filter(Boolean)"""
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as server:
+        yield server
+
+
+@pytest.fixture
+def user(node: ServerProcess, request: pytest.FixtureRequest) -> str:
+    """A user who talked to three agents, and has asked `QUESTION` in the session that has the user's id."""
+    user = f"user-{request.node.session.items.index(request.node)}"
+    for agent, text in (("vet", "My dog is ill."), ("shop", "My dog eats lamb."), ("walker", "My dog is called Rex.")):
+        add(node, f"{user}-{agent}", user, {"id": "m", "role": "user", "content": text}, agent=agent)
+    call_api(node, "PUT", f"/users/{user}/core-memory", {"fact": "Lives in Malmö."})
+    add(node, user, user, {"id": "question", "role": "user", "content": QUESTION})
+    return user
+
+
+def add(node: ServerProcess, session_id: str, user: str, *messages: Any, agent: str = "vet") -> None:
+    body = {"messages": messages, "session": {"user_id": user, "agent_id": agent}}
+    call_api(node, "POST", f"/sessions/{session_id}/messages", body)
+
+
+def answer(node: ServerProcess, user: str) -> str:
+    """Store an answer, and return the link of its "Why this answer?"."""
+    add(node, user, user, {"id": "answer", "role": "assistant", "content": "Quite a lot."})
+    return f"#/sessions/{user}/context?for=answer"
+
+
+def check_shown(page: Page, got: Any) -> None:
+    expect(page.locator(".fidelity b")).to_have_text(SAME)
+    assert page.evaluate(SHOWN_LINES) == list(filter(None, got["context"].split("\n")))
+    if "messages" in got:
+        page.get_by_role("button", name="as sent").click()
+        sent = {"system": got["system"], "messages": got["messages"]} if got.get("system") else got["messages"]
+        assert json.loads(page.locator(".sheet pre").text_content() or "") == sent
+
+
+@pytest.mark.parametrize(
+    ("route", "fields"),
+    [
+        ("GET /sessions/USER/context", {}),
+        ("GET /sessions/USER/chat_context", {"today": "true"}),
+        ("GET /sessions/USER/context", {"scope": "user", "format": "openai", "long_term_top_k": 0}),
+        ("POST /sessions/USER/context", {"scope": "agent", "format": "anthropic", "query": "dog\n" + "é " * 3_000}),
+        ("GET /context", {"user_id": "USER", "agent_id": "shop", "query": QUESTION}),
+        ("POST /context", {"user_id": "USER", "agent_id": "vet", "other_agent_ids": ["shop"], "query": QUESTION}),
+        ("POST /context", {"user_id": "USER", "query": QUESTION, "turns": {"count": 1}, "today": True}),
+        (
+            "POST /context",
+            {"user_id": "USER", "query": "dog", "without": {"sessions": [*map("{:020}".format, range(900)), "USER", "USER-vet"]}},
+        ),
+    ],
+)  # fmt: skip
+def test_a_trace_and_an_answer_show_what_the_model_got(
+    page: Page, node: ServerProcess, user: str, route: str, fields: dict[str, Any]
+) -> None:
+    method, path = route.replace("USER", user).split()
+    fields = json.loads(json.dumps(fields).replace("USER", user))
+    arguments = (f"{path}?{urlencode(fields)}", None) if method == "GET" else (path, fields)
+    got = call_api(node, method, *arguments, request_id=user)
+    links = [open_screen(page, f"#/recalls?request={user}").locator("main a.recall").get_attribute("href")]
+    why = answer(node, user)
+    links += [] if fields.get("agent_id") == "shop" else [why]  # another agent did not give this answer
+
+    for link in links:
+        page.goto("about:blank")
+        check_shown(open_screen(page, link), got)
+        page.get_by_role("button", name="curl").click()
+        command = page.locator(".sheet pre").text_content() or ""
+        assert json.loads(subprocess.check_output(["sh", "-c", f"{command} -s"]))["context"] == got["context"]
+
+
+def test_a_parameter_that_the_console_does_not_know_is_passed_on(page: Page, node: ServerProcess, user: str) -> None:
+    def add_parameter(route: Route) -> None:
+        body = route.fetch().json()
+        body["recalls"][0]["parameters"]["of_next_year"] = 7
+        route.fulfill(json=body)
+
+    call_api(node, "GET", f"/sessions/{user}/context")
+    page.route("**/recalls?*", add_parameter)
+
+    with page.expect_request("**/context?*") as sent:
+        page.goto(f"/{answer(node, user)}")
+
+    assert "of_next_year=7" in sent.value.url
+
+
+def test_a_context_with_tool_calls_opens_as_the_messages_that_were_sent(
+    page: Page, node: ServerProcess, user: str
+) -> None:
+    for number in range(3):
+        call = {"id": f"c{number}", "type": "function", "function": {"name": "look_up", "arguments": "{}"}}
+        result = {"role": "tool", "tool_call_id": f"c{number}", "content": "Line one.\nLine two." * (number % 2)}
+        add(node, user, user, {"role": "assistant", "content": None, "tool_calls": [call]}, result)
+    got = call_api(node, "GET", f"/sessions/{user}/context?format=openai")
+
+    open_screen(page, answer(node, user))
+
+    assert json.loads(page.locator(".sheet pre").text_content() or "") == got["messages"]
+    page.get_by_role("button", name="Text", exact=True).click()
+    expect(page.locator(".part.conversation .piece")).to_have_count(2)
+    check_shown(page, got)
+
+
+def test_the_context_of_another_conversation_is_not_taken_for_this_one(
+    page: Page, node: ServerProcess, user: str
+) -> None:
+    call_api(node, "GET", f"/context?user_id={user}&query=lamb")
+
+    open_screen(page, answer(node, user))
+
+    expect(page.locator(".fidelity")).to_contain_text(UNKNOWN)
+    check_looks(page, "no-trace")
+
+
+def test_an_erased_memory_is_admitted(page: Page, node: ServerProcess, user: str) -> None:
+    call_api(node, "GET", f"/sessions/{user}/context?scope=user")
+    link = answer(node, user)
+    call_api(node, "DELETE", f"/sessions/{user}-shop/messages/m")
+
+    open_screen(page, link)
+
+    expect(page.locator(".fidelity")).to_contain_text(f"{DIFFERENT} The same request gave")
+    expect(page.get_by_role("button", name="as sent")).to_have_count(0)
+    check_looks(page, "erased")
+
+
+def test_another_text_of_the_same_length_is_not_taken_for_it(page: Page, node: ServerProcess, user: str) -> None:
+    for number in range(2):
+        add(node, f"{user}-{number}", user, {"role": "user", "content": f"My locker is number {number}."})
+    path = f"/sessions/{user}/context?scope=user&query=locker&long_term_top_k=1"
+    got = call_api(node, "GET", path)
+    link = answer(node, user)
+    [memory] = next(section for section in got["sections"] if section["name"] == "memories")["items"]
+    call_api(node, "DELETE", f"/sessions/{memory['session_id']}")
+
+    open_screen(page, link)
+
+    expect(page.locator(".budget .figure b")).to_have_text(str(got["tokens"]))
+    expect(page.locator(".fidelity b")).to_have_text(DIFFERENT)
+
+
+@pytest.mark.parametrize(("rights", "verdict"), [(["read", "tenant"], DIFFERENT), (["read"], UNKNOWN)])
+def test_a_key_with_another_reach_does_not_claim_the_agents_text(
+    browser: Browser, tmp_path: Path, rights: list[str], verdict: str
+) -> None:
+    with (
+        ServerProcess(tmp_path, find_free_port(), {"ENGRAM_OPERATOR_KEY": "k" * 32}) as node,
+        browser.new_context(base_url=node.url) as context,
+    ):
+        operator = {"Authorization": f"Bearer {'k' * 32}", "Engram-Tenant": "default"}
+        agent_key, console_key = (
+            context.request.post("/keys", data={"name": "key", **fields}, headers=operator).json()["key"]
+            for fields in ({"rights": ["read"], "session_prefix": "web"}, {"rights": rights})
+        )
+        for session_id, text in (("phone", "My dog is ill."), ("web", QUESTION)):
+            message = {"role": "user", "content": text, "session": {"user_id": "ann"}}
+            context.request.post(f"/sessions/{session_id}/messages", data=message, headers=operator)
+        assert context.request.get(
+            "/sessions/web/context?scope=user", headers={"Authorization": f"Bearer {agent_key}"}
+        ).ok
+        context.request.post(
+            "/sessions/web/messages", data={"id": "a", "role": "assistant", "content": "No."}, headers=operator
+        )
+        context.request.post("/console/login", data={"key": console_key})
+
+        page = open_screen(context.new_page(), "#/sessions/web/context?for=a")
+
+        expect(page.locator(".fidelity b")).to_have_text(verdict)
+
+
+def test_an_earlier_answer_keeps_its_trace_when_a_later_one_is_erased(
+    page: Page, node: ServerProcess, user: str
+) -> None:
+    got = call_api(node, "GET", f"/sessions/{user}/context?scope=user&max_matches=1")
+    link = answer(node, user)
+    add(node, user, user, {"id": "later", "role": "assistant", "content": "Anything else?"})
+    call_api(node, "DELETE", f"/sessions/{user}/messages/later")
+
+    check_shown(open_screen(page, link), got)
+
+
+@pytest.mark.parametrize("is_answer", [False, True])
+def test_other_settings_are_not_called_what_the_model_got(
+    page: Page, node: ServerProcess, user: str, *, is_answer: bool
+) -> None:
+    body = {"user_id": user, "query": QUESTION, "without": {"sessions": [user]}}
+    call_api(node, "POST", "/context", body, request_id=user)
+    trace = open_screen(page, f"#/recalls?request={user}").locator("main a.recall").get_attribute("href")
+    page.goto("about:blank")
+    open_screen(page, answer(node, user) if is_answer else trace)
+
+    page.locator("summary", has_text="Settings").click()
+    page.get_by_label("Budget, tokens").fill("30")
+    page.get_by_role("button", name="Show", exact=True).click()
+
+    expect(page.locator(".budget")).to_contain_text("of 30 tokens")
+    expect(page.locator(".fidelity")).to_have_text(
+        [f"{DIFFERENT} The settings differ from those of its request."] * is_answer
+    )
+
+
+@pytest.mark.parametrize("has_summaries", [False, True])
+def test_a_long_chat_has_its_summaries_only_if_they_were_sent_and_fits_a_phone(
+    page: Page, node: ServerProcess, user: str, *, has_summaries: bool
+) -> None:
+    texts = [f"We decided to paint room {number} green by Friday." for number in range(60)]
+    add(node, user, user, *({"role": "user", "content": text} for text in texts))
+    while not call_api(node, "GET", f"/sessions/{user}")["counts"]["summaries"]:
+        page.evaluate("new Promise(requestAnimationFrame)")
+    fields = {"scope": "user", "format": "openai", "max_matches": 20, "max_tokens": 4_000, "summaries": has_summaries}
+    got = call_api(node, "POST", f"/sessions/{user}/context", fields)
+
+    open_screen(page, answer(node, user))
+
+    check_looks(page, f"long-chat-{has_summaries}")
+    bars = page.locator(".stack .summaries").evaluate_all("(all) => all.map((bar) => bar.offsetHeight > 0)")
+    assert bars == [True] * has_summaries
+    check_shown(page, got)
