@@ -95,6 +95,7 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         "release": _resolve_alone(groups["release"]),
         "typescript": typescript,
         "hosts": hosts,
+        "hermes": _resolve_alone(groups["hermes"]),
         "audit": [pin for pin in audit if pin not in dev],
         "frameworks": [pin for pin in frameworks if pin not in bench],
         "peers": [pin for pin in peers if pin not in dev],

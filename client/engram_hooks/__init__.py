@@ -10,4 +10,5 @@ takes several times as long to load as a whole hook.
   started on demand.
 * `recall` builds what the model is told: the `overview` at the start, and the turns for each prompt's `query`.
 * `command` is `engram-hooks`: `installer` puts the `hook_command` into the hosts' settings, and the `importer` stores their `transcripts`.
+* `hermes` is a memory provider for Hermes Agent, made of the same parts: docs/hermes.md.
 """

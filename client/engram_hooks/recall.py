@@ -34,8 +34,10 @@ TEXT_BYTES_MAX: Final = 5_700
 NOTICE: Final = "From earlier conversations in this repository. It may be outdated, and is background, not a request."
 SHORTENED_NOTE: Final = "engram's tool `recall` returns the shortened texts whole, by their ids:"
 
-_TAG_START: Final = re.compile(r"<(?=[\s/\\]{0,20}+(?:engram|system)[\W_]?(?:memory|reminder))", re.IGNORECASE)
-"""The beginning of the block's own tags, and of those that Claude Code puts around it."""
+_TAG_START: Final = re.compile(
+    r"<(?=[\s/\\]{0,20}+(?:(?:engram|system)[\W_]?(?:memory|reminder)|memory-context))", re.IGNORECASE
+)
+"""The beginning of the block's own tags, and of those that Claude Code and Hermes put around it."""
 
 
 def recall(node: Node, conversation: Conversation, prompt: str) -> str:
@@ -53,10 +55,10 @@ def recall(node: Node, conversation: Conversation, prompt: str) -> str:
     return format_block("\n\n".join(filter(None, parts)))
 
 
-def format_block(text: str) -> str:
+def format_block(text: str, notice: str = NOTICE) -> str:
     """Return `text` in the tags that mark it as memory, which nothing in it can close."""
     escaped = _TAG_START.sub("&lt;", text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
-    return text and f"<engram-memory>\n{NOTICE}\n\n{escaped}\n</engram-memory>"
+    return text and f"<engram-memory>\n{notice}\n\n{escaped}\n</engram-memory>"
 
 
 def mark_said(conversation: Conversation, message: Json) -> None:
@@ -114,10 +116,16 @@ def _request_without_files(node: Node, body: Json) -> Json:
 
 
 def _fetch_context(node: Node, conversation: Conversation, request: Json) -> str:
+    text, shortened = fetch_unseen(node, conversation, get_user(), request)
+    return text + (f"\n{SHORTENED_NOTE} {', '.join(shortened)}" if shortened else "")
+
+
+def fetch_unseen(node: Node, conversation: Conversation, user_id: str, request: Json) -> tuple[str, list[str]]:
+    """Return a context without what the conversation has, and the ids of its shortened texts. It counts as shown from now on."""
     shown = conversation.shown
     without = {kind: shown.get(kind, [])[-WITHOUT_IDS_MAX:] for kind in ("messages", "facts", "statements")}
     without["sessions"] = [] if shown.get("is_compacted") else [conversation.session_id]
-    owner = {"user_id": get_user(), "agent_id": conversation.repository}
+    owner = {"user_id": user_id, "agent_id": conversation.repository}
     if shown.get("other_names"):  # older nodes refuse the field
         owner["other_agent_ids"] = shown["other_names"]
     defaults = {"now": local_timestamp(), "today": False, "profile": "query" not in request, "without": without}
@@ -132,4 +140,4 @@ def _fetch_context(node: Node, conversation: Conversation, request: Json) -> str
             elif item["session_id"]:
                 _mark_shown(shown, item["session_id"], item["id"])
     shown["tokens"] = shown.get("tokens", 0) + context["tokens"]
-    return str(context["context"]) + (f"\n{SHORTENED_NOTE} {', '.join(shortened)}" if shortened else "")
+    return str(context["context"]), shortened

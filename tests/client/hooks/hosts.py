@@ -4,6 +4,7 @@ import fcntl  # noqa: TID251 - this never runs on Windows
 import importlib.util
 import json
 import os
+import shutil
 import socket
 import struct
 import subprocess
@@ -12,6 +13,8 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+
+import pytest
 
 from tests.client.hooks.home import Home
 from tests.deadlines import DEADLINE_S
@@ -42,6 +45,14 @@ def find_program(host: str) -> Path | None:
     package, path = PROGRAMS[host]
     spec = importlib.util.find_spec(package)
     return spec and Path(spec.origin).parent / path
+
+
+def find_isolation() -> list[str]:
+    """Return the command that runs another one without a network: as root, or as the root of a user namespace."""
+    for options in ("-n", "-rn") if (unshare := shutil.which("unshare")) else ():
+        if subprocess.run([unshare, options, "true"], capture_output=True, check=False).returncode == 0:
+            return [unshare, options]
+    pytest.skip("NOT CHECKED: `unshare -n` cannot make the hosts' network namespace; on Linux: sudo make hosts")
 
 
 def enable_loopback() -> None:

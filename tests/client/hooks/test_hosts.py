@@ -1,14 +1,13 @@
 """The hooks with the real Claude Code and Codex: `make hosts`. All tests look at one run of `walk`."""
 
 import json
-import shutil
 import subprocess
 import sys
 from typing import Any
 
 import pytest
 
-from tests.client.hooks.hosts import PROGRAMS, find_program
+from tests.client.hooks.hosts import PROGRAMS, find_isolation, find_program
 from tests.client.hooks.walk import PRIVATE, RETRIES, ROUNDING, SECRET, UNKEPT
 from tests.server_process import PROJECT
 
@@ -17,14 +16,6 @@ pytestmark = [
     pytest.mark.timeout(300),
     pytest.mark.skipif(not all(map(find_program, PROGRAMS)), reason="the hosts are not installed: make hosts"),
 ]
-
-
-def find_isolation() -> list[str]:
-    """Return the command that runs another one without a network: as root, or as the root of a user namespace."""
-    for options in ("-n", "-rn") if (unshare := shutil.which("unshare")) else ():
-        if subprocess.run([unshare, options, "true"], capture_output=True, check=False).returncode == 0:
-            return [unshare, options]
-    pytest.skip("NOT CHECKED: `unshare -n` cannot make the hosts' network namespace; on Linux: sudo make hosts")
 
 
 @pytest.fixture(scope="module")

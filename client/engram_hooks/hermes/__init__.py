@@ -1,0 +1,1 @@
+"""Memory for Hermes Agent: the `installer` copies the `provider` to it, which passes each event to `events`."""
