@@ -71,9 +71,10 @@ def format_struck(text: str) -> str:
     return text.replace(core, f"~~{core}~~", 1) if core else text
 
 
-def format_superscript(text: str) -> str:
-    """Return raised text so that it cannot be read as a part of the number before it: 10⁵, 2^(n), but 1st."""
-    return text if text.strip().lower() in _ORDINAL_SUFFIXES else _format_script(text, _SUPERSCRIPTS, "^")
+def format_superscript(text: str, before: str = "") -> str:
+    """Return raised text so that it cannot be read as a part of the text `before` it: 10⁵, 2^(n), Dose^(a), but 1st."""
+    is_ordinal = before[-1:].isdigit() and text.strip().lower() in _ORDINAL_SUFFIXES
+    return text if is_ordinal else _format_script(text, _SUPERSCRIPTS, "^")
 
 
 def format_subscript(text: str) -> str:

@@ -49,7 +49,7 @@ class TextPassage(NamedTuple):
 
 
 def split_passages(name: str, text: str, file: FileHead | FileContent) -> Iterator[TextPassage]:
-    """Yield the passages of the file `name` in order, without blank lines and the targets of links."""
+    """Yield the passages of the file `name` in order, without blank lines, and in Markdown without the targets of links."""
     if file.reader_version == 1:
         yield from starmap(TextPassage, legacy_passages.split_passages(text, file.format))
         return

@@ -68,6 +68,7 @@ def render(page: str, unread: Counter | None = None) -> str:
 @pytest.mark.parametrize(
     ("page", "text"),
     [
+        ("Dose<sup>a</sup>, 2<sup>e</sup>, <b>3</b><sup>rd</sup>", "Dose^(a), 2e, 3rd"),
         ("$19<sup>99</sup>, 10<sup>-5</sup>, H<sub>2</sub>O, 1<sup>st</sup>", "$19⁹⁹, 10⁻⁵, H₂O, 1st"),
         ("10<span style='vertical-align: super'>5</span>", "10⁵"),
         ("<style>.c{vertical-align:super}</style>10<span class='b c'>5</span>", "10⁵"),

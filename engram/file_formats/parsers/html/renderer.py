@@ -104,8 +104,10 @@ class _Renderer:
             self._effects |= effects
         if not effects.isdisjoint({"sup", "sub"}) and element.tag in {"sup", "sub", "span", "font", "small"}:
             text = self._read(element.children)
-            format_script = markup.format_superscript if "sup" in effects else markup.format_subscript
-            self._words.append(text if "[^" in text else format_script(text))
+            if "[^" not in text:
+                before = self._words[-1] if self._words else ""
+                text = markup.format_superscript(text, before) if "sup" in effects else markup.format_subscript(text)
+            self._words.append(text)
         else:
             self._write_element(element)
         self._effects = outer_effects

@@ -134,9 +134,7 @@ def resolve_marks(text: str, unread: Unread) -> str:
 def _format_script(script: Script, text: str, before: str) -> str:
     if script != "super":
         return markup.format_subscript(text) if script else text
-    raised = markup.format_superscript(text)
-    is_note = raised == text and text.strip().isalpha() and not before.isdigit()  # and not the end of an ordinal
-    return text.replace(text.strip(), f"^({text.strip()})") if is_note else raised
+    return markup.format_superscript(text, before)
 
 
 def format_box(*, is_checked: bool) -> str:

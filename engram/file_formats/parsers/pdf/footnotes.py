@@ -58,14 +58,20 @@ def _collect_marks(segments: Sequence[Segment]) -> dict[str, list[tuple[Segment,
 
 def _replace_mark(segment: Segment, mark: str, label: str) -> None:
     if (start := _find_mark(segment, mark)) > 0:
-        end = start + len(format_superscript(mark))
+        end = start + len(_format_mark(segment, mark))
         segment.parts = ()
         segment.text = segment.text[:start] + format_footnote_reference(label) + segment.text[end:]
 
 
+def _format_mark(segment: Segment, mark: str) -> str:
+    """Return a mark as the text has it: after a digit, a letter may have been taken for the end of an ordinal."""
+    raised = format_superscript(mark)
+    return raised if raised in segment.text else format_superscript(mark, "0")
+
+
 def _find_mark(segment: Segment, mark: str) -> int:
     """Return where the mark is in the text; 0 or less if it begins a note, or is a power as in 10² and m²."""
-    position = segment.text.rfind(format_superscript(mark))
+    position = segment.text.rfind(_format_mark(segment, mark))
     return (
         -1 if mark.isdigit() and _POWER_BASE.search(segment.text[max(0, position - 4) : max(0, position)]) else position
     )

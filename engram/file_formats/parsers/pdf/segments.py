@@ -331,7 +331,7 @@ def _attach_late_marks(segments: list[Segment]) -> list[Segment]:
                 and mark.size < 0.9 * base.size
                 and (level := _find_level(base, base, mark))
             ):
-                base.text += format_superscript(mark.text) if level > 0 else format_subscript(mark.text)
+                base.text += format_superscript(mark.text, base.text) if level > 0 else format_subscript(mark.text)
                 base.marks += (mark.text,) * (level > 0)
                 base.parts = ()
                 attached.add(mark)
@@ -401,7 +401,9 @@ def _build_segment(base: Segment, parts: Sequence[tuple[int, Segment]]) -> Segme
     _lower_denominators(parts, base.size)
     for level, group in groupby(parts, itemgetter(0)):
         text = "".join([piece.text + piece.ending for _, piece in group])
-        segment.text += format_superscript(text) if level > 0 else format_subscript(text) if level else text
+        segment.text += (
+            format_superscript(text, segment.text) if level > 0 else format_subscript(text) if level else text
+        )
         segment.marks += (text.strip(),) * (level > 0)
     starts = [
         index for index in range(1, len(parts)) if pieces[index].left - pieces[index - 1].right > 0.35 * base.size
