@@ -44,8 +44,11 @@ nav:
       - Build:
           - client.md
           - typescript.md
+          - chat.md
           - agents.md
           - coding-agents.md
+          - hermes.md
+          - open-webui.md
           - mem0.md
           - users.md
           - forgetting.md

@@ -62,6 +62,8 @@ export interface SessionContextOptions extends ContextOptions {
   scope?: Scope;
   /** False: without the summaries of a long session. */
   summaries?: boolean;
+  /** True: the scope `user` has only the sessions with this session's agent. */
+  same_agent?: boolean;
 }
 
 /** The options of a context from all sessions of a user or an agent. */

@@ -45,6 +45,7 @@ import {
   buildOwnerContextCall,
   buildSearchCall,
   CONTEXT_OPTIONS,
+  type ContextOptions,
   type ModelContext,
   moveQuestionIntoBody,
   type OwnerIds,
@@ -60,6 +61,9 @@ import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 
 const PAGE_SIZE = 200;
+
+/** As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one. */
+const CHAT_MEMORIES_MAX = 20;
 
 /** What a message can have besides its text. */
 export interface MessageOptions extends CallOptions {
@@ -88,6 +92,12 @@ const MESSAGE_OPTIONS = [
   ...CALL_OPTIONS,
 ];
 
+export interface RewindOptions extends CallOptions {
+  replacement?: Iterable<Drafted>;
+}
+
+export const REWIND_OPTIONS: readonly string[] = ["replacement", ...CALL_OPTIONS];
+
 export interface ListOptions extends CallOptions {
   order?: "asc" | "desc";
   as_of?: AsOf;
@@ -113,10 +123,12 @@ export class Session {
   #hitTransport: Transport;
   #owner: wire.Owner;
   #ownerIds: OwnerIds;
+  #isDefault: boolean;
 
   /** `owner` is for the session, if a write creates it. With `isDefault`, the node picks the default session of the key's agent. */
   constructor(transport: Transport, id: string, owner: wire.Owner, isDefault = false) {
     this.id = checkIdentifier("session_id", id);
+    this.#isDefault = isDefault;
     this.#hitTransport = transport;
     if (isDefault) transport = transport.withHeaders({ "Engram-Default-Session": "true" });
     this.#transport = transport;
@@ -254,6 +266,22 @@ export class Session {
     }
   }
 
+  /**
+   * Erase all messages after `to`, to regenerate an answer. With `replacement`, to edit: `to` is erased too, and these are added, as
+   * by `addAll`. All of it happens, or nothing. An erased id cannot be used again, and at most 2000 messages are erased at once.
+   */
+  async rewind(to: string | { id: string }, options: RewindOptions = {}): Promise<wire.RewindDone> {
+    const { replacement, ...others } = checkOptions("session.rewind", options, REWIND_OPTIONS);
+    const prepared = replacement === undefined || replacement === null ? undefined : [...batchMessages(replacement)].flat();
+    const messages = prepared ? `[${prepared.map((message) => message.json).join()}]` : "null";
+    return await this.#transport.request({
+      ...others,
+      ...this.#buildCall(routes.REWIND),
+      body: `{"to":${JSON.stringify(extractId(to) ?? null)},"replacement":${messages}}`,
+      writtenIds: prepared?.map((message) => message.id),
+    });
+  }
+
   /** Erase all messages, and return whether there were any. Pinned facts and the owner of the session stay. */
   async clear(options: CallOptions = {}): Promise<boolean> {
     options = checkOptions("session.clear", options);
@@ -311,12 +339,37 @@ export class Session {
   ): Promise<ModelContext>;
   context(query?: string, options?: SessionContextOptions): Promise<ContextResult>;
   async context(query?: string, options: SessionContextOptions = {}): Promise<ContextResult | ModelContext> {
-    options = checkOptions("session.context", options, ["scope", "summaries", ...CONTEXT_OPTIONS]);
+    options = checkOptions("session.context", options, ["scope", "summaries", "same_agent", ...CONTEXT_OPTIONS]);
     const call = { ...buildContextCall(routes.GET_CONTEXT, [this.id], query, options), owner: this.#ownerIds };
     const pending = this.#transport.request<wire.Context>(moveQuestionIntoBody(call, routes.BUILD_CONTEXT));
     const context = await pending.catch((error) => defaultIfSessionMissing(error, undefined)) ??
       await this.#getContextOfMissingSession(query, options);
     return toModelContext(options, context);
+  }
+
+  /**
+   * Return the `messages` for a model that answers the message last added with `add`. They have what is recalled from the user's
+   * conversations, and then the latest turns, those of earlier days with their date. If the session has an agent, only conversations
+   * with that agent count. Both parts are limited, however long it gets. The `format` is `openai` if left out; with `anthropic`, also
+   * pass `system` to the model. `max_matches` is 20 unless you pass `long_term_top_k`.
+   */
+  chatContext(options?: ContextOptions & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
+  chatContext(options: ContextOptions): Promise<ContextResult>;
+  async chatContext(options: ContextOptions = {}): Promise<ContextResult | ModelContext> {
+    options = checkOptions("session.chatContext", options, CONTEXT_OPTIONS);
+    const { format = "openai", max_matches, ...others } = options;
+    // Older nodes refuse `same_agent`. Such a session has no agent, or the one that the key is limited to anyway.
+    const same_agent = this.#isDefault && !this.#owner.agent_id ? undefined : true;
+    const fetchContext = (limits: ContextOptions) =>
+      this.context(undefined, { ...others, ...limits, format, scope: "user", summaries: false, same_agent });
+    if (options.long_term_top_k !== undefined) return await fetchContext({ max_matches });
+    const limit = max_matches ?? CHAT_MEMORIES_MAX;
+    try {
+      return await fetchContext({ max_matches: limit });
+    } catch (error) {
+      if (!(error instanceof InvalidError && /max_matches'? is unknown/.test(error.message))) throw error;
+      return await fetchContext({ long_term_top_k: limit }); // an older node, which makes no guesses
+    }
   }
 
   /** The context of a session that does not exist yet: from others of its owner, or empty. */
@@ -326,7 +379,8 @@ export class Session {
   ): Promise<wire.Context> {
     const owner = this.#getScopeOwner(options.scope);
     if (owner) {
-      const ownerOptions = { ...options, ...owner, scope: undefined, summaries: undefined };
+      const agent = options.same_agent ? this.#getScopeOwner("agent") : undefined;
+      const ownerOptions = { ...options, ...owner, ...agent, scope: undefined, summaries: undefined, same_agent: undefined };
       return await this.#transport.request(buildOwnerContextCall(query, ownerOptions));
     }
     const system = options.format === "anthropic" ? "" : null;

@@ -33,14 +33,16 @@ import {
   type SearchOptions,
   toModelContext,
 } from "./search_context.ts";
-import { type MessageOptions, Session } from "./session.ts";
+import { type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
 import type * as wire from "./wire.ts";
 
 /** The idle timeout of an export. */
 const IDLE_TIMEOUT_MS = 60_000;
 
-/** As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one. */
-const CHAT_MEMORIES_MAX = 20;
+/** Chooses among a user's default sessions: each agent has its own. */
+interface AgentOption {
+  agent_id?: string;
+}
 
 export type UserContextOptions = Omit<OwnerContextOptions, "user_id">;
 
@@ -78,14 +80,23 @@ export class User {
     return new Session(this.#transport, defaultSessionId(this.id, owner.agent_id), { ...owner, user_id: this.id }, true);
   }
 
-  /** Add a message to the user's default session. The options are those of a session's `add`. */
-  async add(content: string, options: MessageOptions = {}): Promise<wire.Written> {
-    return await this.session().add(content, options);
+  /** Add a message to the user's default session, or to that of `agent_id`. The other options are those of a session's `add`. */
+  async add(content: string, options: MessageOptions & AgentOption = {}): Promise<wire.Written> {
+    if (options?.agent_id === undefined) return await this.session().add(content, options);
+    const { agent_id, ...others } = options;
+    return await this.session(undefined, { agent_id }).add(content, others);
   }
 
-  /** Add messages to the user's default session, in order. They are given as for a session's `addAll`. */
-  async addAll(messages: Iterable<Drafted>, options: CallOptions = {}): Promise<wire.Written[]> {
-    return await this.session().addAll(messages, checkOptions("user.addAll", options));
+  /** Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `addAll`. */
+  async addAll(messages: Iterable<Drafted>, options: CallOptions & AgentOption = {}): Promise<wire.Written[]> {
+    const { agent_id, ...others } = checkOptions("user.addAll", options, ["agent_id", ...CALL_OPTIONS]);
+    return await this.session(undefined, { agent_id }).addAll(messages, others);
+  }
+
+  /** Cut the user's default session back to a message, to regenerate or to edit, as a session's `rewind` does. */
+  async rewind(to: string | { id: string }, options: RewindOptions & AgentOption = {}): Promise<wire.RewindDone> {
+    const { agent_id, ...others } = checkOptions("user.rewind", options, ["agent_id", ...REWIND_OPTIONS]);
+    return await this.session(undefined, { agent_id }).rewind(to, others);
   }
 
   /** Store a file, so that the user's contexts have the passages that fit. It is the same as `user.files.add`. */
@@ -115,26 +126,14 @@ export class User {
   }
 
   /**
-   * Return the `messages` for a model that answers the message last added with `add`. They have what is recalled from all the user's
-   * conversations, and then the latest turns, those of earlier days with their date. Both parts are limited, however long it gets.
-   * The `format` is `openai` if left out; with `anthropic`, also pass `system` to the model.
-   * `max_matches` is 20 unless you pass `long_term_top_k`.
+   * Return the `messages` for a model that answers the message last added with `add`, for the same `agent_id`. The other options are
+   * those of a session's `chatContext`.
    */
-  chatContext(options?: ContextOptions & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
-  chatContext(options: ContextOptions): Promise<ContextResult>;
-  async chatContext(options: ContextOptions = {}): Promise<ContextResult | ModelContext> {
-    options = checkOptions("user.chatContext", options, CONTEXT_OPTIONS);
-    const { format = "openai", max_matches, ...others } = options;
-    const fetchContext = (limits: ContextOptions) =>
-      this.session().context(undefined, { ...others, ...limits, format, scope: "user", summaries: false });
-    if (options.long_term_top_k !== undefined) return await fetchContext({ max_matches });
-    const limit = max_matches ?? CHAT_MEMORIES_MAX;
-    try {
-      return await fetchContext({ max_matches: limit });
-    } catch (error) {
-      if (!(error instanceof InvalidError && /max_matches'? is unknown/.test(error.message))) throw error;
-      return await fetchContext({ long_term_top_k: limit }); // an older node, which makes no guesses
-    }
+  chatContext(options?: ContextOptions & AgentOption & { format?: "openai" | "anthropic" }): Promise<ModelContext>;
+  chatContext(options: ContextOptions & AgentOption): Promise<ContextResult>;
+  async chatContext(options: ContextOptions & AgentOption = {}): Promise<ContextResult | ModelContext> {
+    const { agent_id, ...others } = checkOptions("user.chatContext", options, ["agent_id", ...CONTEXT_OPTIONS]);
+    return await this.session(undefined, { agent_id }).chatContext(others as ContextOptions);
   }
 
   /** Return how much is stored for the user. */

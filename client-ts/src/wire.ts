@@ -457,6 +457,22 @@ export interface MessageList {
   next_cursor: string | null;
 }
 
+/** The message that a conversation is cut back to. */
+export interface Rewind {
+  /** The id of the message; all later ones are erased. */
+  to: string;
+  /** If given, that message is erased too, and these are added, with new ids; they may be of a chat API. */
+  replacement?: Array<NewMessage> | null;
+}
+
+/** The result of a rewind. */
+export interface RewindDone {
+  /** How many messages this request erased. */
+  erased: number;
+  /** One result per message of `replacement`. */
+  messages: Array<Written>;
+}
+
 /** What changed after one log index, up to another. */
 export interface DifferenceView {
   session_id: string;
@@ -924,6 +940,8 @@ export interface SessionContextBody {
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the summaries of the session. */
   summaries?: boolean | null;
+  /** True: `scope=user` has only the sessions with this session's agent. */
+  same_agent?: boolean | null;
 }
 
 /** The parameters of `GET /context`, and what a URL cannot hold. `user_id` or `agent_id` is needed. */
@@ -1902,8 +1920,8 @@ export interface NoteCorrection {
   text?: string;
   /** The new category. */
   kind?: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
-  /** The earlier note that it replaces; null: none. */
-  replaces?: string | null;
+  /** The earlier note that it replaces, or all of them; null: none. */
+  replaces?: string | Array<string> | null;
 }
 
 /** The state of learning for a tenant. */
@@ -2252,11 +2270,10 @@ export interface RecallView {
   query: string | null;
   /** What was searched for: the query, or else the user's last message. */
   meant: string | null;
-  /**
-   * The other parameters of the request; `without` and `turns` are JSON text, cut at 8 000 characters, and the
-   * console repeats a request without them.
-   */
+  /** The other parameters of the request; lists and objects as JSON text. */
   parameters: Record<string, string | number | boolean | null>;
+  /** The names of the `parameters` that are JSON text, such as `without`. */
+  json_parameters?: Array<string>;
   /** The log index that it read at: a value for `as_of`. */
   index: number;
   /**
@@ -2272,6 +2289,11 @@ export interface RecallView {
   took_ms: number;
   /** The id of its trace; null: tracing is off. */
   trace_id: string | null;
+  /**
+   * Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, in UTF-8;
+   * null for a search.
+   */
+  checksum?: number | null;
 }
 
 /** A tenant's use of one node over time. */

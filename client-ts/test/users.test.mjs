@@ -96,6 +96,25 @@ test("the chat loop has what is recalled, and then the running conversation with
   assert.match((await user.chatContext({ format: "anthropic" })).system, /Okafor/);
 });
 
+test("a named conversation and an agent have the chat loop, with regenerating and editing", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.add("My kayak gave me a rash.", { agent_id: "doctor" });
+  const [stated] = await user.addAll([["user", "My kayak is red."], ["assistant", "Nice."]], { agent_id: "shop" });
+  const chat = user.session(uniqueId("tab"), { agent_id: "shop" });
+  assert.doesNotMatch((await chat.chatContext({ query: "kayak" })).text, /rash/);
+  const asked = await chat.add("What about my canoe?");
+
+  assert.equal((await user.rewind(stated, { agent_id: "shop" })).erased, 1);
+  await assert.rejects(chat.rewind(asked, { replacement: [{ id: asked.id, role: "user", content: "No." }] }), /new id/);
+  await chat.rewind(asked.id, { replacement: [["user", "What about my kayak?"]] });
+
+  const [system, ...turns] = (await chat.chatContext()).messages;
+  assert.match(system.content, /red/);
+  assert.doesNotMatch(system.content, /rash/);
+  assert.deepEqual(turns, [{ role: "user", content: "What about my kayak?" }]);
+  assert.equal((await user.chatContext({ agent_id: "shop" })).messages.at(-1).content, "My kayak is red.");
+});
+
 test("a default session that another agent has is left to it, and its hits are still forgotten", async () => {
   const user = engram.user(uniqueId("ann"));
   await engram.session(user.session().id, { user_id: user.id, agent_id: "shop" }).add("I like red shoes.");

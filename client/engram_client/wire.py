@@ -508,6 +508,24 @@ class MessageList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Pass it as `cursor` to get the next page; null on the last page."""
 
 
+class Rewind(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The message that a conversation is cut back to."""
+
+    to: str
+    """The id of the message; all later ones are erased."""
+    replacement: "list[NewMessage] | None" = None
+    """If given, that message is erased too, and these are added, with new ids; they may be of a chat API."""
+
+
+class RewindDone(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The result of a rewind."""
+
+    erased: int
+    """How many messages this request erased."""
+    messages: "list[Written]" = []
+    """One result per message of `replacement`."""
+
+
 class DifferenceView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What changed after one log index, up to another."""
 
@@ -970,6 +988,8 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Whose sessions memories come from; default `session`."""
     summaries: bool | None = None
     """False: omits the summaries of the session."""
+    same_agent: bool | None = None
+    """True: `scope=user` has only the sessions with this session's agent."""
 
 
 class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -2042,8 +2062,8 @@ class NoteCorrection(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The new text; a corrected note is trusted, and is not an edge of the knowledge graph."""
     kind: str | None = None
     """The new category."""
-    replaces: str | None = None
-    """The earlier note that it replaces; null: none."""
+    replaces: str | list[str] | None = None
+    """The earlier note that it replaces, or all of them; null: none."""
 
 
 class LearningStatus(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -2410,8 +2430,9 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     meant: str | None = None
     """What was searched for: the query, or else the user's last message."""
     parameters: dict[str, str | int | float | bool | None] = {}
-    """The other parameters of the request; `without` and `turns` are JSON text, cut at 8 000 characters, and the
-    console repeats a request without them."""
+    """The other parameters of the request; lists and objects as JSON text."""
+    json_parameters: list[str] = []
+    """The names of the `parameters` that are JSON text, such as `without`."""
     index: int
     """The log index that it read at: a value for `as_of`."""
     now: str
@@ -2425,6 +2446,9 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The duration in milliseconds."""
     trace_id: str | None = None
     """The id of its trace; null: tracing is off."""
+    checksum: int | None = None
+    """Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, in UTF-8;
+    null for a search."""
 
 
 class UsageView(Result, frozen=True, kw_only=True, omit_defaults=True):

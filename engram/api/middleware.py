@@ -13,7 +13,7 @@ from engram.api.http.errors import MalformedRequestError, ReadOnlyError
 from engram.api.http.parameters import QueryReader
 from engram.api.http.responses import HandlerResult, RelayedReply
 from engram.api.leader_routing import forward_to_leader
-from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner
+from engram.api.owner_check import ANY_OWNER, OwnerQuery
 from engram.api.query_params import AsOfQuery, ReadQuery
 from engram.api.request_context import QueryContext
 from engram.api.route import Route
@@ -50,9 +50,8 @@ class MiddlewareChain:
                     return result
             result = await self.route.handler(context)
             if context.unchecked_session_id is not None and not self.writes:
-                await _check_session_owner(
-                    context, context.unchecked_session_id
-                )  # another owner may have created it meanwhile
+                # Another owner may have created it meanwhile.
+                await context.check_session_owner(context.unchecked_session_id)
         except NotFoundError as error:
             if context.as_of_index is None:
                 raise
@@ -205,17 +204,9 @@ async def _check_expected_owner(context: QueryContext[Any], chain: MiddlewareCha
     if chain.writes:
         await context.wait_for_acknowledged_writes()
     name = context.path_params[0]
-    await _check_session_owner(
-        context, name if chain.placeholders[0] == "session_id" else namespace_session_id(name.split("."))
+    await context.check_session_owner(
+        name if chain.placeholders[0] == "session_id" else namespace_session_id(name.split("."))
     )
-
-
-async def _check_session_owner(context: QueryContext[Any], session_id: str) -> None:
-    session = await context.memory.session(session_id)
-    if session is None:
-        context.unchecked_session_id = session_id
-    else:
-        check_owner(session, context.expected_owner, may_read=context.access.has_right("read"))
 
 
 def apply_as_of(context: QueryContext[Any], _: MiddlewareChain) -> Awaitable[None] | None:

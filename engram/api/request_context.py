@@ -21,7 +21,7 @@ from engram.api.http.request_age import parse_age_ms
 from engram.api.memory.keys import KeyManager
 from engram.api.memory.tenant_memory import TenantMemory
 from engram.api.memory.tenants import TenantManager
-from engram.api.owner_check import ANY_OWNER
+from engram.api.owner_check import ANY_OWNER, check_owner
 from engram.api.services import NodeServices
 from engram.errors import TimedOutError
 from engram.limits import check_id
@@ -102,6 +102,14 @@ class RequestContext:
         if needs not in NODE_LEVEL_RIGHTS:
             self.node.metrics.tenant_requests_total.labels(authenticator.tenant_label(self.access.tenant)).inc()
         self.memory = TenantMemory(self._services, self.access, None, self.began_ms)
+
+    async def check_session_owner(self, session_id: str) -> None:
+        """Raise ConflictError if a session has another owner than `expected_owner`."""
+        session = await self.memory.session(session_id)
+        if session is None:
+            self.unchecked_session_id = session_id
+        else:
+            check_owner(session, self.expected_owner, may_read=self.access.has_right("read"))
 
     def try_acquire_slot(self, size_bytes: int = 0) -> bool:
         """Take a slot in the fair queue for a text of that size; return whether one was free. `release_slots` frees it."""

@@ -94,9 +94,19 @@ def _to_openai_request_message(sent: Message) -> Message:
     message = {key: value for key, value in sent.items() if key in _OPENAI_REQUEST_FIELDS or key == "name"}
     if message.get("tool_calls") == []:  # some SDKs and servers send this for no calls, but the API rejects it
         del message["tool_calls"]
+    if message.get("tool_calls"):
+        message["tool_calls"] = list(map(_drop_stream_fields, message["tool_calls"]))
     if isinstance(message.get("audio"), dict):
         message["audio"] = {"id": message["audio"].get("id")}
     return message
+
+
+def _drop_stream_fields(call: Message) -> Message:
+    """Return a tool call without what a stream and OpenAI's SDK add. Other fields stay: some servers want their signatures back."""
+    call = {key: value for key, value in call.items() if key != "index"}
+    if isinstance(call.get("function"), dict):
+        call["function"] = {key: value for key, value in call["function"].items() if key != "parsed_arguments"}
+    return call
 
 
 def _blocks_to_openai_messages(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:

@@ -38,7 +38,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.projection import RedisProjection, open_redis
-from engram.recall.context.inputs import LOOK_BACK_MESSAGES
+from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recorder import Recorder
 from engram.settings.config import Config
 from engram.tls.nodes import NodeTls

@@ -29,9 +29,12 @@ PATH: Final = "/v1/traces"
 
 OPERATIONS: Final[Mapping[str, str]] = {
     "POST /sessions/{session_id}/messages": "create_memory",
+    "POST /users/{user_id}/messages": "create_memory",
     "PUT /sessions/{session_id}/core-memory": "create_memory",
     "POST /import": "create_memory",
     "GET /sessions/{session_id}/context": "search_memory",
+    "GET /sessions/{session_id}/chat_context": "search_memory",
+    "GET /users/{user_id}/chat_context": "search_memory",
     "GET /context": "search_memory",
     "POST /context": "search_memory",
     "POST /sessions/{session_id}/search": "search_memory",
@@ -39,6 +42,8 @@ OPERATIONS: Final[Mapping[str, str]] = {
     "DELETE /sessions/{session_id}": "delete_memory",
     "DELETE /sessions/{session_id}/messages": "delete_memory",
     "DELETE /sessions/{session_id}/messages/{message_id}": "delete_memory",
+    "POST /sessions/{session_id}/rewind": "delete_memory",
+    "POST /users/{user_id}/rewind": "delete_memory",
     "DELETE /sessions/{session_id}/core-memory/{fact_id}": "delete_memory",
 }
 """Values of `gen_ai.operation.name`, by route."""

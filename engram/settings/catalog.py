@@ -337,7 +337,8 @@ SHORT_TERM_COUNT = Setting(
     20,
     parsers.integer_parser(1, 100_000),
     group=Group.MEMORY,
-    description="How many of the latest messages form the conversation section of a context.",
+    description="How many of the latest messages form the conversation section of a context. In the turn under way, and in the "
+    "exchange before it, all tool calls, results and answers count as one.",
 )
 RECALL_MODE = Setting[RecallModeChoice](
     "ENGRAM_RECALL_MODE",

@@ -49,11 +49,13 @@ async def test_an_old_request_is_in_the_past_context(http: ClientSession) -> Non
     for number in range(40):
         await add_message(http, f"t{number}", f"looked up {number}", role="tool")
     then = await add_message(http, "t40", "found it", role="tool")
-    expected = await read(http, "/context")
+    tight, ample = await read(http, "/context", max_tokens="60", long_term_top_k="0"), await read(http, "/context")
     await add_message(http, "m1", "Never mind")
 
-    assert await read(http, "/context", as_of=str(then)) == expected
-    assert "user: Find out why the boat leaks\n[… messages left out …]\ntool: " in expected["context"]
+    assert await read(http, "/context", max_tokens="60", long_term_top_k="0", as_of=str(then)) == tight
+    assert await read(http, "/context", as_of=str(then)) == ample
+    assert "user: Find out why the boat leaks\n[… messages left out …]\ntool: " in tight["context"]
+    assert "user: Find out why the boat leaks\ntool: looked up 0\n" in ample["context"]
 
 
 async def test_a_past_search_returns_what_it_did_then(http: ClientSession) -> None:

@@ -87,6 +87,7 @@ def _check_openai_message(message: Message, where: str) -> None:
     _check(message.get("tool_calls") != [], f"Invalid '{where}.tool_calls': empty array.")
     for call in message.get("tool_calls") or ():
         called = call.get("function") or call.get("custom") or {}
+        _check("index" not in call and "parsed_arguments" not in called, f"Unknown parameter in '{where}.tool_calls'.")
         is_whole = isinstance(call.get("id"), str) and isinstance(called.get("name"), str)
         _check(
             is_whole and isinstance(called.get("arguments", called.get("input")), str), f"Invalid '{where}.tool_calls'."

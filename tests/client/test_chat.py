@@ -132,3 +132,137 @@ def test_an_assistant_that_speaks_first_on_a_new_day_is_under_that_day(engram: E
     user.add("Your parcel comes today.", role="assistant", at=NOW)
 
     assert user.chat_context(now=NOW).text.endswith("\n[2026-03-24] assistant: Your parcel comes today.")
+
+
+def call_tools(*numbers: int, arguments: str = "{}") -> dict:
+    function = {"name": "refund", "arguments": arguments}
+    calls = [{"id": f"c{number}", "type": "function", "function": function} for number in numbers]
+    return {"role": "assistant", "content": None, "tool_calls": calls}
+
+
+def give_result(number: int, words: int = 0) -> dict:
+    return {"role": "tool", "tool_call_id": f"c{number}", "content": f"R{number}." + " ok" * words}
+
+
+PROPOSAL = [
+    ("user", "Which orders broke?"),
+    ("assistant", "Shall I refund all except 127?"),
+    ("user", "Yes, go ahead."),
+]
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [call_tools(*range(40)), *map(give_result, range(40))],
+        [message for number in range(40) for message in (call_tools(number), give_result(number))],
+    ],
+    ids=["at once", "in a row"],
+)
+@pytest.mark.parametrize("api", ["openai", "anthropic", "text"])
+def test_a_long_turn_has_all_results_and_the_exchanges_before_it(
+    engram: Engram, session_id: str, steps: list, api: str
+) -> None:
+    user = engram.user(session_id)
+    user.add_all([("user", "Good morning."), ("assistant", "Morning."), *PROPOSAL, *steps])
+
+    context = user.chat_context(format=api)
+
+    assert len(context.sections[-1].items) == 5 + len(steps)
+
+
+def test_a_turn_over_the_budget_keeps_its_request_the_proposal_and_the_newest_results(
+    engram: Engram, session_id: str
+) -> None:
+    user = engram.user(session_id)
+    user.add_all(
+        [*PROPOSAL, *(each for number in range(200) for each in (call_tools(number), give_result(number, 80)))]
+    )
+
+    context = user.chat_context(max_tokens=2_000, long_term_top_k=0)
+
+    assert [turn.content for turn in context.messages[:3]] == [
+        "Shall I refund all except 127?",
+        "Yes, go ahead.",
+        "[… messages left out …]",
+    ]
+    assert context.messages[-1].content.startswith("R199.")
+    assert context.tokens > 1_800
+
+
+def test_many_long_results_of_one_call_share_the_budget(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add_all([*PROPOSAL, call_tools(*range(50)), *(give_result(number, 1_000) for number in range(50))])
+
+    context = user.chat_context()
+
+    assert [turn.content.split()[0] for turn in context.messages[-50:]] == [f"R{number}." for number in range(50)]
+
+
+def test_long_arguments_are_left_out_only_if_the_turn_does_not_fit(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add_all([*PROPOSAL, call_tools(0, arguments='{"text": "%s"}' % ("line " * 3_000)), give_result(0)])
+
+    ample, tight = (user.chat_context(max_tokens=tokens).messages for tokens in (4_000, 2_000))
+
+    assert ample[-2].tool_calls[0]["function"]["arguments"].count("line") == 3_000
+    assert "left out" in tight[-2].tool_calls[0]["function"]["arguments"]
+
+
+def test_the_opening_system_messages_stay_without_a_date_or_a_gap(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add("Never give prices.", role="system", at=NOW - timedelta(30))
+    user.add("Be brief.", role="system", at=NOW - timedelta(30))
+    user.add_all(
+        {"role": role, "content": f"Shelf {number}.", "timestamp": NOW}
+        for number in range(30)
+        for role in ("user", "system", "assistant")
+    )
+
+    first, second, third, *others = user.chat_context(now=NOW, today=False, long_term_top_k=0).messages
+
+    assert [first.content, second.content, third.content] == ["Never give prices.", "Be brief.", "Shelf 23."]
+    assert len(others) == 20
+
+
+@pytest.mark.parametrize("exchanges", [1, 30])
+def test_a_result_resumes_its_turn_after_another_tab_was_answered(
+    engram: Engram, session_id: str, exchanges: int
+) -> None:
+    user = engram.user(session_id)
+    user.add_all([("user", "Book the train."), call_tools(0)])
+    user.add_all([("user", "What is the capital of Peru?"), ("assistant", "Lima.")] * exchanges)
+    user.add_all([give_result(0), call_tools(1), give_result(1)])
+
+    context = user.chat_context(explain=True)
+
+    assert [turn.content for turn in context.messages[-6:]] == ["Lima.", "Book the train.", None, "R0.", None, "R1."]
+    assert "Book the train." in context.explain.query
+
+
+def test_what_the_user_says_while_a_tool_runs_comes_after_its_result(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.add_all([("user", "Book the train."), call_tools(0), ("user", "And a taxi."), give_result(0)])
+
+    assert [turn.content for turn in user.chat_context().messages] == ["Book the train.", None, "R0.", "And a taxi."]
+
+
+def test_named_conversations_and_agents_have_the_loop_of_plain_http(
+    engram: Engram, node: ServerProcess, session_id: str
+) -> None:
+    user = engram.user(session_id)
+    user.add("My kayak gave me a rash.", agent_id="doctor")
+    user.add_all([("user", "My kayak is red.")], agent_id="shop")
+    chat = user.session(session_id, agent_id="shop")
+    before = chat.chat_context().text
+    asked = chat.add("What about my canoe?")
+    chat.rewind(asked, replacement=[("user", "What about my kayak?")])
+
+    named, default = chat.chat_context(), user.chat_context(agent_id="shop")
+
+    assert "red" in named.messages[0].content
+    assert named.messages[-1].content == "What about my kayak?"
+    assert default.messages[-1].content == "My kayak is red."
+    assert "rash" not in before + named.text + default.text
+    assert httpx2.get(f"{node.url}/sessions/{session_id}/chat_context").json()["context"] == named.text
+    assert httpx2.get(f"{node.url}/users/{session_id}/chat_context?agent_id=shop").json()["context"] == default.text

@@ -35,3 +35,10 @@ def test_the_program_of_a_page_runs(page: Path, node: ServerProcess, tmp_path: P
     printed = run(page, node.url, tmp_path)
 
     assert ("is allergic to nuts." in printed) == ("print(" in program(page))
+
+
+@pytest.mark.node
+def test_the_guide_to_chat_apps_prints_what_it_says(node: ServerProcess, tmp_path: Path) -> None:
+    page = PROJECT / "docs" / "chat.md"
+
+    assert run(page, node.url, tmp_path) == "".join(re.findall(r"```text\n(.*?)```", page.read_text(), re.DOTALL))

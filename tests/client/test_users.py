@@ -81,10 +81,10 @@ def test_a_user_is_remembered_without_naming_a_session(engram: Engram, session_i
 @pytest.mark.parametrize(("name", "model"), [("add", Session), ("search", Engram), ("context", Engram)])
 def test_a_user_takes_the_same_options_with_the_same_defaults(name: str, model: type) -> None:
     expected = inspect.signature(getattr(model, name)).parameters
+    actual = dict(inspect.signature(getattr(User, name)).parameters)
 
-    assert inspect.signature(getattr(User, name)).parameters == {
-        name: parameter for name, parameter in expected.items() if name != "user_id"
-    }
+    assert actual.pop("agent_id").default is None
+    assert actual == {name: parameter for name, parameter in expected.items() if name not in {"user_id", "agent_id"}}
 
 
 def test_the_options_of_a_user_reach_the_node(engram: Engram, session_id: str) -> None:

@@ -1,4 +1,4 @@
-"""The walkthroughs in docs/api.md and docs/time-travel.md, run verbatim against a real server."""
+"""The walkthroughs with curl in the manual, run verbatim against a real server."""
 
 import re
 import shlex
@@ -55,7 +55,9 @@ def walk(port: int, page: Path = PAGE, folder: Path | None = None) -> int:
 @pytest.mark.skipif(
     shutil.which("curl") is None, reason="NOT CHECKED: the walk needs curl (Debian: apt-get install curl)"
 )
-@pytest.mark.parametrize("page", [PAGE, PAGE.with_name("time-travel.md")], ids=lambda page: page.name)
+@pytest.mark.parametrize(
+    "page", [PAGE, *map(PAGE.with_name, ("time-travel.md", "chat.md"))], ids=lambda page: page.name
+)
 def test_every_step_prints_what_the_page_says(tmp_path: Path, page: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
-        assert walk(server.port, page, tmp_path) > 5
+        assert walk(server.port, page, tmp_path) > 2

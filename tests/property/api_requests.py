@@ -42,6 +42,7 @@ STAMPS = frozenset(
         "request_id",
         "instance",
         "took_ms",
+        "checksum",
     }
 )
 """Response fields that depend on the length of the log or on the time of the request."""
@@ -192,6 +193,23 @@ USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "unpin_user_fact": st.builds(lambda owner, item: ApiRequest("unpin_user_fact", (owner, item)), OWNER, ITEM),
 }  # fmt: skip
 
+
+def _rewind_request(route: str, name: str, item: str, replacement_id: str | None) -> ApiRequest:
+    replacement = replacement_id and [{"role": "user", "content": "tea at nine", "id": replacement_id}]
+    return ApiRequest(route, (name,), body={"to": item, "replacement": replacement})
+
+
+CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "add_user_messages": st.builds(
+        lambda owner, item, text: ApiRequest("add_user_messages", (owner,), body={"role": "user", "content": text, "id": item}), OWNER, ITEM, TEXT
+    ),
+    "list_user_messages": st.builds(lambda owner, past: ApiRequest("list_user_messages", (owner,), writes_ago=past), OWNER, PAST),
+    "get_user_chat_context": st.builds(lambda owner, past: ApiRequest("get_user_chat_context", (owner,), writes_ago=past), OWNER, PAST),
+    "get_chat_context": st.builds(lambda session, past: ApiRequest("get_chat_context", (session,), writes_ago=past), SESSION, PAST),
+    "rewind": st.builds(partial(_rewind_request, "rewind"), SESSION, ITEM, st.none() | ITEM),
+    "rewind_user": st.builds(partial(_rewind_request, "rewind_user"), OWNER, ITEM, st.none() | ITEM),
+}  # fmt: skip
+
 CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **KNOWLEDGE,
     **LEARNING,
@@ -199,6 +217,7 @@ CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **FILES,
     **MENTIONS,
     **USERS,
+    **CHAT,
     "create_session": st.builds(
         lambda session, owner: ApiRequest("create_session", body={"session_id": session, **owned_by(owner)}), SESSION, OWNER
     ),

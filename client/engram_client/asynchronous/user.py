@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import datetime
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Never
 
 from msgspec import UNSET, UnsetType
@@ -38,7 +37,6 @@ from engram_client.owner_queries import (
     build_owner_context_call,
     build_owner_search_call,
     build_search_params,
-    is_max_matches_unknown,
 )
 from engram_client.responses import read_fact_id, was_deleted
 from engram_client.uploads import FileSource
@@ -53,6 +51,8 @@ from engram_client.wire import (
     Filter,
     Format,
     LearningProgress,
+    MessageView,
+    RewindDone,
     Role,
     SearchResults,
     UserDifferenceView,
@@ -68,9 +68,6 @@ _CALL_HINTS: Final = {
     "update": "user.add(correction), or user.pin(fact, replaces=fact_id)",
 }
 """Methods that users of mem0 expect, and the calls that do that work."""
-
-CHAT_MEMORIES_MAX: Final = 20
-"""As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one."""
 
 _read_facts = make_json_reader(FactList)
 _read_deleted_user = make_json_reader(UserGone)
@@ -127,13 +124,16 @@ class AsyncUser:
         at: datetime | None = None,
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
+        agent_id: str | None = None,
     ) -> Written:
-        """Add a message to the user's default session. The arguments are those of a session's `add`."""
-        return await self.session().add(content, role=role, id=id, name=name, at=at, metadata=metadata, data=data)
+        """Add a message to the user's default session, or to that of `agent_id`. The other arguments are those of a session's `add`."""
+        return await self.session(agent_id=agent_id).add(
+            content, role=role, id=id, name=name, at=at, metadata=metadata, data=data
+        )
 
-    async def add_all(self, messages: Iterable[MessageInput]) -> list[Written]:
-        """Add messages to the user's default session, in order. They are given as for a session's `add_all`."""
-        return await self.session().add_all(messages)
+    async def add_all(self, messages: Iterable[MessageInput], *, agent_id: str | None = None) -> list[Written]:
+        """Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `add_all`."""
+        return await self.session(agent_id=agent_id).add_all(messages)
 
     async def add_file(self, file: FileSource, *, name: str | None = None) -> FileStored:
         """Store a file, so that the user's contexts have the passages that fit. Arguments and errors are those of `user.files.add`."""
@@ -213,6 +213,7 @@ class AsyncUser:
     async def chat_context(
         self,
         *,
+        agent_id: str | None = None,
         format: Format = "openai",  # noqa: A002 - as the API calls it
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
@@ -225,30 +226,24 @@ class AsyncUser:
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
-        """Return the `messages` for a model that answers the message last added with `add`.
+        """Return the `messages` for a model that answers the message last added with `add`, for the same `agent_id`.
 
-        They have what is recalled from all the user's conversations, and then the latest turns, those of earlier days with their date.
-        Both parts are limited, however long it gets. With `format="anthropic"`, also pass `system` to the model. The options are
-        those of a session's `context`, but `max_matches` is 20 unless you pass `long_term_top_k`; None there lifts the limit.
-
-            user.add(question)
-            messages = user.chat_context().messages
-            reply = openai.chat.completions.create(model=MODEL, messages=messages).choices[0].message
-            user.add(reply.content, role="assistant")
+        The other options are those of a session's `chat_context`.
         """
-        fetch_context = partial(
-            self.session().context, scope="user", summaries=False, format=format, max_tokens=max_tokens, recall=recall,
+        return await self.session(agent_id=agent_id).chat_context(
+            format=format, max_tokens=max_tokens, recall=recall, max_matches=max_matches, long_term_top_k=long_term_top_k,
             now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
         )  # fmt: skip
-        if long_term_top_k is not UNSET:
-            return await fetch_context(long_term_top_k=long_term_top_k, max_matches=max_matches)
-        limit = CHAT_MEMORIES_MAX if max_matches is None else max_matches
-        try:
-            return await fetch_context(max_matches=limit)
-        except InvalidError as error:
-            if not is_max_matches_unknown(error):
-                raise
-        return await fetch_context(long_term_top_k=limit)
+
+    async def rewind(
+        self,
+        to: str | MessageView | Written,
+        *,
+        replacement: Iterable[MessageInput] | None = None,
+        agent_id: str | None = None,
+    ) -> RewindDone:
+        """Cut the user's default session back to a message, to regenerate or to edit, as a session's `rewind` does."""
+        return await self.session(agent_id=agent_id).rewind(to, replacement=replacement)
 
     async def view(self) -> UserView:
         """Return the counts of what is stored for the user.

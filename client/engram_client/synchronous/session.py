@@ -4,9 +4,11 @@
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, Never
 
 import httpx2
+from msgspec import UNSET, UnsetType
 
 from engram_client import routes
 from engram_client.call import (
@@ -37,6 +39,7 @@ from engram_client.owner_queries import (
     build_owner_context_call,
     build_owner_search_call,
     build_search_params,
+    is_max_matches_unknown,
     move_question_into_body,
 )
 from engram_client.responses import read_fact_id, was_deleted
@@ -66,6 +69,7 @@ from engram_client.wire import (
     MessageView,
     NewMessage,
     Order,
+    RewindDone,
     Role,
     Scope,
     SearchResults,
@@ -78,11 +82,15 @@ from engram_client.wire import (
 
 _PAGE_SIZE_MAX: Final = 200
 
+CHAT_MEMORIES_MAX: Final = 20
+"""As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one."""
+
 _read_context = make_json_reader(Context)
 _read_difference = make_json_reader(DifferenceView)
 _read_facts = make_json_reader(FactList)
 _read_message = make_json_reader(MessageView)
 _read_written_messages = make_json_reader(MessagesDone)
+_read_rewind = make_json_reader(RewindDone)
 _read_search_results = make_json_reader(SearchResults)
 _read_session = make_json_reader(SessionView)
 _read_consolidation = make_json_reader(Consolidation)
@@ -246,6 +254,28 @@ class Session:
                 return latest[0]
         return None
 
+    def rewind(
+        self, to: str | MessageView | Written, *, replacement: Iterable[MessageInput] | None = None
+    ) -> RewindDone:
+        """Erase all messages after `to`, to regenerate an answer. With `replacement`, to edit: `to` is erased too, and these are added.
+
+        All of it happens, or nothing. The replacement is given as for `add_all`. An erased id cannot be used again.
+
+        Raises:
+            NotFoundError: There is no such message.
+            ConflictError: An id of the replacement is or was that of another message.
+            InvalidError: More than 2 000 messages would be erased.
+        """
+        prepared = [] if replacement is None else [each for batch in batch_messages(replacement) for each in batch]
+        body = {
+            "to": to.id if isinstance(to, MessageView | Written) else to,
+            "replacement": None if replacement is None else [each.encoded for each in prepared],
+        }
+        ids = [each.message_id for each in prepared]
+        return self._transport.request(
+            self._build_call(routes.REWIND, _read_rewind, body=encode_json(body), written_ids=ids)
+        )
+
     def clear(self) -> bool:
         """Erase all messages, and return whether there were any. Pinned facts and the session's owner are retained."""
         return self._transport.delete(self._build_call(routes.DELETE_MESSAGES, was_deleted))
@@ -342,6 +372,7 @@ class Session:
         profile: bool = True,
         files: FilesMode | None = None,
         summaries: bool = True,
+        same_agent: bool = False,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
@@ -350,26 +381,68 @@ class Session:
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
         by default it does if `now` is given; with `as_of`, unless `now` is in UTC. `profile=False` leaves out what a model has
-        noted about the user, and `summaries=False` the summaries of a long session. The others are those of `engram.context`.
+        noted about the user, and `summaries=False` the summaries of a long session. `same_agent` limits the scope `user` to the
+        sessions with this session's agent. The others are those of `engram.context`.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
             similarity_threshold=similarity_threshold, profile=profile, files=files, as_of=as_of, explain=explain,
             recall=recall, max_matches=max_matches,
         )  # fmt: skip
-        call = self._build_call(
-            routes.GET_CONTEXT,
-            _read_context,
-            query={**params, "scope": scope, "summaries": None if summaries else False},
-        )
+        session_params = {"scope": scope, "summaries": None if summaries else False, "same_agent": same_agent or None}
+        call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, **session_params})
         try:
             return self._transport.request(move_question_into_body(call, routes.BUILD_CONTEXT))
         except NotFoundError as error:
             _reraise_unless_session_missing(error)
         owner = self._owner_for_scope(scope)
         if owner:
-            return self._transport.request(build_owner_context_call(owner, params))
+            agent = self._owner_for_scope("agent") if same_agent else {}
+            return self._transport.request(build_owner_context_call({**owner, **agent}, params))
         return _build_empty_context(max_tokens, format)
+
+    def chat_context(
+        self,
+        *,
+        format: Format = "openai",  # noqa: A002 - as the API calls it
+        max_tokens: int = 8000,
+        recall: RecallMode | None = None,
+        max_matches: int | None = None,
+        long_term_top_k: int | UnsetType | None = UNSET,
+        now: datetime | None = None,
+        today: bool | None = None,
+        profile: bool = True,
+        files: FilesMode | None = None,
+        as_of: AsOf = None,
+        explain: bool = False,
+    ) -> Context:
+        """Return the `messages` for a model that answers the message last added with `add`.
+
+        They have what is recalled from the user's conversations, and then the latest turns, those of earlier days with their date.
+        If the session has an agent, only conversations with that agent count. Both parts are limited, however long it gets. With
+        `format="anthropic"`, also pass `system` to the model. The options are those of `context`, but `max_matches` is 20 unless you
+        pass `long_term_top_k`; None there lifts the limit.
+
+            chat.add(question)
+            messages = chat.chat_context(today=True).messages
+            reply = openai.chat.completions.create(model=MODEL, messages=messages).choices[0].message
+            chat.add(reply.content, role="assistant")
+        """
+        # Older nodes refuse `same_agent`. Such a session has no agent, or the one that the key is limited to anyway.
+        is_plain_default = isinstance(self._path_id, DefaultSessionId) and "agent_id" not in self._owner
+        fetch_context = partial(
+            self.context, scope="user", summaries=False, same_agent=not is_plain_default, format=format, max_tokens=max_tokens,
+            recall=recall, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
+        )  # fmt: skip
+        if long_term_top_k is not UNSET:
+            return fetch_context(long_term_top_k=long_term_top_k, max_matches=max_matches)
+        limit = CHAT_MEMORIES_MAX if max_matches is None else max_matches
+        try:
+            return fetch_context(max_matches=limit)
+        except InvalidError as error:
+            if not is_max_matches_unknown(error):
+                raise
+        return fetch_context(long_term_top_k=limit)
 
     def learn(
         self,

@@ -1,16 +1,17 @@
-"""The body of POST /sessions/{id}/messages: one message or several, plain ones or as a chat API gives them.
+"""The bodies that add messages: one message or several, plain ones or as a chat API gives them.
 
 A plain message has only engram's own fields. Most messages are plain, and are decoded in one pass; others are read field by
 field.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
-from msgspec import UNSET, Struct, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType
 
 from engram.api.http.bodies import decode_json
+from engram.api.http.common_schemas import Id
 from engram.api.http.times import parse_time, parse_utc_offset
 from engram.api.http.validation_errors import describe_mismatch
 from engram.api.schemas.resources import SessionIfNew
@@ -78,10 +79,18 @@ class _MessageBatch(Struct, kw_only=True):
     messages: list[dict[str, Any]]
 
 
+class _RewindBody(Struct, kw_only=True, forbid_unknown_fields=True):
+    """A `Rewind` whose messages are checked each on its own."""
+
+    to: Id
+    replacement: Annotated[list[dict[str, Any]], Meta(max_length=BATCH_MESSAGES_MAX)] | None = None
+
+
 _OWN_FIELD_NAMES: Final = frozenset(_OwnFields.__struct_fields__)
 _BOTH_FORMS_MESSAGE: Final = "the body has both messages and a message of its own; it takes one of the two"
 
 _plain_decoder: Final = msgspec.json.Decoder(_PlainBody)
+_rewind_decoder: Final = msgspec.json.Decoder(_RewindBody)
 _any_decoder: Final = msgspec.json.Decoder(Any)
 
 
@@ -92,13 +101,30 @@ def parse_message_body(data: bytes, new_id: IdGenerator) -> MessageBody:
         MalformedRequestError, InvalidError, TooLargeError: There is none, or one is invalid; the error names the first such.
     """
     body = _parse_body(data, new_id)
-    if len(data) > BATCH_BYTES_MAX:  # what a shorter body holds is within the limit
+    _check_total_size(body.drafts, len(data))
+    return body
+
+
+def parse_rewind_body(data: bytes, new_id: IdGenerator) -> tuple[str, Sequence[MessageDraft] | None]:
+    """Return the id that a rewind goes back to, and its replacement if it has one; raises like `parse_message_body`."""
+    body = decode_json(data, _rewind_decoder)
+    if body.replacement is None:
+        return body.to, None
+    drafts = [
+        _parse_chat_message(message, f"replacement[{position}].", new_id)
+        for position, message in enumerate(body.replacement)
+    ]
+    _check_total_size(drafts, len(data))
+    return body.to, drafts
+
+
+def _check_total_size(drafts: Sequence[MessageDraft], body_bytes: int) -> None:
+    if body_bytes > BATCH_BYTES_MAX:  # what a shorter body holds is within the limit
         size_bytes = sum(
-            len(draft.text.encode()) + len(draft.data or "") + len(draft.original or "") for draft in body.drafts
+            len(draft.text.encode()) + len(draft.data or "") + len(draft.original or "") for draft in drafts
         )
         if size_bytes > BATCH_BYTES_MAX:
             raise TooLargeError("what the messages hold", size_bytes=size_bytes, limit_bytes=BATCH_BYTES_MAX)
-    return body
 
 
 def _parse_body(data: bytes, new_id: IdGenerator) -> MessageBody:

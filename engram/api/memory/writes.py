@@ -16,7 +16,7 @@ from engram.errors import (
     QuotaError,
     UnauthenticatedError,
 )
-from engram.events import Event
+from engram.events import Event, MessageAppended
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt, attribute_to_key
@@ -180,6 +180,15 @@ def index_or_raise(kind: str, identifier: str, verdict: Verdict) -> int:
             raise NotFoundError(kind, identifier)
         case Outcome.FORBIDDEN:
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
+
+
+def list_message_verdicts(events: Sequence[Event], receipt: Receipt) -> list[tuple[str, Verdict]]:
+    """Return the id of each message that the events of an entry add, with the verdict on it."""
+    return [
+        (event.message_id, verdict)
+        for event, verdict in zip(events, receipt.verdicts, strict=True)
+        if isinstance(event, MessageAppended)
+    ]
 
 
 def raise_first_rejection(kind: str, verdicts: Iterable[tuple[str, Verdict]]) -> None:

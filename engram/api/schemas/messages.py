@@ -6,8 +6,9 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from engram.api.http.common_schemas import Id, NextCursor
-from engram.api.schemas.resources import Count, LogIndex
+from engram.api.schemas.resources import Count, LogIndex, NewMessage
 from engram.events import MetadataValue, Role
+from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.rows import EmbeddingStatus
 from engram.recall.context.packing.chat_messages import CONTENT_DESCRIPTION
 
@@ -41,6 +42,29 @@ class MessagesDone(Struct, kw_only=True):
     """The results of a batch, in its order."""
 
     messages: Annotated[list[MessageDone], Meta(description="one result per message")]
+
+
+class Rewind(Struct, kw_only=True, forbid_unknown_fields=True):
+    """The message that a conversation is cut back to."""
+
+    to: Annotated[Id, Meta(description="the id of the message; all later ones are erased")]
+    replacement: (
+        Annotated[
+            list[NewMessage],
+            Meta(
+                max_length=BATCH_MESSAGES_MAX,
+                description="if given, that message is erased too, and these are added, with new ids; they may be of a chat API",
+            ),
+        ]
+        | None
+    ) = None
+
+
+class RewindDone(Struct, kw_only=True):
+    """The result of a rewind."""
+
+    erased: Annotated[Count, Meta(description="how many messages this request erased")]
+    messages: Annotated[list[MessageDone], Meta(description="one result per message of `replacement`")]
 
 
 class MessageView(Struct, kw_only=True):

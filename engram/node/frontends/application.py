@@ -6,8 +6,8 @@ from aiohttp import web
 
 from engram.api.app import Application
 from engram.api.auth.origin_guard import is_cross_origin
-from engram.api.handlers import facts, messages, search, sessions, summaries
-from engram.api.handlers.context import build_context_of_owner, get_context, get_context_of_owner
+from engram.api.handlers import facts, messages, search, sessions, summaries, user_chat
+from engram.api.handlers.context import build_context_of_owner, get_chat_context, get_context, get_context_of_owner
 from engram.api.http.responses import build_problem_response
 from engram.api.http.router import split_target
 from engram.api.middleware import names_other_cluster
@@ -28,6 +28,7 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         messages.get_message,
         messages.list_messages,
         build_context_of_owner,
+        get_chat_context,
         get_context,
         get_context_of_owner,
         search.search,
@@ -36,9 +37,12 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         sessions.get_session,
         sessions.list_sessions,
         summaries.list_summaries,
+        user_chat.get_user_chat_context,
     }
 )
-WRITE_HANDLERS: Final[frozenset[Handler]] = frozenset({messages.add_messages, sessions.create_session})
+WRITE_HANDLERS: Final[frozenset[Handler]] = frozenset(
+    {messages.add_messages, sessions.create_session, user_chat.add_user_messages}
+)
 """Facts are not among them: a new fact may replace another one, and only the main process can wait until that is erased."""
 
 MAIN_ONLY_PARAMETERS: Final = ("as_of", "consistency", "%")

@@ -3,6 +3,7 @@
 # ruff: noqa: S608 - the query is put together from constants; values are always bound
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
@@ -14,6 +15,11 @@ _LAST_USER_ORDINAL: Final = f"""
 SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND ordinal >= ? AND {HAS_USER_TEXT_SQL}
 ORDER BY ordinal DESC LIMIT 1
 """
+
+_FIRST_ROLES: Final = "SELECT role FROM messages WHERE session_key = ? AND ordinal < ? ORDER BY ordinal LIMIT ?"
+
+OPENING_MESSAGES_MAX: Final = 8
+"""An app may write its prompt as several system messages."""
 
 QUESTION_MESSAGES_MAX: Final = 4
 """A question may take several consecutive messages."""
@@ -89,3 +95,11 @@ def read_earlier_question(connection: Connection, recent: Sequence[MessageRow]) 
     if row is None:
         return ()
     return messages_between(connection, session_key, 0, row[0] + 1, QUESTION_MESSAGES_MAX, descending=True)[::-1]
+
+
+def read_opening_messages(connection: Connection, _horizon: int, session_key: int, end: int) -> list[MessageRow]:
+    """Return the system messages that a session begins with, among those before the ordinal `end`."""
+    with snapshot(connection):
+        roles = connection.execute(_FIRST_ROLES, (session_key, end, OPENING_MESSAGES_MAX)).fetchall()
+        count = len(list(takewhile(lambda row: row[0] == "system", roles)))
+        return messages_between(connection, session_key, 0, end, count) if count else []

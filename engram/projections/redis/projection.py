@@ -82,6 +82,16 @@ class ShortTermMemory:
         """Return `Conversation.messages` of a session that was just read from the primary store, which mostly has them cached."""
         return await self._primary.latest_messages(session, limit)
 
+    async def messages(
+        self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
+    ) -> list[MessageRow]:
+        """Return messages by ordinal, after the ordinal `after`; Redis has only the latest."""
+        return await self._primary.messages(session_key, after=after, limit=limit, descending=descending)
+
+    async def opening_messages(self, session_key: int, end: int) -> list[MessageRow]:
+        """Return the system messages that a session begins with, among those before the ordinal `end`."""
+        return await self._primary.opening_messages(session_key, end)
+
     async def derive_from_records(
         self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], ResultT]
     ) -> ResultT:

@@ -5,7 +5,7 @@ A key's restriction is applied here. The key may read every session in `ContextI
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
@@ -14,7 +14,7 @@ from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.wide_scope import WideScope
-from engram.recall.context.recent_messages import find_current_task, select_recent_messages
+from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES, MessageReads, read_conversation_messages
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.text.date_parsing import infer_utc_offset_min
@@ -25,11 +25,8 @@ T = TypeVar("T")
 KnownSessions: TypeAlias = Sequence[SessionRow] | None
 """All sessions of a user that the key may see, if they were already read: then looking among them saves a query."""
 
-LOOK_BACK_MESSAGES: Final = 4
-"""Messages read before the conversation, tool calls included: if it begins with an answer, the question is among them."""
 
-
-class ContextReads(Protocol):
+class ContextReads(MessageReads, Protocol):
     """The part of the primary store that a context is read from."""
 
     @property
@@ -86,6 +83,7 @@ class ContextSources(NamedTuple):
     """That of the conversation; None for the context of an owner."""
     facts: Sequence[FactRow] = ()
     """Those of `session`, which are read with its messages."""
+    opening: Sequence[MessageRow] = ()
     recent: Sequence[MessageRow] = ()
     task: Sequence[MessageRow] = ()
     file_sessions: Sequence[SessionRow] = ()
@@ -140,13 +138,14 @@ class SourceLoader(NamedTuple):
         if conversation is None or not conversation.session.is_within(self.reach):
             raise NotFoundError("session", session_id)
         session = conversation.session
-        recent = select_recent_messages(conversation, self.short_term_count, has_summaries=request.include_summaries)
-        scope = await self._read_scope(session, request.scope)
-        known = scope if request.scope == "user" else None
+        messages = await read_conversation_messages(self.reads, conversation, self.short_term_count, request)
+        agent_id = session.agent_id if request.same_agent else None
+        scope = await self._read_scope(session, request.scope, agent_id)
+        known = scope if request.scope == "user" and agent_id is None else None
         home = await self._read_home(session.user_id, known)
-        user_sessions = [] if home is None else [home]
+        user_sessions = [] if home is None or known is not None else [home]
         if request.scope == "user":
-            user_sessions = [row for row in scope if row.session_key != session.session_key]
+            user_sessions += [row for row in scope if row.session_key != session.session_key]
         utc_offset_min = request.utc_offset_min
         return ContextSources(
             scope=scope,
@@ -161,8 +160,9 @@ class SourceLoader(NamedTuple):
             note_owner=find_note_owner(self.tenant, session.user_id, session, known),
             session=session,
             facts=conversation.facts,
-            recent=recent,
-            task=find_current_task(conversation, recent),
+            opening=messages.opening,
+            recent=messages.recent,
+            task=messages.task,
             file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id], known),
         )
 
@@ -200,10 +200,10 @@ class SourceLoader(NamedTuple):
         home = await _read_session(self.reads, self.tenant, home_session_id(user_id), known)
         return home if home is not None and home.is_within(self.reach) else None
 
-    async def _read_scope(self, session: SessionRow, scope: Scope) -> Sequence[SessionRow]:
-        """Return the sessions to search; for a session without agent or user it is the only one."""
+    async def _read_scope(self, session: SessionRow, scope: Scope, agent_id: str | None) -> Sequence[SessionRow]:
+        """Return the sessions to search; for a session without agent or user it is the only one. `agent_id` narrows a user's."""
         if scope == "user" and session.user_id is not None:
-            return await self._read_owner_sessions(ContextOwner(user_id=session.user_id))
+            return await self._read_owner_sessions(ContextOwner(session.user_id, agent_id))
         if scope != "agent" or session.agent_id is None:
             return [session]
         sessions = await self._read_owner_sessions(ContextOwner(agent_id=session.agent_id))

@@ -1,15 +1,76 @@
 """Selects the latest messages that make up the conversation, and those that state the user's current task. Pure."""
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
-from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.packing.candidates import find_exchange_end
+from engram.recall.context.packing.tool_calls import read_call_and_result_ids
 from engram.recall.index.session import EPISODE_GAP_MS
 
 TASK_MESSAGES_MAX = 4
 """A user's request may span several messages; of a longer monologue only the last ones count."""
+
+
+class LatestTurns(NamedTuple):
+    """Where the turn under way and the exchange before it begin. A turn is a user's message with all replies to it."""
+
+    start: int
+    """Position of their first message."""
+    uncounted: int
+    """How many of their messages do not count towards the limit, because the replies of a turn count as one."""
+
+
+def find_latest_turns(messages: Sequence[MessageRow], count: int) -> LatestTurns:
+    """Return the last turn; while it is under way, with the exchange before it if a conversation of `count` messages has room for both."""
+    requests = [position for position, message in enumerate(messages) if has_user_text(message)]
+    if not requests and all(speaker_role(message) != "tool" for message in messages):
+        return LatestTurns(len(messages), 0)
+    start = requests[-1] if requests else 0
+    turn = LatestTurns(start, max(len(messages) - start - 2, 0))
+    first = start - len(find_last_user_messages(messages)) + 1
+    if not requests or first == 0 or has_user_text(messages[first - 1]) or _is_answer(messages[-1]):
+        return turn
+    earlier = max((position for position in requests if position < first), default=-1)
+    both = LatestTurns(max(earlier, 0), turn.uncounted + first - earlier - 2)
+    return both if len(messages) - both.start - both.uncounted <= count else turn
+
+
+def move_resumed_turns(messages: Sequence[MessageRow]) -> tuple[Sequence[MessageRow], bool]:
+    """Return the messages with each turn in one piece, and whether the call of a result in the last turn is missing.
+
+    While a tool runs, the user may be answered in another tab. The result resumes the turn of its call, which then comes after that answer.
+    """
+    if all(message.original is None or speaker_role(message) != "tool" for message in messages):
+        return messages, False
+    turns: list[list[MessageRow]] = [[]]
+    turns_by_call: dict[str, list[MessageRow]] = {}
+    lacks_call = False
+    for message in messages:
+        calls, results = read_call_and_result_ids(message)
+        resumed = turns_by_call.pop(min(results), None) if results else None
+        if resumed is not None:
+            _move_to_end(turns, resumed)
+        elif has_user_text(message):
+            turns.append([])
+            lacks_call = False
+        else:
+            lacks_call |= bool(results)
+        turns[-1].append(message)
+        turns_by_call.update(dict.fromkeys(calls, turns[-1]))
+    return [message for turn in turns for message in turn], lacks_call
+
+
+def _move_to_end(turns: list[list[MessageRow]], resumed: list[MessageRow]) -> None:
+    """Make a turn the last one. What the user has said meanwhile without an answer stays after it, since the model has yet to read it."""
+    position = next((at for at in reversed(range(len(turns))) if turns[at] is resumed), len(turns))
+    if any(message.role == "assistant" for turn in turns[position + 1 :] for message in turn):
+        turns.append(turns.pop(position))
+    else:
+        for turn in turns[position + 1 :]:
+            resumed += turn
+        del turns[position + 1 :]
 
 
 def take_last_exchanges(messages: Sequence[MessageRow], count: int) -> Sequence[MessageRow]:
@@ -25,13 +86,11 @@ def take_last_exchanges(messages: Sequence[MessageRow], count: int) -> Sequence[
     return messages[start:]
 
 
-def select_recent_messages(
-    conversation: Conversation, count: int, *, has_summaries: bool = True
-) -> Sequence[MessageRow]:
-    """Return the conversation: the last messages that no summary in the context stands for, and the last exchange in any case."""
-    first_ordinal = conversation.session.conversation_ordinal if has_summaries else 0
-    recent = [message for message in conversation.recent if message.ordinal >= first_ordinal]
-    return take_last_exchanges(recent, count) if recent else take_last_exchanges(conversation.recent, 1)
+def select_recent_messages(messages: Sequence[MessageRow], count: int, first_ordinal: int) -> Sequence[MessageRow]:
+    """Return the conversation: the last `count` messages from `first_ordinal` on, and the latest turns in any case."""
+    latest = find_latest_turns(messages, count)
+    first = next((at for at, message in enumerate(messages) if message.ordinal >= first_ordinal), len(messages) - 1)
+    return max(take_last_exchanges(messages[first:], count + latest.uncounted), messages[latest.start :], key=len)
 
 
 def take_since_last_pause(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
@@ -44,12 +103,22 @@ def take_since_last_pause(messages: Sequence[MessageRow]) -> Sequence[MessageRow
     return messages[next(starts, 0) :]
 
 
-def find_current_task(conversation: Conversation, recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
-    """Return the user's last messages, however old; if the conversation ends with them, only those that it has."""
-    is_speaking = bool(recent) and has_user_text(recent[-1])
-    return find_last_user_messages(recent if is_speaking else conversation.recent) or find_last_user_messages(
-        conversation.earlier_question
-    )
+def find_current_task(messages: Sequence[MessageRow], recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
+    """Return the user's last messages; if the conversation ends with them, only those that it has.
+
+    Once tools work on them, they come after the answer that they reply to: results must not push out what the user has agreed to.
+    """
+    if recent and has_user_text(recent[-1]):
+        return find_last_user_messages(recent)
+    task = find_last_user_messages(messages)
+    start = messages.index(task[0]) if task else 0
+    if not start or all(speaker_role(message) != "tool" for message in messages[start:]):
+        return task
+    return [messages[start - 1], *task] if _is_answer(messages[start - 1]) else task
+
+
+def _is_answer(message: MessageRow) -> bool:
+    return message.role == "assistant" and bool(message.text) and not read_call_and_result_ids(message)[0]
 
 
 def find_last_user_messages(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:

@@ -47,7 +47,7 @@ def test_no_route_is_open_by_mistake(route: Route) -> None:
 
     if (route.method, route.path) == ("PATCH", "/learning"):
         of_memory = "tenant"
-    if route.path.endswith("/forget"):
+    if route.path.endswith(("/forget", "/rewind")):
         of_memory = "forget"
 
     assert route.needs == NEEDS_BY_PATH_PREFIX.get(route.path.split("/")[1], of_memory)
@@ -202,6 +202,19 @@ async def test_a_restricted_key_reads_and_creates_only_its_own_sessions(keyed: K
     assert (await keyed.request("GET", "/sessions/chat-3", owner))[1]["user_id"] == "ann"
     assert (await keyed.request("POST", "/sessions", key, json={"user_id": "bob"}))[1]["code"] == "forbidden"
     assert (await keyed.request("POST", "/sessions", key))[1]["session_id"].startswith("chat-")
+
+
+async def test_a_key_that_may_only_forget_rewinds_without_a_replacement(keyed: KeyedClient) -> None:
+    message = {"id": "m1", "role": "user", "content": "hi"}
+    await keyed.request("POST", "/users/ann/messages", keyed.keys["write"], json=message)
+
+    responses = [
+        await keyed.request("POST", "/users/ann/rewind", keyed.keys["forget"], json={"to": "m1", "replacement": each})
+        for each in ([message | {"id": "m2"}], [])
+    ]
+
+    assert [status for status, _ in responses] == [403, 200]
+    assert responses[1][1]["erased"] == 1
 
 
 async def test_a_fact_is_replaced_by_a_key_that_may_forget_it(keyed: KeyedClient) -> None:

@@ -152,6 +152,11 @@ async def create_session_if_read(server: HttpServer, route: Route) -> None:
         body = b'{"session_id": "s1"}'
         head = f"POST /sessions HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
         await exchange(server, head.encode() + b"\r\n\r\n" + body)
+    if route.path.endswith("/rewind"):
+        body = b'{"id": "m-1", "role": "user", "content": "hi"}'
+        path = targets.target(route.path).replace("/rewind", "/messages")
+        head = f"POST {path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
+        await exchange(server, head.encode() + b"\r\n\r\n" + body)
 
 
 @pytest.mark.parametrize(
@@ -177,6 +182,7 @@ async def test_responses_fit_their_schemas(
 ) -> None:
     for number in range(3):
         await http.post("/sessions/s1/messages", json={"role": "user", "content": "my cat Tom", "id": f"m{number}"})
+    await http.post("/users/ann/messages", json={"role": "user", "content": "hello"})
     await http.post("/sessions/s1/consolidate")
     assert node.consolidation is not None
     await node.consolidation.consolidate()
@@ -205,7 +211,7 @@ async def test_responses_fit_their_schemas(
             target += "?user_id=ann" if needs_owner else "?from=default&to=cats" if "/path" in target else ""
             bodies[route.method, route.path] = await (await http.get(target)).json()
 
-    assert len(bodies) == 58
+    assert len(bodies) == 61
     assert len(bodies["GET", "/sessions/{session_id}/summaries"]["summaries"]) == 1
     for (method, path), body in bodies.items():
         good = document["paths"][path][method.lower()]["responses"]["200"]["content"]["application/json"]["schema"]

@@ -10,6 +10,7 @@ import aiohttp
 import msgspec
 
 from engram import commands
+from engram.api.default_sessions import build_plain_id
 from engram.api.route import Route
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
@@ -92,6 +93,8 @@ def user_writes(user: str, session_id: str, first_index: int) -> Iterator[list[E
             session_id="", at_ms=1, key_id=f"k-{user}", public_key=bytes(32), name="", rights=["read"], user_id=user
         )
     ]
+    default_id = build_plain_id(user)
+    yield [created(default_id, user_id=user), *(appended(f"m{n}", session_id=default_id) for n in range(30))]
 
 
 @asynccontextmanager
@@ -127,7 +130,10 @@ async def send(client: KeyedClient, request: Request) -> int:
 
 def requests_of_ann() -> list[Request]:
     """Return the requests that name Ann, her session or her namespace, or come with her key: reads first, deletions last."""
-    routes = sorted(ROUTES, key=lambda route: (route.method == "DELETE", route.needs == "write", -len(route.path)))
+    routes = sorted(
+        ROUTES,
+        key=lambda route: (route.method == "DELETE", "rewind" in route.path, route.needs == "write", -len(route.path)),
+    )
     requests = [request for route in routes for request in route_requests(route)]
     return [
         Request("POST", "/documents/search", {}, {"prefix": ["users", "ann"], "query": "tea"}),

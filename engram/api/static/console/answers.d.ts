@@ -984,7 +984,7 @@ export interface NewUserStatements {
 export interface NoteCorrection {
   text?: string;
   kind?: "diet" | "health" | "home" | "identity" | "likes" | "other" | "people" | "wish" | "work";
-  replaces?: string | null;
+  replaces?: string | string[] | null;
 }
 
 export interface NoteList {

@@ -25,6 +25,9 @@ gold turns that were found (`benchmarks/recall/context_quality.py`)."""
 SUMMARIES_SHARE: Final = 1 / 4
 """Share of the budget left after facts and the last exchange, and after memories if there is a query."""
 
+OPENING_SHARE: Final = 3 / 4
+"""Share of the budget that the session's opening system messages get at first. At the end they get what is left over."""
+
 FACTS_SHARE: Final = 1 / 2
 """Share for core facts of the budget left after the user's last message, before the conversation and memories get theirs."""
 
@@ -73,10 +76,12 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
     allocation = BudgetAllocation(budget=budget, costs=costs, candidates=candidates)
     has_query = candidates.question_message is None and bool(candidates.hits)
-    _fill_leading_sections(allocation, candidates, max_tokens)
     parts = candidates.conversation_parts[::-1]
+    _add_opening(allocation, parts, max_tokens)
+    _fill_leading_sections(allocation, candidates, max_tokens)
     if not has_query:
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
+        _add_rest_of_turn(allocation)
     threshold, all_hits = candidates.similarity_threshold, (*candidates.hits, *candidates.reserve)
     hits = [hit for hit in all_hits if threshold is None or passes_similarity_threshold(hit, threshold)]
     best, further = (
@@ -84,7 +89,7 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
         _sort_by_rank_and_cost(hits[candidates.memories_max :]),
     )
     question_texts = set() if candidates.question_message is None else {candidates.question_message.text.strip()}
-    conversation_texts = question_texts | {message.text.strip() for message in (*candidates.recent, *candidates.task)}
+    conversation_texts = question_texts | {message.text.strip() for message in candidates.conversation}
     parts_by_key = {message_key(message): part for part in parts for message in part}
     outside = [
         hit
@@ -100,6 +105,7 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
         _add_memories(allocation, outside, candidates.memories_max, memory_tokens, parts_by_key)
         _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
+        _add_rest_of_turn(allocation)
     _add_older_turns(allocation, candidates.task, parts)
     allocation.shortened |= allocation.shortened_neighbours
     _drop_instructions_in_conversation(allocation)
@@ -146,6 +152,33 @@ def _estimate_group_cost(allocation: BudgetAllocation, hits: Sequence[SearchHit]
     return sum([allocation.memory_cost(hit.message) for hit in hits if not allocation.includes(hit.message)])
 
 
+def _add_opening(allocation: BudgetAllocation, parts: Sequence[Sequence[MessageRow]], max_tokens: int) -> None:
+    """Add the session's opening system messages, and leave tokens for the current task and the newest of the `parts`."""
+    candidates = allocation.candidates
+    if not candidates.opening:
+        return
+    latest = {message.ordinal: message for part in (candidates.task, *parts[:1]) for message in part}
+    reserved_tokens = min(
+        _task_cost(allocation, list(latest.values())), max(int(max_tokens * SHORTENED_SHARE), TASK_TOKENS_MIN)
+    )
+    tokens_max = min(allocation.remaining_tokens - reserved_tokens, int(max_tokens * OPENING_SHARE))
+    full_costs = [allocation.turn_cost(message) for message in candidates.opening]
+    shares = split_fairly(max(tokens_max, 0), full_costs)
+    for message, full_cost, granted in zip(candidates.opening, full_costs, shares, strict=True):
+        if granted >= min(full_cost, TURN_TOKENS_MIN + candidates.structure_tokens.get(message.ordinal, 0)):
+            allocation.add_turns([message], granted)
+            if granted < full_cost:
+                allocation.shortened[message_key(message)] = TokenAllowance(granted, full_cost)
+
+
+def _add_rest_of_turn(allocation: BudgetAllocation) -> None:
+    """Add the rest of the turn under way, if it fits whole: an agent that lacks it repeats its work."""
+    candidates = allocation.candidates
+    if candidates.task:
+        missing = [message for message in candidates.turn if message_key(message) not in allocation.turns]
+        _add_turns(allocation, missing, None)
+
+
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:
     """Add instructions, the date, facts and the sections that have a budget of their own, and leave tokens for the current task."""
     _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
@@ -180,14 +213,22 @@ def split_fairly(total_tokens: int, full_costs: Sequence[int]) -> list[int]:
     return granted
 
 
-def _split_favouring_first(total_tokens: int, full_costs: Sequence[int], minimums: Sequence[int]) -> list[int]:
-    """Split `total_tokens` fairly, but give the first up to half (at least `TASK_TOKENS_MIN`), if the others still get their `minimums`."""
+def _grant_tokens(
+    total_tokens: int, full_costs: Sequence[int], structures: Sequence[int], tokens_min: int
+) -> list[int] | None:
+    """Return the tokens of each message; None unless each text gets `tokens_min`. Its structure, such as tool calls, cannot be shortened."""
+    text_tokens = total_tokens - sum(structures)
+    text_costs = [full_cost - structure for full_cost, structure in zip(full_costs, structures, strict=True)]
+    if text_tokens < sum(min(cost, tokens_min) for cost in text_costs):
+        return None
+    granted = _split_favouring_first(text_tokens, text_costs, tokens_min)
+    return [tokens + structure for tokens, structure in zip(granted, structures, strict=True)]
+
+
+def _split_favouring_first(total_tokens: int, full_costs: Sequence[int], tokens_min: int) -> list[int]:
+    """Split `total_tokens` fairly, but give the first up to half (at least `TASK_TOKENS_MIN`), if the others still get `tokens_min`."""
     granted = split_fairly(total_tokens, full_costs)
-    if not full_costs[1:]:
-        return granted
-    others_minimum = sum(
-        min(full_cost, minimum) for full_cost, minimum in zip(full_costs[1:], minimums[1:], strict=False)
-    )
+    others_minimum = sum(min(full_cost, tokens_min) for full_cost in full_costs[1:])
     first = min(full_costs[0], max(TASK_TOKENS_MIN, total_tokens // 2), total_tokens - others_minimum)
     return granted if granted[0] >= first else [first, *split_fairly(total_tokens - first, full_costs[1:])]
 
@@ -260,7 +301,7 @@ def _add_latest_turns(
     newest = [message for part in parts[:1] for message in part if message_key(message) not in task_keys]
     # The user's messages right before the last one are added later with the conversation, if it reaches back to them.
     recent = {message_key(message) for part in parts for message in part}
-    earlier = [message for message in task[-2::-1] if message_key(message) not in recent]
+    earlier = [message for message in task[-2::-1] if message_key(message) not in recent or message.role != "user"]
     needed = [*task[:-2:-1], *newest[::-1], *earlier]
     _add_turns(allocation, [message for message in needed if message_key(message) not in allocation.turns], share)
 
@@ -317,20 +358,17 @@ def _add_turns(
     if share is None:
         return False
     shared = max(int(remaining_tokens * share), min(remaining_tokens, TASK_TOKENS_MIN))
-    minimums = [tokens_min + allocation.candidates.structure_tokens.get(message.ordinal, 0) for message in messages]
+    structures = [allocation.candidates.structure_tokens.get(message.ordinal, 0) for message in messages]
     for count, available_tokens in (
         (len(messages), shared),
         *((count, remaining_tokens) for count in range(len(messages), 0, -1)),
     ):
-        granted = _split_favouring_first(available_tokens, full_costs[:count], minimums)
-        if _keeps_groups_complete(allocation, messages[:count]) and all(
-            share_tokens >= min(full_cost, minimum)
-            for share_tokens, full_cost, minimum in zip(granted, full_costs, minimums, strict=False)
-        ):
+        granted = _grant_tokens(available_tokens, full_costs[:count], structures[:count], tokens_min)
+        if granted is not None and _keeps_groups_complete(allocation, messages[:count]):
             allocation.add_turns(messages[:count], sum(granted))
-            for message, full_cost, remaining_tokens in zip(messages, full_costs, granted, strict=False):
-                if remaining_tokens < full_cost:
-                    allocation.shortened[message_key(message)] = TokenAllowance(remaining_tokens, full_cost)
+            for message, full_cost, granted_tokens in zip(messages, full_costs, granted, strict=False):
+                if granted_tokens < full_cost:
+                    allocation.shortened[message_key(message)] = TokenAllowance(granted_tokens, full_cost)
             return count == len(messages)
     return False
 
@@ -342,6 +380,7 @@ def _add_exchange_with_hit(
 
     The hit is included whole; long messages around it are shortened.
     """
+    part = [message for message in part if message_key(message) not in allocation.turns]
     full_costs = {message.ordinal: allocation.turn_cost(message) for message in part}
     granted = dict(full_costs)
     for message in part:
@@ -423,7 +462,8 @@ def _keeps_groups_complete(allocation: BudgetAllocation, messages: Sequence[Mess
 
 def _drop_incomplete_tool_groups(allocation: BudgetAllocation) -> None:
     """Leave out tool calls whose results do not all fit, with these results."""
+    keys = {message.ordinal: message_key(message) for message in allocation.candidates.recent}
     for group in allocation.candidates.tool_groups:
-        members = {message_key(message) for message in allocation.candidates.recent if message.ordinal in group}
+        members = {keys[ordinal] for ordinal in group}
         if not members <= allocation.turns:
             allocation.turns -= members

@@ -34,7 +34,9 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     unrelated: Sequence[SearchHit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
     task: Sequence[MessageRow] = ()
-    """The user's last message, or the last consecutive ones, oldest first. In `recent`, or before it."""
+    """The user's last message, or the last consecutive ones, perhaps after the answer that they reply to. In `recent`, or before it."""
+    opening: Sequence[MessageRow] = ()
+    """The system messages that the session begins with. They are not in `recent`."""
     tool_groups: Sequence[frozenset[int]] = ()
     """Ordinals of messages of `recent` that are shown together or not at all."""
     structure_tokens: Mapping[int, int] = {}
@@ -52,32 +54,48 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
         """Return the hit of a message, among `hits` or in the `reserve`."""
         return next((hit for hit in (*self.hits, *self.reserve) if message_key(hit.message) == key), None)
 
+    def is_opening(self, message: MessageRow) -> bool:
+        """Return whether a message is of the `opening`. That is the app's prompt, so it gets no date and no mark of a gap."""
+        return bool(self.opening) and message.ordinal <= self.opening[-1].ordinal
+
     @property
     def conversation(self) -> Sequence[MessageRow]:
-        """All messages that the conversation is made of, oldest first."""
-        if not self.recent or not self.task or self.task[0].ordinal >= self.recent[0].ordinal:
-            return self.recent or self.task
-        first = self.recent[0].ordinal
-        return [*(message for message in self.task if message.ordinal < first), *self.recent]
+        """All messages that the conversation is made of, in their order."""
+        return [*self.opening, *self._earlier_task, *self.recent]
+
+    @property
+    def _earlier_task(self) -> Sequence[MessageRow]:
+        ordinals = {message.ordinal for message in self.recent}
+        return [message for message in self.task if message.ordinal not in ordinals]
+
+    @property
+    def turn(self) -> Sequence[MessageRow]:
+        """The turn under way, as far as it is in `recent`: the user's last message, and all after it."""
+        last = self.task[-1].ordinal if self.task else None
+        return self.recent[next((at for at, message in enumerate(self.recent) if message.ordinal == last), 0) :]
 
     @property
     def conversation_parts(self) -> list[Sequence[MessageRow]]:
         """The recent conversation in parts that are included whole: an exchange, or several if a tool call group spans them."""
-        parts = split_into_exchanges(self.recent)
-        for group in self.tool_groups:
-            positions = [
-                position for position, part in enumerate(parts) if any(message.ordinal in group for message in part)
-            ]
-            if len(positions) > 1:
-                joined = [message for part in parts[positions[0] : positions[-1] + 1] for message in part]
-                parts[positions[0] : positions[-1] + 1] = [joined]
-        return parts
+        groups = {ordinal: group for group in self.tool_groups for ordinal in group}
+        parts: list[list[MessageRow]] = []
+        awaited: set[int] = set()
+        for exchange in split_into_exchanges(self.recent):
+            if not awaited:
+                parts.append([])
+            parts[-1] += exchange
+            for message in exchange if groups else ():
+                if message.ordinal not in awaited:
+                    awaited |= groups.get(message.ordinal, frozenset())
+                awaited.discard(message.ordinal)
+        return list(parts)
 
     @property
     def first_after_gap(self) -> MessageRow | None:
         """The first of `recent`, if messages between the user's last one and this are missing here; else None."""
-        has_gap = self.recent and self.task and self.task[-1].ordinal < self.recent[0].ordinal - 1
-        return self.recent[0] if has_gap else None
+        earlier = self._earlier_task
+        has_gap = self.recent and earlier and earlier[-1] is self.task[-1]
+        return self.recent[0] if has_gap and earlier[-1].ordinal < self.recent[0].ordinal - 1 else None
 
 
 def take_top_hits(hits: Sequence[SearchHit], recent: Sequence[MessageRow], count: int) -> Sequence[SearchHit]:

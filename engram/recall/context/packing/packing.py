@@ -4,12 +4,13 @@ Pure. Facts, summaries and memories are included unchanged, or left out with a r
 needs to continue: the user's last message and the newest message are always included; if they do not fit, they are shortened, with a note
 of how much is missing. Pieces are added in order of value:
 
-1. core facts, the session's own and then the newest first, knowledge and the profile, with tokens reserved for the user's last message;
-2. that message, and the last exchange of the conversation;
-3. memories, in a share of what is left, so that a long conversation cannot push them all out;
-4. the rest of the conversation, from the newest back;
-5. further memories in what is left, including hits in the conversation that did not fit there;
-6. guesses.
+1. the session's opening system messages, with tokens reserved for the user's last message;
+2. core facts, the session's own and then the newest first, knowledge and the profile, with the same reserve;
+3. that message, the last exchange of the conversation, and the rest of the turn under way if it fits;
+4. memories, in a share of what is left, so that a long conversation cannot push them all out;
+5. the rest of the conversation, from the newest back;
+6. further memories in what is left, including hits in the conversation that did not fit there;
+7. guesses.
 
 If the client gives a query, memories come before the last exchange, in a larger share. Memories are taken by value and cost, so that one
 long answer of an assistant does not keep out five short messages that say more. Hits in the conversation are shown there.
@@ -87,6 +88,12 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
     omitted: list[OmittedPiece]
     """Every candidate that is not included, once; except for hits of the reserve, and guesses."""
+
+    @property
+    def incomplete_ordinals(self) -> set[int]:
+        """Ordinals of the messages of the conversation that are shortened, or left out for lack of room."""
+        omitted = (each.piece for each in self.omitted if (each.section, each.reason) == ("conversation", "budget"))
+        return {*self.left_out_tokens, *(piece.ordinal for piece in omitted if isinstance(piece, MessageRow))}
 
     @property
     def notes(self) -> Mapping[int, str]:
@@ -195,6 +202,7 @@ def _choose_date_labels(
     others: Sequence[MessageRow], conversation: Sequence[MessageRow], candidates: ContextCandidates
 ) -> Mapping[int, str]:
     """Return the dates that messages of the conversation need: a reader must not take them for today's, or for newer than the `others`."""
+    conversation = [message for message in conversation if not candidates.is_opening(message)]
     if not conversation:
         return NO_DATE_LABELS
     utc_offset_min = candidates.utc_offset_min
@@ -218,7 +226,7 @@ def _build_conversation(
         if key not in allocation.turns:
             follows = False
             continue
-        if messages and (message is first_after_gap or not follows):
+        if messages and (message is first_after_gap or not follows) and not candidates.is_opening(messages[-1]):
             gaps.add(message.ordinal)
         follows = True
         allowance = allocation.shortened.get(key)

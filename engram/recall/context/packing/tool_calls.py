@@ -4,7 +4,7 @@ An API accepts a tool call only with all its results right after it. A text desc
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -42,11 +42,15 @@ SHORT_CHARACTERS: Final = 200
 
 
 def prepare_for_chat_api(
-    candidates: ContextCandidates, max_tokens: int, count_tokens: Callable[[str], int], dialect: Dialect | None = None
+    candidates: ContextCandidates,
+    max_tokens: int,
+    count_tokens: Callable[[str], int],
+    dialect: Dialect | None = None,
+    whole_ordinals: Collection[int] = (),
 ) -> ContextCandidates:
     """Prepare the candidates for a chat API: pair tool calls with their results, and count the cost of what is not text.
 
-    `dialect` defaults to the one in which the conversation was sent.
+    `dialect` defaults to the one in which the conversation was sent. The messages at `whole_ordinals` keep all parts, however large.
     """
     if all(message.original is None and message.text for message in candidates.conversation):
         return candidates
@@ -60,7 +64,7 @@ def prepare_for_chat_api(
         tokens = count_structure_tokens(message, target_dialect, count_tokens)
         reducers = (_strip_long_arguments,) if message.ordinal in grouped else (_strip_reasoning, _strip_attachments)
         for reduce_structure in reducers:
-            if tokens > max_tokens * STRUCTURE_SHARE:
+            if tokens > max_tokens * STRUCTURE_SHARE and message.ordinal not in whole_ordinals:
                 message = reduce_structure(message)
                 tokens = count_structure_tokens(message, target_dialect, count_tokens)
         if tokens:
@@ -69,6 +73,7 @@ def prepare_for_chat_api(
 
     return replace(
         candidates,
+        opening=list(map(fit_structure, candidates.opening)),
         recent=list(map(fit_structure, paired.messages)),
         task=[
             fit_structure(recent.get(message.ordinal) or _strip_tool_results(message, count_tokens))
@@ -240,8 +245,12 @@ def _content_blocks(message: MessageRow) -> Sequence[Block]:
     return [] if message.original is None else to_anthropic_blocks(restore_sanitized(message))
 
 
+def read_call_and_result_ids(message: MessageRow) -> tuple[set[str], set[str]]:
+    """Return the ids of a message's tool calls, and the call ids of its tool results."""
+    return _call_and_result_ids(_content_blocks(message))
+
+
 def _call_and_result_ids(blocks: Sequence[Block]) -> tuple[set[str], set[str]]:
-    """Return the ids of the tool calls, and the call ids of the tool results."""
     return (
         {str(block.get("id")) for block in blocks if block.get("type") == "tool_use"},
         {str(block.get("tool_use_id")) for block in blocks if block.get("type") == "tool_result"},

@@ -1,0 +1,163 @@
+"""Two conversations of a user mix tool calls, edits and regenerations on a real node.
+
+Each context can be sent to the model, ends with its own turn, and lacks nothing of that turn while the budget has room.
+"""
+
+import json
+from collections.abc import Iterator
+from itertools import count
+from random import Random
+
+import msgspec
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from engram_client import ConflictError, Engram, Session
+from tests.chat_apis.rules import CHECKS
+from tests.server_process import ServerProcess, find_free_port
+
+STEPS = 40
+AMPLE_TOKENS = 200_000
+_numbers = count()
+
+
+@pytest.fixture(scope="module")
+def engram(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engram]:
+    with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as node, Engram(node.url) as client:
+        yield client
+
+
+class Chat:
+    """One conversation, and what it must hold."""
+
+    def __init__(self, session: Session, random: Random) -> None:
+        self.session, self.random = session, random
+        self.api = random.choice(list(CHECKS))
+        self.opening = [self.write_text("system")] if random.random() < 0.5 else []
+        self.turns: list[list[dict]] = []
+        self.results: list[dict] = []
+        """Of the tools that are running."""
+        self.is_answered = True
+        session.add_all(self.opening)
+
+    def write_text(self, role: str) -> dict:
+        """Return a message whose id begins and ends its text."""
+        name = f"m{next(_numbers)}x"
+        words = self.random.choice([2, 2, 2, 8, 30, 400])
+        return {"id": name, "role": role, "content": f"{name} {'parcel ' * words}{name}"}
+
+    def step(self) -> bool:
+        """Take the next step, and return whether the model is asked after it."""
+        choice = self.random.random()
+        if self.turns and choice < 0.12:
+            self.rewind()
+        elif self.results:
+            self.add(self.results)
+            self.results = []
+        elif self.is_answered:
+            self.turns.append([])
+            self.add([self.write_text("user")])
+            self.is_answered = False
+        elif choice < 0.7:
+            self.call_tools()
+        else:
+            self.add([self.write_text("assistant")])
+            self.is_answered = True
+        return not (self.results or self.is_answered)
+
+    def add(self, messages: list[dict]) -> None:
+        self.session.add_all(messages)
+        self.turns[-1] += messages
+
+    def call_tools(self) -> None:
+        results = [self.write_text("tool") for _ in range(self.random.choice([1, 1, 1, 2, 5, 19, 30]))]
+        name = f"m{next(_numbers)}x"
+        # Some servers number the calls of each answer anew.
+        ids = [f"call_{number}" if self.random.random() < 0.2 else f"{name}_{number}" for number in range(len(results))]
+        arguments = {"note": f"{name} {'line ' * self.random.choice([1, 1, 1, 600 // len(ids)])}{name}"}
+        if self.api == "openai":
+            function = {"name": "track", "arguments": json.dumps(arguments), "parsed_arguments": arguments}
+            calls = [{"id": each, "index": 0, "type": "function", "function": function} for each in ids]
+            self.add([{"id": name, "role": "assistant", "content": None, "tool_calls": calls}])
+            self.results = [{**result, "tool_call_id": each} for each, result in zip(ids, results, strict=True)]
+        else:
+            calls = [{"type": "tool_use", "id": each, "name": "track", "input": arguments} for each in ids]
+            self.add([{"id": name, "role": "assistant", "content": calls}])
+            blocks = [
+                {"type": "tool_result", "tool_use_id": each, "content": result["content"]}
+                for each, result in zip(ids, results, strict=True)
+            ]
+            self.results = [{"id": results[-1]["id"], "role": "user", "content": blocks}]
+
+    def rewind(self) -> None:
+        """Regenerate or edit a turn, after an attempt that is refused."""
+        position = self.random.randrange(max(len(self.turns) - 3, 0), len(self.turns))
+        request = self.turns[position][0]
+        with pytest.raises(ConflictError):
+            self.session.rewind(request["id"], replacement=[{**request, "content": "edited"}])
+        replacement = self.random.choice([None, [self.write_text("user")]])
+
+        result = self.session.rewind(request["id"], replacement=replacement)
+
+        assert result.erased == sum(map(len, self.turns[position:])) - (replacement is None)
+        self.turns[position:] = [replacement or [request]]
+        self.results, self.is_answered = [], False
+        expected = [message["id"] for turn in (self.opening, *self.turns) for message in turn]
+        assert [message.id for message in self.session.messages()] == expected
+
+    def check_context(self, api: str) -> None:
+        ample = self.session.chat_context(format=api, max_tokens=AMPLE_TOKENS)
+        latest = [message for turn in (self.opening, *self.turns[-2:]) for message in turn]
+        assert not self.list_incomplete(ample, latest)
+
+        max_tokens = self.random.choice([8_000, 2_000, ample.tokens, self.random.randint(300, 300 + ample.tokens)])
+        context = self.session.chat_context(format=api, max_tokens=max_tokens)
+
+        for each in (ample, context):
+            CHECKS[api](msgspec.to_builtins(each.messages))
+            own_ids = {message["id"] for turn in (self.opening, *self.turns) for message in turn}
+            assert {item.id for item in list_conversation(each)} <= own_ids
+        assert context.tokens <= max_tokens
+        shown = [item.id for item in list_conversation(context)]
+        assert {self.turns[-1][0]["id"], *(message["id"] for message in self.opening)} <= set(shown)
+        if self.list_incomplete(context, self.turns[-1]):
+            assert max_tokens < ample.tokens
+            assert max_tokens - context.tokens < self.estimate_unusable_tokens(max_tokens)
+        if max_tokens > (1 + len(self.opening)) * self.estimate_unusable_tokens(max_tokens):
+            assert shown[-1] == self.turns[-1][-1]["id"]
+
+    def list_incomplete(self, context, messages: list[dict]) -> list[str]:
+        items = {item.id: item for item in list_conversation(context)}
+        sent = json.dumps(msgspec.to_builtins(context.messages))
+        return [
+            name
+            for name in (message["id"] for message in messages)
+            if name not in items or items[name].left_out_tokens or sent.count(name) < 2
+        ]
+
+    def estimate_unusable_tokens(self, max_tokens: int) -> float:
+        """A call is shown with all its results or not at all, and shortened texts grow in steps."""
+        calls = [message.get("tool_calls") or message["content"] for message in self.turns[-1]]
+        largest = max(
+            (len(json.dumps(each)) // 2 + 50 * len(each) for each in calls if isinstance(each, list)), default=0
+        )
+        return largest + max_tokens / 16 + 30
+
+
+def list_conversation(context):
+    return next(section.items for section in context.sections if section.name == "conversation")
+
+
+@pytest.mark.slow
+@settings(max_examples=max(settings().max_examples // 4, 1))
+@given(seed=st.integers(0, 2**32))
+def test_each_context_is_valid_and_has_its_own_turn(engram: Engram, seed: int) -> None:
+    random, user = Random(seed), engram.user(f"user {next(_numbers)}")
+    chats = [Chat(user.session(), random), Chat(user.session(f"tab {next(_numbers)}"), random)]
+
+    for _ in range(STEPS):
+        chat = random.choice(chats)
+        if chat.step():
+            for api in CHECKS:
+                chat.check_context(api)
