@@ -4,9 +4,11 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise, permutations
 
 import httpx2
+import msgspec
 import pytest
 
 from engram_client import Engram
+from tests.chat_apis.rules import CHECKS
 from tests.server_process import ServerProcess
 
 NOW = datetime(2026, 3, 24, 12, tzinfo=UTC)
@@ -197,6 +199,18 @@ def test_many_long_results_of_one_call_share_the_budget(engram: Engram, session_
     context = user.chat_context()
 
     assert [turn.content.split()[0] for turn in context.messages[-50:]] == [f"R{number}." for number in range(50)]
+
+
+@pytest.mark.parametrize("api", ["openai", "anthropic"])
+def test_a_call_that_cannot_fit_with_all_results_becomes_text(engram: Engram, session_id: str, api: str) -> None:
+    user = engram.user(session_id)
+    user.add_all([*PROPOSAL, call_tools(*range(200)), *(give_result(number, 10) for number in range(200))])
+
+    context = user.chat_context(format=api, max_tokens=2_000)
+
+    CHECKS[api](msgspec.to_builtins(context.messages))
+    assert "tool: R199. ok" in context.messages[-1].content
+    assert context.tokens > 1_800
 
 
 def test_long_arguments_are_left_out_only_if_the_turn_does_not_fit(engram: Engram, session_id: str) -> None:

@@ -124,8 +124,7 @@ class Chat:
         if self.list_incomplete(context, self.turns[-1]):
             assert max_tokens < ample.tokens
             assert max_tokens - context.tokens < self.estimate_unusable_tokens(max_tokens)
-        if max_tokens > (1 + len(self.opening)) * self.estimate_unusable_tokens(max_tokens):
-            assert shown[-1] == self.turns[-1][-1]["id"]
+        assert shown[-1] == self.turns[-1][-1]["id"]
 
     def list_incomplete(self, context, messages: list[dict]) -> list[str]:
         items = {item.id: item for item in list_conversation(context)}

@@ -59,9 +59,7 @@ async def read_conversation_messages(
         needed = count + LOOK_BACK_MESSAGES + find_latest_turns(messages, count).uncounted
         if is_whole or (len(stored) >= needed and not lacks_call) or _fills_budget(stored, request.max_tokens):
             break
-        limit = min(len(stored), PAGE_MESSAGES_MAX)
-        page = await reads.messages(session.session_key, after=stored[0].ordinal, limit=limit, descending=True)
-        stored, is_whole = [*page[::-1], *stored], len(page) < limit
+        stored, is_whole = await _read_as_many_again(reads, stored, request.max_tokens)
     if is_whole:
         opening: Sequence[MessageRow] = list(takewhile(_is_system, stored[:-1][:OPENING_MESSAGES_MAX]))
     else:
@@ -72,6 +70,20 @@ async def read_conversation_messages(
     unread = [message for message in conversation.earlier_question if message.ordinal < stored[0].ordinal]
     task = find_current_task([*unread, *messages], recent)
     return ConversationMessages([message for message in opening if message.text], recent, task)
+
+
+async def _read_as_many_again(
+    reads: MessageReads, messages: list[MessageRow], max_tokens: int
+) -> tuple[list[MessageRow], bool]:
+    """Return the messages after as many earlier ones, or fewer if they fill the budget, and whether the session begins there."""
+    count = 2 * len(messages)
+    while len(messages) < count and not _fills_budget(messages, max_tokens):
+        first, limit = messages[0], min(count - len(messages), PAGE_MESSAGES_MAX)
+        page = await reads.messages(first.session_key, after=first.ordinal, limit=limit, descending=True)
+        messages = [*page[::-1], *messages]
+        if len(page) < limit:
+            return messages, True
+    return messages, False
 
 
 def _is_system(message: MessageRow) -> bool:

@@ -64,7 +64,7 @@ def move_resumed_turns(messages: Sequence[MessageRow]) -> tuple[Sequence[Message
 
 def _move_to_end(turns: list[list[MessageRow]], resumed: list[MessageRow]) -> None:
     """Make a turn the last one. What the user has said meanwhile without an answer stays after it, since the model has yet to read it."""
-    position = next((at for at in reversed(range(len(turns))) if turns[at] is resumed), len(turns))
+    position = next(at for at in reversed(range(len(turns))) if turns[at] is resumed)
     if any(message.role == "assistant" for turn in turns[position + 1 :] for message in turn):
         turns.append(turns.pop(position))
     else:

@@ -4,7 +4,8 @@ Facts, summaries and memories are included whole or not at all. The user's last 
 do not fit, they are shortened.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
 from typing import Final
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
@@ -215,12 +216,10 @@ def split_fairly(total_tokens: int, full_costs: Sequence[int]) -> list[int]:
 
 def _grant_tokens(
     total_tokens: int, full_costs: Sequence[int], structures: Sequence[int], tokens_min: int
-) -> list[int] | None:
-    """Return the tokens of each message; None unless each text gets `tokens_min`. Its structure, such as tool calls, cannot be shortened."""
+) -> list[int]:
+    """Return the tokens of each message, with at least `tokens_min` for its text. Its structure, such as tool calls, cannot be shortened."""
     text_tokens = total_tokens - sum(structures)
     text_costs = [full_cost - structure for full_cost, structure in zip(full_costs, structures, strict=True)]
-    if text_tokens < sum(min(cost, tokens_min) for cost in text_costs):
-        return None
     granted = _split_favouring_first(text_tokens, text_costs, tokens_min)
     return [tokens + structure for tokens, structure in zip(granted, structures, strict=True)]
 
@@ -359,18 +358,19 @@ def _add_turns(
         return False
     shared = max(int(remaining_tokens * share), min(remaining_tokens, TASK_TOKENS_MIN))
     structures = [allocation.candidates.structure_tokens.get(message.ordinal, 0) for message in messages]
-    for count, available_tokens in (
-        (len(messages), shared),
-        *((count, remaining_tokens) for count in range(len(messages), 0, -1)),
-    ):
-        granted = _grant_tokens(available_tokens, full_costs[:count], structures[:count], tokens_min)
-        if granted is not None and _keeps_groups_complete(allocation, messages[:count]):
-            allocation.add_turns(messages[:count], sum(granted))
-            for message, full_cost, granted_tokens in zip(messages, full_costs, granted, strict=False):
-                if granted_tokens < full_cost:
-                    allocation.shortened[message_key(message)] = TokenAllowance(granted_tokens, full_cost)
-            return count == len(messages)
-    return False
+    least_costs = (min(cost, tokens_min + structure) for cost, structure in zip(full_costs, structures, strict=True))
+    least_totals = [0, *accumulate(least_costs)]
+    counts = [count for count in _list_cuts(allocation, messages) if least_totals[count] <= remaining_tokens]
+    if not counts:
+        return False
+    count = counts[-1]
+    available_tokens = shared if count == len(messages) and least_totals[count] <= shared else remaining_tokens
+    granted = _grant_tokens(available_tokens, full_costs[:count], structures[:count], tokens_min)
+    allocation.add_turns(messages[:count], sum(granted))
+    for message, full_cost, granted_tokens in zip(messages, full_costs, granted, strict=False):
+        if granted_tokens < full_cost:
+            allocation.shortened[message_key(message)] = TokenAllowance(granted_tokens, full_cost)
+    return count == len(messages)
 
 
 def _add_exchange_with_hit(
@@ -450,14 +450,17 @@ def _extend_shortened_messages(allocation: BudgetAllocation, max_tokens: int) ->
             )
 
 
-def _keeps_groups_complete(allocation: BudgetAllocation, messages: Sequence[MessageRow]) -> bool:
-    """Return whether adding `messages` leaves every group of a tool call and its results either complete or absent."""
-    if not allocation.candidates.tool_groups:
-        return True
-    included_ordinals = {message.ordinal for message in messages} | {ordinal for _, ordinal in allocation.turns}
-    return all(
-        group <= included_ordinals or group.isdisjoint(included_ordinals) for group in allocation.candidates.tool_groups
-    )
+def _list_cuts(allocation: BudgetAllocation, messages: Sequence[MessageRow]) -> Iterator[int]:
+    """Yield each number of the first `messages` that can be added without separating a tool call from one of its results."""
+    groups = {ordinal: group for group in allocation.candidates.tool_groups for ordinal in group}
+    included = {ordinal for _, ordinal in allocation.turns}
+    awaited: set[int] = set()
+    for count, message in enumerate(messages, 1):
+        if message.ordinal not in awaited:
+            awaited |= groups.get(message.ordinal, frozenset()) - included
+        awaited.discard(message.ordinal)
+        if not awaited:
+            yield count
 
 
 def _drop_incomplete_tool_groups(allocation: BudgetAllocation) -> None:

@@ -15,7 +15,7 @@ from engram.chat_formats.attachments import extract_attachments
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text, replace_text_with_placeholder
 from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.packing.candidates import ContextCandidates
 
@@ -284,6 +284,17 @@ def render_calls_as_text(candidates: ContextCandidates, count_tokens: Callable[[
         return candidates
     recent = [_describe_calls_in_text(message, count_tokens) for message in candidates.recent]
     return replace(candidates, recent=[message for message in recent if message.text])
+
+
+def flatten_tool_calls(candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> ContextCandidates:
+    """Return the candidates with tool calls and results as plain messages, which an API accepts one by one."""
+
+    def flatten(message: MessageRow) -> MessageRow:
+        if has_user_text(message) or not any(read_call_and_result_ids(message)):
+            return message
+        return _describe_calls_in_text(message, count_tokens)._replace(role=speaker_role(message), original=None)
+
+    return replace(candidates, recent=list(map(flatten, candidates.recent)))
 
 
 def _describe_calls_in_text(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
