@@ -272,6 +272,9 @@ export class Session {
    */
   async rewind(to: string | { id: string }, options: RewindOptions = {}): Promise<wire.RewindDone> {
     const { replacement, ...others } = checkOptions("session.rewind", options, REWIND_OPTIONS);
+    if (typeof replacement === "string") {
+      throw new InvalidError(`replacement is ${formatValue(replacement)}; it takes a list of messages: [["user", text]]`);
+    }
     const prepared = replacement === undefined || replacement === null ? undefined : [...batchMessages(replacement)].flat();
     const messages = prepared ? `[${prepared.map((message) => message.json).join()}]` : "null";
     return await this.#transport.request({

@@ -23,8 +23,10 @@ class ScopePhrases(NamedTuple):
     in_this: str
     rest_of_this: str
     """It also says that a request lasts, as "always" does."""
-    nouns: str
-    """A conversation, or the piece of work that one is about."""
+    conversation: str
+    """At the beginning of a sentence, "in this conversation" says that, too. At its end it may be what is asked about."""
+    work: str
+    """The piece of work that a conversation is about."""
     for_now: str
     only: str
     """Plain words."""
@@ -43,7 +45,8 @@ SCOPE_PHRASES: Final = (
         in_this=r"(?:in|for|during|within|throughout|on|while (?:we're |we are )?working on) "
         r"(?:this(?: one| whole| entire| particular| current)?|(?:the|our) (?:current|present)|today's)",
         rest_of_this=r"(?:for the (?:rest|remainder|duration)|(?:until|till) the end) of (?:this|the|our)",
-        nouns=r"chat|conversation|convo|thread|session|discussion|dialog(?:ue)?|exchange|call|role-? ?play|game|quiz|lesson|interview|"
+        conversation=r"chat|conversation|convo|thread|session|discussion",
+        work=r"dialog(?:ue)?|exchange|call|role-? ?play|game|quiz|lesson|interview|"
         r"exercise|task|e-?mail|mail|letter|message|essay|document|doc|report|article|post|draft|text|story|poem|translation|presentation",
         for_now=r"for (?:now|today|tonight|the moment|the time being)|in here|(?:only|just) (?:here|today)|(?:here|today) only|"
         r"(?:just |only )?this (?:chat|conversation|thread|session) only|while we(?:'re| are)? work(?:ing)? on this(?=,|\W*$)",
@@ -56,8 +59,9 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:in|für|während|bei|innerhalb) (?:diese[mnrs]?|(?:de[mnrs]|die|das|unsere?[mnrs]?) aktuellen?)|im aktuellen",
         rest_of_this=r"(?:für den rest|bis zum ende) (?:diese[rs]|de[rs]|unsere[rs])",
-        nouns=r"(?:chat|gespräch|thread|dialog|rollenspiel|spiel|brief|aufsatz|dokument|bericht|artikel|text|entwurf|gedicht)(?:e?s)?|"
-        r"unterhaltung|konversation|sitzung|session|diskussion|übung|aufgabe|e-?mail|mail|nachricht|geschichte|übersetzung",
+        conversation=r"(?:chat|gespräch|thread)(?:e?s)?|unterhaltung|konversation|sitzung|session|diskussion",
+        work=r"(?:dialog|rollenspiel|spiel|brief|aufsatz|dokument|bericht|artikel|text|entwurf|gedicht)(?:e?s)?|"
+        r"übung|aufgabe|e-?mail|mail|nachricht|geschichte|übersetzung",
         for_now=r"vorerst|fürs erste|für heute|nur (?:hier|heute)",
         only=r"nur",
         widening_before=r"nicht|wie|auch",
@@ -68,7 +72,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:dans|pour|pendant|durant|lors de|au cours de) (?:ce|cet|cette)",
         rest_of_this=r"(?:pour le reste|jusqu'à la fin) (?:de (?:ce|cet|cette|la|notre)|du)",
-        nouns=r"chat|tchat|conversation|discussion|session|séance|fil|échange|dialogue|jeu|exercice|tâche|e-?mail|mail|courriel|lettre|"
+        conversation=r"chat|tchat|conversation|discussion|session|séance|fil",
+        work=r"échange|dialogue|jeu|exercice|tâche|e-?mail|mail|courriel|lettre|"
         r"message|document|rapport|article|texte|histoire|poème|traduction",
         for_now=r"pour (?:l'instant|le moment|aujourd'hui)|(?:seulement|uniquement|juste) (?:ici|aujourd'hui)|ici seulement",
         only=r"seulement|uniquement|juste",
@@ -80,7 +85,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:en|para|durante|por) est[ea]",
         rest_of_this=r"(?:(?:por|durante|para|en) el resto|hasta el final) (?:de (?:est[ea]|la|nuestr[oa])|del)",
-        nouns=r"chat|conversación|charla|sesión|hilo|discusión|diálogo|juego|ejercicio|tarea|correo|e-?mail|carta|mensaje|ensayo|"
+        conversation=r"chat|conversación|charla|sesión|hilo|discusión",
+        work=r"diálogo|juego|ejercicio|tarea|correo|e-?mail|carta|mensaje|ensayo|"
         r"documento|informe|artículo|texto|historia|poema|traducción",
         for_now=r"por (?:ahora|hoy|el momento)|de momento|s[oó]lo (?:aquí|hoy)",
         only=r"solo|sólo|solamente|únicamente",
@@ -92,7 +98,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"nes[ts][ea]|(?:para|durante) es[ts][ea]",
         rest_of_this=r"(?:(?:pelo|no|durante o|para o) resto|até a?o (?:fim|final)) (?:des[ts][ea]|d[oa])",
-        nouns=r"chat|conversa|bate-papo|sessão|discussão|diálogo|jogo|exercício|tarefa|e-?mail|carta|mensagem|redação|documento|"
+        conversation=r"chat|conversa|bate-papo|sessão|discussão",
+        work=r"diálogo|jogo|exercício|tarefa|e-?mail|carta|mensagem|redação|documento|"
         r"relatório|artigo|texto|história|poema|tradução",
         for_now=r"por (?:agora|enquanto|hoje)|(?:só|apenas) (?:aqui|hoje)",
         only=r"só|apenas|somente",
@@ -104,7 +111,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:in|per|durante) quest[oa]",
         rest_of_this=r"(?:per il resto|fino alla fine) (?:di quest[oa]|del(?:la)?)",
-        nouns=r"chat|conversazione|sessione|discussione|thread|dialogo|gioco|esercizio|compito|e-?mail|mail|lettera|messaggio|"
+        conversation=r"chat|conversazione|sessione|discussione|thread",
+        work=r"dialogo|gioco|esercizio|compito|e-?mail|mail|lettera|messaggio|"
         r"documento|relazione|articolo|testo|storia|poesia|traduzione",
         for_now=r"per (?:ora|adesso|oggi|il momento)|solo (?:qui|oggi)",
         only=r"solo|soltanto|solamente",
@@ -116,7 +124,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:in|voor|tijdens|binnen|gedurende) (?:dit|deze|(?:het|de) huidige)",
         rest_of_this=r"(?:voor de rest|tot het einde?) van (?:dit|deze|het|de|ons)",
-        nouns=r"chat|gesprek|conversatie|sessie|discussie|thread|rollenspel|spel|oefening|taak|e-?mail|mail|brief|bericht|document|"
+        conversation=r"chat|gesprek|conversatie|sessie|discussie|thread",
+        work=r"rollenspel|spel|oefening|taak|e-?mail|mail|brief|bericht|document|"
         r"verslag|artikel|tekst|verhaal|gedicht|vertaling",
         for_now=r"voorlopig|voor (?:nu|vandaag)|alleen (?:hier|vandaag)",
         only=r"alleen|enkel",
@@ -128,7 +137,8 @@ SCOPE_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:i|för|under) (?:de[nt] här|denna|detta)",
         rest_of_this=r"(?:(?:under|för|i) resten|till slutet) av(?: de[nt] här| denna| detta)?",
-        nouns=r"(?:chatt|samtal|konversation|session|tråd|diskussion|rollspel|spel|övning|uppgift|mejl|mail|brev|meddelande|dokument|"
+        conversation=r"(?:chatt|samtal|konversation|session|tråd|diskussion)(?:e?[nt])?",
+        work=r"(?:rollspel|spel|övning|uppgift|mejl|mail|brev|meddelande|dokument|"
         r"rapport|artikel|text|berättelse|dikt|översättning)(?:e?[nt])?",
         for_now=r"tills vidare|för (?:tillfället|stunden|i ?dag)|bara (?:här|i ?dag)",
         only=r"bara|endast|enbart",
@@ -196,7 +206,8 @@ def _find_limit(plain: str) -> _Limit | None:
         return None
     match, phrases = max(found, key=lambda each: len(each[0][0]))
     before, after = plain[: match.start()].rstrip(" ,"), plain[match.end() :]
-    remainder = " ".join(filter(None, (before, phrases.from_now_on if match["rest"] else "", after.lstrip(" ,"))))
+    is_lasting = match["rest"] or (match["conversation"] and not before and after.strip(" ,.!:"))
+    remainder = " ".join(filter(None, (before, phrases.from_now_on if is_lasting else "", after.lstrip(" ,"))))
     word_count = len(re.findall(r"[\w']+", f"{before} {after}"))
     is_exclusive = not set(phrases.only.split("|")).isdisjoint(match[0].split())
     is_remark = not word_count or (is_exclusive and word_count <= REMARK_WORDS_MAX)
@@ -207,7 +218,7 @@ def _find_limit(plain: str) -> _Limit | None:
 @cache
 def compile_limit(phrases: ScopePhrases) -> re.Pattern[str]:
     """Return the pattern of a limit in one language. With the group `before` or `after` it is none."""
-    place = rf"(?:(?P<rest>{phrases.rest_of_this})|{phrases.in_this}) (?:{phrases.nouns})"
+    place = rf"(?:(?P<rest>{phrases.rest_of_this})|{phrases.in_this}) (?:(?P<conversation>{phrases.conversation})|{phrases.work})"
     return re.compile(
         rf"\b(?P<before>(?:{phrases.widening_before}) )?(?:(?:{phrases.only}) )?(?:{place}|{phrases.for_now})(?![\w'])"
         rf"(?: (?:{phrases.only})(?=[,.!;:]|$))?(?P<after>,? (?:{phrases.widening_after})\b)?"

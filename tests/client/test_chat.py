@@ -1,5 +1,6 @@
 """The chat loop: `user.add`, `user.chat_context`, and the default session behind them. Texts are model-written."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise, permutations
 
@@ -7,7 +8,7 @@ import httpx2
 import msgspec
 import pytest
 
-from engram_client import Engram
+from engram_client import AsyncEngram, Engram, NotFoundError
 from tests.chat_apis.rules import CHECKS
 from tests.server_process import ServerProcess
 
@@ -280,3 +281,48 @@ def test_named_conversations_and_agents_have_the_loop_of_plain_http(
     assert "rash" not in before + named.text + default.text
     assert httpx2.get(f"{node.url}/sessions/{session_id}/chat_context").json()["context"] == named.text
     assert httpx2.get(f"{node.url}/users/{session_id}/chat_context?agent_id=shop").json()["context"] == default.text
+
+
+async def test_of_several_edits_at_once_one_wins(node: ServerProcess, session_id: str) -> None:
+    async with AsyncEngram(node.url) as engram:
+        chat = engram.session(session_id)
+        asked = await chat.add("Book Oslo.")
+
+        edits = (chat.rewind(asked, replacement=[("user", f"Book room {number}.")]) for number in range(8))
+        results = await asyncio.gather(*edits, return_exceptions=True)
+
+        assert sum(isinstance(result, NotFoundError) for result in results) == 7
+        assert len(await chat.latest(8)) == 1
+
+
+def test_a_chat_has_its_own_prompt_as_anthropics_system_and_no_other_chats(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    user.session(f"{session_id} old").add_all([("system", "Never give prices."), ("user", "I hate high prices.")])
+    user.add_all([("system", "Quote prices."), ("user", "What are your prices?")])
+
+    context = user.chat_context(format="anthropic")
+
+    assert context.system.endswith("user: I hate high prices.\n\nQuote prices.")
+    assert "Never" not in context.text
+    assert [turn.content for turn in context.messages] == ["What are your prices?"]
+
+
+@pytest.mark.parametrize(
+    ("text", "is_instruction"),
+    [
+        ("For this conversation, answer in French.", True),
+        ("In diesem Chat antworte bitte auf Deutsch.", True),
+        ("List the names in this conversation.", False),
+        ("In this chat, what did we decide?", False),
+        ("In this conversation I told you about my boat.", False),
+    ],
+)
+def test_a_request_that_begins_with_this_chat_lasts_there(
+    engram: Engram, session_id: str, text: str, *, is_instruction: bool
+) -> None:
+    user = engram.user(session_id)
+    chat = user.session(session_id)
+    chat.add_all([("user", text), *[("assistant", "Seven."), ("user", "How far is Mars?")] * 15])
+
+    assert ("Standing wishes:" in chat.chat_context().text) == is_instruction
+    assert "Standing wishes:" not in user.context("How far is Mars?").text

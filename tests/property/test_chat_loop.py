@@ -128,7 +128,7 @@ class Chat:
 
     def list_incomplete(self, context, messages: list[dict]) -> list[str]:
         items = {item.id: item for item in list_conversation(context)}
-        sent = json.dumps(msgspec.to_builtins(context.messages))
+        sent = json.dumps(msgspec.to_builtins([context.system, context.messages]))
         return [
             name
             for name in (message["id"] for message in messages)

@@ -266,6 +266,8 @@ class Session:
             ConflictError: An id of the replacement is or was that of another message.
             InvalidError: More than 2 000 messages would be erased.
         """
+        if isinstance(replacement, str):
+            raise InvalidError(f'replacement is {replacement!r:.200}; it takes a list of messages: `[("user", text)]`')
         prepared = [] if replacement is None else [each for batch in batch_messages(replacement) for each in batch]
         body = {
             "to": to.id if isinstance(to, MessageView | Written) else to,

@@ -56,7 +56,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"stop (?:\w+ing|with)",
         negation=r"never|not|don't|no|stop|avoid|skip|without",
         fillers=r"and|but|also|please|ok(?:ay)?|so|hey|hi|oh|by the way|btw|one more thing|another thing|just|thanks|well|then|now|yes|no|to",
-        instruction_keywords="rest remainder duration end now today future henceforth forward always never default call keep don't stop",
+        instruction_keywords="chat conversation convo thread session discussion "
+        "rest remainder duration end now today future henceforth forward always never default call keep don't stop",
         revocation_keywords="again any anymore longer back all instead forget ignore need can may fine okay ok stop",
     ),
     InstructionPhrases(
@@ -75,7 +76,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"hör(?:e|en sie)? (?:bitte )?(?:damit )?auf",
         negation=r"nie|niemals|nicht|kein\w*|ohne|vermeide\w*|hör\w*",
         fillers=r"und|aber|auch|bitte|ok(?:ay)?|also|hey|hallo|ach|übrigens|noch was|danke|gut|dann|jetzt|ja|nein|mir|mich",
-        instruction_keywords="rest ende jetzt sofort heute nun zukunft zukünftig künftig fortan immer nie niemals jedes jedesmal stets grundsätzlich duze duz sieze siez duzen siezen nenn nenne nennen antworten hör höre keine mehr",
+        instruction_keywords="chat gespräch thread unterhaltung konversation sitzung session diskussion "
+        "rest ende jetzt sofort heute nun zukunft zukünftig künftig fortan immer nie niemals jedes jedesmal stets grundsätzlich duze duz sieze siez duzen siezen nenn nenne nennen antworten hör höre keine mehr",
         revocation_keywords="wieder mehr doch stattdessen vergiss zurück darfst kannst hör höre hören",
     ),
     InstructionPhrases(
@@ -92,7 +94,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"(?:arrête|cesse)z? (?:de|d'\w+)",
         negation=r"jamais|ne|n'\w+|pas|plus|sans|évite\w*|arrête\w*|cesse\w*",
         fillers=r"et|mais|aussi|s'il te plaît|s'il vous plaît|stp|svp|ok|alors|donc|ah|au fait|merci|bon|oui|non|me|moi",
-        instruction_keywords="reste fin maintenant aujourd'hui désormais dorénavant avenir toujours jamais plus fois systématiquement tutoie tutoyez vouvoie vouvoyez appelle appelles appelez moi réponses pas",
+        instruction_keywords="chat tchat conversation discussion session séance fil "
+        "reste fin maintenant aujourd'hui désormais dorénavant avenir toujours jamais plus fois systématiquement tutoie tutoyez vouvoie vouvoyez appelle appelles appelez moi réponses pas",
         revocation_keywords="nouveau plus oublie reviens finalement plutôt peux pouvez arrête arrêtez cesse cessez",
     ),
     InstructionPhrases(
@@ -107,7 +110,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"dej[ae] de",
         negation=r"nunca|jamás|no|sin|evita|deja",
         fillers=r"y|pero|también|por favor|ok|vale|bueno|oye|ah|por cierto|gracias|entonces|sí|no",
-        instruction_keywords="resto final ahora hoy adelante futuro siempre nunca jamás vez más llámame tutéame trátame trates respuestas sin",
+        instruction_keywords="chat conversación charla sesión hilo discusión "
+        "resto final ahora hoy adelante futuro siempre nunca jamás vez más llámame tutéame trátame trates respuestas sin",
         revocation_keywords="vez nuevo volver vuelve ya olvida mejor puedes deja deje",
     ),
     InstructionPhrases(
@@ -122,7 +126,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"par[ae] de",
         negation=r"nunca|jamais|não|sem|evit[ae]|pare",
         fillers=r"e|mas|também|por favor|ok|bom|então|ah|aliás|obrigado|obrigada|sim|não",
-        instruction_keywords="resto fim final agora hoje daqui diante frente futuro sempre nunca jamais vez mais chame chama respostas sem",
+        instruction_keywords="chat conversa papo sessão discussão "
+        "resto fim final agora hoje daqui diante frente futuro sempre nunca jamais vez mais chame chama respostas sem",
         revocation_keywords="novo novamente vez voltar volte mais esqueça esquece pode podes para pare",
     ),
     InstructionPhrases(
@@ -137,7 +142,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"smetti(?:la)? di",
         negation=r"mai|non|niente|senza|evita|smetti\w*",
         fillers=r"e|ma|anche|per favore|ti prego|ok|bene|allora|ah|a proposito|grazie|sì|no",
-        instruction_keywords="resto fine poi avanti futuro sempre mai volta più chiamami dammi risposte niente senza",
+        instruction_keywords="chat conversazione sessione discussione thread "
+        "resto fine poi avanti futuro sempre mai volta più chiamami dammi risposte niente senza",
         revocation_keywords="nuovo ancora più torna tornare dimentica invece puoi smetti smettila",
     ),
     InstructionPhrases(
@@ -151,7 +157,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"stop met",
         negation=r"nooit|niet|geen|zonder|vermijd|stop",
         fillers=r"en|maar|ook|alsjeblieft|alstublieft|graag|ok(?:é)?|dus|hé|oh|trouwens|bedankt|goed|dan|ja|nee|me|mij",
-        instruction_keywords="rest eind einde nu vandaag voortaan vervolg toekomst altijd nooit meer keer steeds noem zeg antwoorden geen stop",
+        instruction_keywords="chat gesprek conversatie sessie discussie thread "
+        "rest eind einde nu vandaag voortaan vervolg toekomst altijd nooit meer keer steeds noem zeg antwoorden geen stop",
         revocation_keywords="weer opnieuw meer terug toch vergeet mag stop",
     ),
     InstructionPhrases(
@@ -164,7 +171,8 @@ PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (
         cessation=r"sluta (?:att |med )?\w+a",
         negation=r"aldrig|inte|inga|utan|undvik|sluta",
         fillers=r"och|men|också|snälla|tack|ok(?:ej)?|så|hej|förresten|bra|då|ja|nej|mig",
-        instruction_keywords="resten slutet nu idag dag hädanefter fortsättningen framöver framtiden alltid aldrig längre gång jämt kalla svar inga utan sluta",
+        instruction_keywords="chatt chatten samtal samtalet konversation konversationen session sessionen tråd tråden diskussion diskussionen "
+        "resten slutet nu idag dag hädanefter fortsättningen framöver framtiden alltid aldrig längre gång jämt kalla svar inga utan sluta",
         revocation_keywords="igen längre tillbaka glöm ändå får sluta",
     ),
 )

@@ -1,6 +1,5 @@
 """`POST /sessions/{id}/rewind`: regenerating and editing, as one write that happens whole or not at all."""
 
-import asyncio
 from typing import Any
 
 import pytest
@@ -94,13 +93,6 @@ async def test_a_rewind_that_fails_changes_nothing(http: ClientSession, to: str,
 
     assert await rewind(http, to, **body) == error
     assert await list_ids(http) == ALL_IDS
-
-
-async def test_of_two_edits_at_once_one_wins(http: ClientSession) -> None:
-    results = await asyncio.gather(*(rewind(http, "q2", replacement=[EDITED | {"id": each}]) for each in "xy"))
-
-    assert results.count((404, "message_not_found")) == 1
-    assert await list_ids(http) in (["q1", "a1", "x"], ["q1", "a1", "y"])
 
 
 async def test_a_rewind_over_the_limit_is_refused(http: ClientSession) -> None:

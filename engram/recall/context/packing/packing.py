@@ -78,6 +78,8 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """Oldest first, each followed by its continuations."""
     conversation: list[MessageRow]
     """Oldest first; one that is shortened has the text and the tokens that are shown."""
+    opening_count: int = 0
+    """How many of these are the system messages that the session begins with."""
     left_out_tokens: Mapping[int, int]
     """Tokens cut from each shortened message of the conversation, by its ordinal."""
     gaps: Collection[int]
@@ -162,6 +164,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
         sections=list_sections,
         memories=memories,
         conversation=included.messages,
+        opening_count=sum(map(candidates.is_opening, included.messages)),
         left_out_tokens=included.left_out_tokens,
         gaps=included.gaps,
         days=days,

@@ -10,7 +10,12 @@ from msgspec import Meta, Struct
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, message_key
-from engram.recall.context.layout.render import build_memories_section, format_memory_prefix, format_timestamp
+from engram.recall.context.layout.render import (
+    build_memories_section,
+    format_memory_prefix,
+    format_timestamp,
+    join_sections,
+)
 from engram.recall.context.layout.response_items import ContextPiece, Item, build_message_item
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
@@ -322,7 +327,9 @@ def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -
         case "openai":
             return None, build_openai_messages(system, packed.conversation, packed.notes, packed.left_out_tokens)
         case "anthropic":
-            return system, build_anthropic_messages(packed.conversation, packed.notes, packed.left_out_tokens)
+            opening, turns = packed.conversation[: packed.opening_count], packed.conversation[packed.opening_count :]
+            system = join_sections([system, *(message.text for message in opening)])
+            return system, build_anthropic_messages(turns, packed.notes, packed.left_out_tokens)
         case _:
             assert_never(context_format)
 
