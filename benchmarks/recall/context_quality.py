@@ -133,9 +133,13 @@ class InMemorySessionStore(PrimaryStore):
         self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
     ) -> list[MessageRow]:
         assert session_key == SESSION_KEY
-        assert not descending
+        if descending:
+            return self._rows[:after][: -limit - 1 : -1]
         first = 0 if after is None else after + 1
         return self._rows[first : first + limit]
+
+    async def opening_messages(self, *_: object) -> list[MessageRow]:  # type: ignore[mutable-override]
+        return []
 
     async def messages_at(self, locations: Sequence[tuple[int, int]]) -> list[MessageRow]:
         return [self._rows[ordinal] for _, ordinal in locations]

@@ -262,6 +262,14 @@ def test_what_the_user_says_while_a_tool_runs_comes_after_its_result(engram: Eng
     assert [turn.content for turn in user.chat_context().messages] == ["Book the train.", None, "R0.", "And a taxi."]
 
 
+def test_a_call_in_a_users_message_does_not_break_the_context(engram: Engram, session_id: str) -> None:
+    user = engram.user(session_id)
+    misplaced = {**call_tools(1), "role": "user", "content": "And a taxi."}
+    user.add_all([("user", "Book the train."), call_tools(0), misplaced, give_result(0), give_result(1)])
+
+    assert "R0." in user.chat_context().text
+
+
 def test_named_conversations_and_agents_have_the_loop_of_plain_http(
     engram: Engram, node: ServerProcess, session_id: str
 ) -> None:

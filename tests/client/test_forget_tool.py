@@ -44,7 +44,9 @@ def test_the_secret_is_in_no_later_context(
     assert prompts[3][-3]["content"] == request_text
     assert ("4711" in prompts[3][-1]["content"]) == (len(subjects) > 1), "the model sees what other words have missed"
     assert prompts[-2][-1]["content"].startswith("Erased: 2.")
-    assert [each["content"] for each in prompts[-1]] == ["I have a dog.", "Nice.", "What is my door code?"]
+    today, *turns = [each["content"] for each in prompts[-1]]
+    assert len(today.splitlines()) == 2, "nothing is recalled"
+    assert turns == ["I have a dog.", "Nice.", "What is my door code?"]
     assert user.view().counts.messages == 4
 
 

@@ -23,7 +23,7 @@ def code_blocks(page: Path, language: str) -> str:
 
 def mask_variable_parts(output: str) -> str:
     """Replace dates and ports, which differ from run to run."""
-    return re.sub(r"\d{4}-\d\d-\d\d|(?<=127\.0\.0\.1:)\d+", "…", output)
+    return re.sub(r"(?:\w+day, )?\d{4}-\d\d-\d\d|(?<=127\.0\.0\.1:)\d+", "…", output)
 
 
 def check_page(page: Path, folder: Path, python: Path | None = None) -> None:

@@ -59,7 +59,7 @@ async def read_conversation_messages(
         needed = count + LOOK_BACK_MESSAGES + find_latest_turns(messages, count).uncounted
         if is_whole or (len(stored) >= needed and not lacks_call) or _fills_budget(stored, request.max_tokens):
             break
-        stored, is_whole = await _read_as_many_again(reads, stored, request.max_tokens)
+        stored, is_whole = await _prepend_earlier_messages(reads, stored, request.max_tokens)
     if is_whole:
         opening: Sequence[MessageRow] = list(takewhile(_is_system, stored[:-1][:OPENING_MESSAGES_MAX]))
     else:
@@ -72,10 +72,10 @@ async def read_conversation_messages(
     return ConversationMessages([message for message in opening if message.text], recent, task)
 
 
-async def _read_as_many_again(
+async def _prepend_earlier_messages(
     reads: MessageReads, messages: list[MessageRow], max_tokens: int
 ) -> tuple[list[MessageRow], bool]:
-    """Return the messages after as many earlier ones, or fewer if they fill the budget, and whether the session begins there."""
+    """Return twice as many of the latest messages, or fewer if they fill the budget, and whether the session begins with them."""
     count = 2 * len(messages)
     while len(messages) < count and not _fills_budget(messages, max_tokens):
         first, limit = messages[0], min(count - len(messages), PAGE_MESSAGES_MAX)

@@ -58,7 +58,8 @@ def move_resumed_turns(messages: Sequence[MessageRow]) -> tuple[Sequence[Message
         else:
             lacks_call |= bool(results)
         turns[-1].append(message)
-        turns_by_call.update(dict.fromkeys(calls, turns[-1]))
+        if message.role == "assistant":
+            turns_by_call.update(dict.fromkeys(calls, turns[-1]))
     return [message for turn in turns for message in turn], lacks_call
 
 
