@@ -21,6 +21,7 @@ test("every method refuses an option that it does not have", async () => {
     [session, {
       add: ["Hi"],
       addAll: [[]],
+      rewind: ["m"],
       latest: [1],
       message: ["m"],
       forget: ["m"],
@@ -37,6 +38,7 @@ test("every method refuses an option that it does not have", async () => {
       add: ["Hi"],
       addFile: ["a.txt", "Hi"],
       addAll: [[]],
+      rewind: ["m"],
       search: ["q"],
       context: ["q"],
       diff: [1, 2],
