@@ -6,6 +6,7 @@ store: a client must see its acknowledged write in its next read.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Any, NamedTuple
 
 EVIDENCE_CHARS_MAX = 200
@@ -57,10 +58,16 @@ def check_context(expected: ExpectedSession, short_term_count: int, context: Map
 
 
 def _check_conversation(expected: ExpectedSession, short_term_count: int, ids: Sequence[str]) -> str | None:
-    """Check that the conversation is the latest messages; leading answers whose question is outside the window may be missing."""
+    """Check that the conversation is the latest messages; leading answers whose question is outside the window may be missing.
+
+    Further ones may come before, since the replies of the last two turns count as one each.
+    """
     expected_ids = list(expected.messages)[-short_term_count:]
     starts_with_question = not expected_ids or expected.messages[expected_ids[0]].role == "user"
-    is_whole = len(ids) == len(expected_ids) or not starts_with_question
+    roles = [message.role for message in expected.messages.values()]
+    reply_counts = [len(list(run)) for is_user, run in groupby(roles, "user".__eq__) if not is_user]
+    length_max = short_term_count + sum(count - 1 for count in reply_counts[-2:])
+    is_whole = (len(ids) >= len(expected_ids) or not starts_with_question) and len(ids) <= length_max
     if (
         list(ids) == list(expected.messages)[len(expected.messages) - len(ids) :]
         and is_whole
