@@ -11,7 +11,6 @@ from engram.api.fair_queue import FairQueue
 from engram.api.http.bodies import BODY_DEADLINE_S
 from engram.api.http.open_streams import OpenStreams
 from engram.file_formats.extractor import TextExtractor
-from engram.ingest import TextPreparer
 from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
 from engram.projections.maintenance.periodic_digests import Digests
@@ -21,6 +20,7 @@ from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
 from engram.workers.embedding.records import RecordEmbeddingWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
+from engram.writes.ingest import TextPreparer
 
 if TYPE_CHECKING:  # a standalone node does not load gRPC
     from engram.log.cluster import Cluster

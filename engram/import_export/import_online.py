@@ -59,8 +59,6 @@ from engram.import_export.learning_plan import (
     is_marker,
     name_state,
 )
-from engram.ingest import PreparedTexts, TextPreparer
-from engram.note_deletions import add_note_deletions
 from engram.observability.metrics import Metrics
 from engram.projections.primary import tombstones
 from engram.projections.primary.load_state import load_batch_state
@@ -71,9 +69,11 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs, fold
 from engram.projections.state_machine.records import RECORD
 from engram.projections.state_machine.state import BatchState, Outcome, TombstoneSubject, Verdict
-from engram.recorder import Receipt, Recorder, attribute_to_key
 from engram.session_ids import LEARNING_SESSION_ID
 from engram.util.clock import Clock
+from engram.writes.ingest import PreparedTexts, TextPreparer
+from engram.writes.note_deletions import add_note_deletions
+from engram.writes.recorder import Receipt, Recorder, attribute_to_key
 
 BATCH_LINES: Final = 128
 """Lines compared in one query, and recorded with one or two flushes."""

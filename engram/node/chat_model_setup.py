@@ -4,7 +4,6 @@ import random
 import uuid
 from collections.abc import Awaitable, Callable
 
-from engram.ids import IdGenerator
 from engram.inference.remote.chat import RemoteChat
 from engram.inference.remote.lazy_client import LazyOpenAIClient
 from engram.inference.remote.summarizer import OpenAISummarizer
@@ -14,6 +13,7 @@ from engram.node.storage import NodeStorage
 from engram.observability.metrics import Metrics
 from engram.settings.config import Config, LearningSettings
 from engram.util.clock import Clock
+from engram.util.ids import IdGenerator
 from engram.workers.consolidation import ConsolidationLimits, ConsolidationWorker
 from engram.workers.extractive_summarizer import create_extractive_summarizer
 from engram.workers.learning.metered_model import MeteredModel

@@ -39,10 +39,10 @@ from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.projection import RedisProjection, open_redis
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
-from engram.recorder import Recorder
 from engram.settings.config import Config
 from engram.tls.nodes import NodeTls
 from engram.util.clock import Clock
+from engram.writes.recorder import Recorder
 
 if TYPE_CHECKING:  # a standalone node needs no gRPC, and most commands no metrics
     from engram.log.cluster import Cluster

@@ -10,8 +10,8 @@ from engram.errors import ConfigError
 from engram.events import Event
 from engram.import_export.dump import ErasureWaiter
 from engram.observability.tracing import CollectorConfig, Tracer, parse_collector_config, time_stage
-from engram.recorder import Receipt
 from engram.settings.config import Config
+from engram.writes.recorder import Receipt
 
 PROTOCOL: Final = "http/protobuf"
 

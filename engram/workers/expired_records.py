@@ -8,8 +8,8 @@ from typing import Final
 from engram.commands import delete_records
 from engram.errors import TimedOutError, UnavailableError
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Recorder
 from engram.util.clock import Clock
+from engram.writes.recorder import Recorder
 
 BATCH_SIZE: Final = 32
 """Documents deleted between two pauses: each deletion is an entry of its own."""

@@ -14,8 +14,8 @@ from engram.events import SessionExpired, optional_user_digest
 from engram.projections.primary.idle_sessions import IdleSession, find_idle_sessions
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Recorder
 from engram.util.clock import DAY_MS, Clock
+from engram.writes.recorder import Recorder
 
 PASS_INTERVAL_S: Final = 3600.0
 """Between two scans of all sessions: idle time is measured in days."""

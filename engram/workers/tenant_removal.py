@@ -13,7 +13,7 @@ from engram.commands import delete_session
 from engram.errors import TimedOutError, UnavailableError
 from engram.projections.primary.keyring import sample_session_ids
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 
 BATCH_SIZE: Final = 32
 """Sessions deleted between two checks whether the eraser keeps up."""

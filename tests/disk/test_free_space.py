@@ -24,12 +24,12 @@ from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 from tests.deadlines import DEADLINE_S, wait_until
 from tests.node.test_server import request
 from tests.projections.histories import appended, apply, deferring_store, to_entries
 from tests.server_process import ServerProcess
-from tests.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
+from tests.writes.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
 
 pytestmark = pytest.mark.drill
 

@@ -10,16 +10,16 @@ import pytest
 
 from engram.api.app import build_application
 from engram.api.server import HttpServer
-from engram.ids import IdGenerator
 from engram.inference.remote.chat import RemoteChat
 from engram.inference.remote.lazy_client import LazyOpenAIClient
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.primary.quotas import TenantQuotas
-from engram.recorder import Recorder
 from engram.util.clock import SystemClock
+from engram.util.ids import IdGenerator
 from engram.workers.learning import worker as worker_module
 from engram.workers.learning.metered_model import MeteredModel
 from engram.workers.learning.worker import LearningLimits, LearningWorker
+from engram.writes.recorder import Recorder
 from tests.api.node import NOW_MS, running_node
 from tests.deadlines import DEADLINE_S
 from tests.fake_note_taker import FakeNoteTaker

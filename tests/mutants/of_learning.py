@@ -47,7 +47,7 @@ MUTANTS = (
     Mutant(
         "learning-keeps-old-note-of-deleted-question",
         "a note of the first prompt outlives the assistant's message that it took a name from",
-        "engram/note_deletions.py",
+        "engram/writes/note_deletions.py",
         "bool(evidence.trace(note.text, 0).sources)",
         "False",
         (_SOURCES,),

@@ -7,12 +7,12 @@ import pytest
 
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.ingest import SUBPROCESS_CHARACTERS_MIN, PreparedTexts, TextPreparer
 from engram.node.long_text_process import ENTRY_POINT
 from engram.observability.metrics import Metrics
 from engram.processes.on_demand import OnDemandProcess
 from engram.processes.rpc_method import RequestT, ResponseT, RpcMethod
 from engram.util.clock import SystemClock
+from engram.writes.ingest import SUBPROCESS_CHARACTERS_MIN, PreparedTexts, TextPreparer
 from tests.cluster.waiting import wait_until
 
 TEXTS = ["Wir fahren über Köln nach 東京. " * (SUBPROCESS_CHARACTERS_MIN // 20), "", "short"]

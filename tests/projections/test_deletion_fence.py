@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from engram.errors import DeletedMeanwhileError
 from engram.events import RecordDeleted, RecordPut, SessionDeleted, SessionExpired
 from engram.projections.deletion_fence import DeletionFence
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 from tests.api.node import NOW_MS, StoppedClock, running_node
 from tests.deadlines import DEADLINE_S
 

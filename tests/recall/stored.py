@@ -7,7 +7,7 @@ from engram.commands import MessageDraft, MessageVectors, append_messages, pin_f
 from engram.events import TENANT_DEFAULT, Event, Role, encode
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Receipt, Recorder
+from engram.writes.recorder import Receipt, Recorder
 
 AT_MS = 1_777_636_800_000
 

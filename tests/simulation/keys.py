@@ -9,7 +9,7 @@ from typing import Final
 
 from engram.events import Event, KeyMade, KeyRevoked
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import attribute_to_key
+from engram.writes.recorder import attribute_to_key
 from tests.simulation.invariants import InvariantViolation
 from tests.simulation.seeded_random import SeededRandom
 

@@ -10,7 +10,7 @@ from engram.projections.primary.embeddings import OtherSpacePage
 from engram.projections.primary.rows import EmbeddingSpace, PendingEmbedding
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Receipt, Recorder
+from engram.writes.recorder import Receipt, Recorder
 
 AT_MS = 1_777_636_800_000
 

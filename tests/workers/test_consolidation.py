@@ -19,7 +19,6 @@ from engram.observability.metrics import Metrics
 from engram.observability.usage import PERIODS, UsageHistory
 from engram.projections.primary.rows import SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Receipt
 from engram.workers.consolidation import (
     ATTEMPTS_MAX,
     BAD_ANSWERS_MAX,
@@ -33,6 +32,7 @@ from engram.workers.consolidation import (
     ConsolidationWorker,
     transcript_lines,
 )
+from engram.writes.recorder import Receipt
 from tests.fake_openai import FakeOpenAI, delay_per_character, hangs, refuses
 from tests.recall.rows import NOON_MS, TOKENS, message
 from tests.recall.stored import AT_MS, ImmediateRecorder

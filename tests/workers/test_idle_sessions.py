@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from engram.events import Event, SessionExpired, decode
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Receipt
 from engram.session_ids import home_session_id, namespace_session_id
 from engram.util.clock import DAY_MS
 from engram.workers import idle_sessions
 from engram.workers.idle_sessions import IdleSessionWorker
+from engram.writes.recorder import Receipt
 from tests.api.node import NOW_MS, StoppedClock
 from tests.projections.histories import MemoryLog, appended, created, embedded, open_store, pinned
 from tests.workers.test_tenant_removal import Writer

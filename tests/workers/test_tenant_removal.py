@@ -12,8 +12,8 @@ from engram.events import Event, KeyMade, TenantDeleted, TenantLimits, TenantSet
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Receipt, Recorder
 from engram.workers.tenant_removal import TenantRemovalWorker
+from engram.writes.recorder import Receipt, Recorder
 from tests.projections.histories import Entry, MemoryLog, appended, embedded, open_store, session_deleted
 
 SET = TenantSet(session_id="", tenant="acme", at_ms=1)

@@ -5,7 +5,7 @@ from typing import Final
 from engram.api.http.responses import Reply, deletion_headers
 from engram.api.request_context import RequestContext
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 
 NOTHING_DELETED: Final = Reply(headers=deletion_headers(was_deleted=False))
 

@@ -37,7 +37,7 @@ from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome
 from engram.recall.files.cache import SEARCH_WAIT_S
 from engram.recall.files.selection import FileScope
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 
 INLINE_CHARACTERS_MAX: Final = 128 * 1024
 """A longer text is cut into records in a thread."""

@@ -30,7 +30,7 @@ from engram.knowledge.statements import (
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.projections.state_machine.state import ENTRY_BITS, Outcome
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 
 STATEMENTS_MAX: Final = 10_000
 """Statements of one session or user: all of them are read to determine which are valid."""

@@ -20,11 +20,11 @@ from engram.learning.state import (
     sum_losses,
 )
 from engram.projections.primary.rows import SessionRow
-from engram.recorder import Receipt
 from engram.session_ids import LEARNING_SESSION_ID
 from engram.workers.learning.budget import Payer
 from engram.workers.learning.state_store import read_state
 from engram.workers.learning.worker import LearningWorker, ReadOptions
+from engram.writes.recorder import Receipt
 
 MESSAGE_TOKENS_MAX: Final = MESSAGE_CHARACTERS_MAX // 4
 """About what the model reads of a long message."""

@@ -14,7 +14,6 @@ from engram.api.memory.writes import MemoryWriter
 from engram.errors import ForbiddenError, NotFoundError
 from engram.events import FILES_COLLECTION, NOTES_COLLECTION, Event
 from engram.files.records import list_readable_owners, list_record_names
-from engram.note_deletions import add_note_deletions
 from engram.projections.primary.queries import NO_LIMIT, messages_at
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow, SummaryRow
 from engram.recall.context.inputs import read_file_sessions
@@ -22,6 +21,7 @@ from engram.recall.mentions.items import KIND_BY_COLLECTION, ItemRef, build_ref
 from engram.recall.mentions.reader import find_mentions
 from engram.recall.mentions.selection import Mention
 from engram.recall.mentions.subject import Subject
+from engram.writes.note_deletions import add_note_deletions
 
 BATCH_ITEMS: Final = 64
 """Items whose versions are checked, and that are then deleted together."""

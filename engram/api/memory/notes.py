@@ -16,7 +16,7 @@ from engram.learning.state import ReadMarker, build_marker_draft, decode_marker
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 
 
 class NoteChanges(TypedDict, total=False):

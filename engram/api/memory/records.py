@@ -8,7 +8,7 @@ from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
 from engram.events import RECORDS_LEVEL, record_name
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 
 
 class TenantRecords(MemoryWriter):

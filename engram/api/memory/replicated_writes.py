@@ -8,7 +8,7 @@ from engram.api.services import NodeServices
 from engram.errors import UnauthenticatedError
 from engram.events import KEYS_LEVEL, Event
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Receipt, attribute_to_key
+from engram.writes.recorder import Receipt, attribute_to_key
 
 REPLICATION_WAIT_S: Final = 2.0
 """How long the creation or change of a key or tenant waits for the other nodes to apply it."""

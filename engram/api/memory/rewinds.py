@@ -13,9 +13,9 @@ from engram.commands import MessageDraft, MessageVectors
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.events import Event, MessageDeleted
 from engram.limits import check_id
-from engram.note_deletions import add_note_deletions
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
+from engram.writes.note_deletions import add_note_deletions
 
 ERASED_MESSAGES_MAX: Final = 2_000
 """No other entry is folded while they are deleted."""

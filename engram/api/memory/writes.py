@@ -19,7 +19,7 @@ from engram.errors import (
 from engram.events import Event, MessageAppended
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Receipt, attribute_to_key
+from engram.writes.recorder import Receipt, attribute_to_key
 
 WRITE_ATTEMPTS_MAX: Final = 5
 """Attempts of a write whose session other requests create and delete at the same time."""

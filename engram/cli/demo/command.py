@@ -22,7 +22,6 @@ from engram.cli.progress import ProgressReporter
 from engram.errors import unwrap_exception_group
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.ingest import TextPreparer
 from engram.log.consensus.types import Entry
 from engram.log.disk.restore import create_log_file
 from engram.node import server
@@ -31,6 +30,7 @@ from engram.observability.metrics import Metrics
 from engram.settings.config import Config
 from engram.util import system
 from engram.util.clock import DAY_MS, SystemClock
+from engram.writes.ingest import TextPreparer
 
 _log = logging.getLogger(__name__)
 

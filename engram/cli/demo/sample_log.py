@@ -13,12 +13,12 @@ from engram import commands
 from engram.events import NOTES_COLLECTION, TENANT_DEFAULT, Event, encode
 from engram.files.records import READER_VERSION, FileContent, build_file_drafts
 from engram.import_export.import_offline import TERM
-from engram.ingest import TextPreparer
 from engram.knowledge.statements import COLLECTION, Statement
 from engram.learning.notes import Note, NoteKind
 from engram.log.consensus.types import Entry, EntryKind
 from engram.session_ids import files_session_id, home_session_id, namespace_session_id
 from engram.util.clock import DAY_MS
+from engram.writes.ingest import TextPreparer
 
 SAMPLES_FILE: Final = Path(__file__).with_name("sample_users.toml")
 

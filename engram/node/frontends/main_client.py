@@ -28,8 +28,8 @@ from engram.recall.ranking.query_vectors import (
     QueryEmbedder,
     RemoteEmbeddings,
 )
-from engram.recorder import Receipt
 from engram.util.clock import Clock
+from engram.writes.recorder import Receipt
 
 UNREACHABLE_INDEX: Final = 2**62
 

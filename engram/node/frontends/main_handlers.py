@@ -19,7 +19,7 @@ from engram.projections.primary.file_indexes import FileIndexBlob
 from engram.projections.primary.rows import RecallBlob
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recall.scope_pruning import NearestNeighbourSearch
-from engram.recorder import Receipt, Recorder
+from engram.writes.recorder import Receipt, Recorder
 
 
 class MainHandlers:

@@ -20,7 +20,6 @@ from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.ranking.query_vectors import Embedder, embedder_space, is_local, is_remote
-from engram.recorder import Recorder
 from engram.util.backoff import backoff_s
 from engram.util.clock import Clock
 from engram.workers.embedding import reembedding
@@ -28,6 +27,7 @@ from engram.workers.embedding.active_embedders import ActiveEmbedders
 from engram.workers.embedding.factory import EmbedderFactory
 from engram.workers.embedding.reembedding import ONLINE_LOAD, Reembedder, ThreadedEmbedder
 from engram.workers.outage_backoff import BACKOFF_MAX_S, BACKOFF_S
+from engram.writes.recorder import Recorder
 
 POLL_INTERVAL_S: Final = 0.25
 """How often a follower checks the model of the newest vectors: one query that reads one row."""

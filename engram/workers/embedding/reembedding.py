@@ -9,7 +9,6 @@ from engram.inference.embedder import EmbedderError, LocalEmbedder, Matrix, Remo
 from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import EmbeddingSpace, PendingEmbedding
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.embedding.batches import (
     BatchEmbedder,
@@ -19,6 +18,7 @@ from engram.workers.embedding.batches import (
     group_into_entries,
     message_identity,
 )
+from engram.writes.recorder import Recorder
 
 PAGE_MESSAGES = 1000
 """Messages in memory at a time; a page ends with an entry, so it can be a few more."""

@@ -18,7 +18,6 @@ from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import PendingEmbedding
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Recorder
 from engram.util.backoff import backoff_s
 from engram.util.clock import Clock
 from engram.workers.embedding.batches import (
@@ -32,6 +31,7 @@ from engram.workers.embedding.batches import (
     message_identity,
 )
 from engram.workers.outage_backoff import OutageBackoff
+from engram.writes.recorder import Recorder
 
 IDLE_S = 1.0
 """Between passes when nothing wakes the worker. A pass without work costs one query."""

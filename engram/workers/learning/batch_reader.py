@@ -39,13 +39,13 @@ from engram.projections.primary.speaker_role import typed_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
 from engram.recall.text.instruction_feedback import is_bare_approval
-from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.batch_retries import BatchSizer
 from engram.workers.learning.budget import Payer
 from engram.workers.learning.failures import FailureHandler
 from engram.workers.learning.known_notes import select_known_notes
 from engram.workers.learning.metered_model import MeteredModel
+from engram.writes.recorder import Recorder
 
 
 class _LoadedBatch(NamedTuple):

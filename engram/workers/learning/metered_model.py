@@ -12,10 +12,10 @@ from engram.learning.state import DailyUsage, TenantSettings
 from engram.observability.metrics import Metrics
 from engram.observability.usage import UsageHistory
 from engram.projections.primary.store import PrimaryStore
-from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.learning.budget import Call, Payer, TenantBudget
 from engram.workers.learning.state_store import read_state, write_state
+from engram.writes.recorder import Recorder
 
 BYTES_PER_TOKEN: Final = 3
 """For a reservation: on the safe side for prose in any script."""

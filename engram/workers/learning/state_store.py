@@ -4,8 +4,8 @@ from engram.commands import put_records
 from engram.events import record_name
 from engram.learning.state import STATE_COLLECTION, StateRecord, StateT, build_state_draft, decode_state
 from engram.projections.primary.reads import PrimaryReads
-from engram.recorder import Recorder
 from engram.session_ids import LEARNING_SESSION_ID
+from engram.writes.recorder import Recorder
 
 
 async def read_state(reads: PrimaryReads, tenant: str, kind: type[StateT]) -> StateT:

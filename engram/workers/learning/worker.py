@@ -21,7 +21,6 @@ from engram.projections.primary.note_queries import UnreadFilter
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import first_slot
-from engram.recorder import Recorder
 from engram.util.clock import Clock
 from engram.workers.learning.batch_reader import BatchReader
 from engram.workers.learning.budget import Payer, ShareSpentError, find_payer
@@ -30,6 +29,7 @@ from engram.workers.learning.metered_model import MeteredModel
 from engram.workers.learning.pending import OwnerKey, PendingMessages, PendingSession
 from engram.workers.learning.state_store import read_state, write_state
 from engram.workers.outage_backoff import OutageBackoff
+from engram.writes.recorder import Recorder
 
 POLL_INTERVAL_S: Final = 1.0
 SCAN_MESSAGES: Final = 2000

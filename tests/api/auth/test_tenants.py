@@ -7,8 +7,8 @@ from engram.api.auth import authenticator
 from engram.api.auth.authenticator import Authenticator
 from engram.events import KEYS_LEVEL, LIMITS_LEVEL, METRICS_BACKUP_RIGHTS_LEVEL
 from engram.projections.deletion_fence import DeletionFence
-from engram.recorder import Recorder
 from engram.workers.tenant_removal import TenantRemovalWorker
+from engram.writes.recorder import Recorder
 from tests.api.auth.keyed import KeyedClient
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock

@@ -10,7 +10,7 @@ from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.api.services import EventRecorder
 from engram.events import Event, MessageAppended, SessionCreated
-from engram.recorder import Receipt
+from engram.writes.recorder import Receipt
 from tests.api.handlers.test_users import add_message, send_request
 from tests.api.node import NOW_MS, Node
 

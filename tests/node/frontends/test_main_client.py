@@ -16,7 +16,7 @@ from engram.node.frontends.rpc_methods import EMBED_QUERY
 from engram.processes.rpc import open_channel
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 from tests.api.node import Node, running_node
 from tests.recall.test_rereading import KeywordReranker
 from tests.recall.test_search import RemoteCompassEmbedder

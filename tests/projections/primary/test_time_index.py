@@ -17,10 +17,10 @@ from engram.projections.primary.time_index import (
     longest_monotonic_marks,
     time_at_log_index,
 )
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 from tests.deadlines import DEADLINE_S
 from tests.projections.histories import Entry, MemoryLog, appended, open_store, scratch_folder
-from tests.test_recorder import ACCEPTED, FixedVerdicts, OneNodeLog, StoppedClock
+from tests.writes.test_recorder import ACCEPTED, FixedVerdicts, OneNodeLog, StoppedClock
 
 START_MS = 1_800_000_000_000
 STEP_MS = 10_000

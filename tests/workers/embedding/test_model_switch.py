@@ -17,10 +17,10 @@ from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import EmbedderError, Matrix, RemoteEmbedder
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.ranking.query_vectors import Embedder, embedder_space
-from engram.recorder import Recorder
 from engram.workers.embedding.active_embedders import ActiveEmbedders
 from engram.workers.embedding.factory import EmbedderFactory
 from engram.workers.embedding.model_switch import STALLED_COUNTS_MAX, EmbedderSwitcher
+from engram.writes.recorder import Recorder
 from tests.api.node import Node, running_node
 from tests.cluster.waiting import wait_until
 from tests.workers.memory import Clock, Notes

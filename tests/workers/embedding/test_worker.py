@@ -13,10 +13,10 @@ from engram.inference.embedder import PROBE_TEXT
 from engram.inference.remote.embedder import CHUNK_BYTES_MAX, DEADLINE_S, OpenAIEmbedder
 from engram.inference.remote.limits import GROWTH_FACTOR, INITIAL_BATCH_SIZE
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Receipt
 from engram.workers.embedding.batches import BATCH_CHUNKS_MAX
 from engram.workers.embedding.worker import ATTEMPTS_MAX, EmbeddingWorker
 from engram.workers.outage_backoff import BACKOFF_MAX_S
+from engram.writes.recorder import Receipt
 from tests.fake_openai import (
     FakeOpenAI,
     Fault,

@@ -7,8 +7,8 @@ import numpy as np
 import pytest
 
 from engram.inference.embedder import Matrix
-from engram.ingest import INLINE_CHARACTERS_MAX, TextPreparer
 from engram.observability.metrics import Metrics
+from engram.writes.ingest import INLINE_CHARACTERS_MAX, TextPreparer
 from tests.api.node import Letters, StoppedClock, Words
 
 

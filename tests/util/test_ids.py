@@ -6,8 +6,8 @@ from uuid import RFC_4122, UUID
 
 import pytest
 
-from engram.ids import COUNTER_MAX, IDS_PER_RANDOM_READ, IdGenerator
 from engram.util.clock import SystemClock
+from engram.util.ids import COUNTER_MAX, IDS_PER_RANDOM_READ, IdGenerator
 
 
 class SetClock:

@@ -12,7 +12,7 @@ from engram.events import Event, FactPinned, decode
 from engram.log.request_batching import LogPosition
 from engram.projections.deletion_fence import DeletionFence
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Recorder
+from engram.writes.recorder import Recorder
 from tests.deadlines import DEADLINE_S
 
 NOW_MS = 1_800_000_000_000
