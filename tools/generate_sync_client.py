@@ -2,8 +2,8 @@
 
     python -m tools.generate_sync_client
 
-Each module of `engram_client/asynchronous` gets a synchronous version in `engram_client/synchronous`, which is identical except for
-`async`, `await` and the names that go with them. A test generates them again and compares.
+Each module of a package `asynchronous` gets a version in the package `synchronous` beside it, which is identical except for `async`,
+`await` and the names that go with them. A test generates them again and compares.
 """
 
 import re
@@ -14,8 +14,6 @@ from pathlib import Path
 
 PROJECT = Path(__file__).parents[1]
 PACKAGE = PROJECT / "client" / "engram_client"
-SOURCE = PACKAGE / "asynchronous"
-TARGET = PACKAGE / "synchronous"
 
 GENERATED_HEADER = "# Made from {name} by tools/generate_sync_client.py: change it there.\n"
 
@@ -30,21 +28,24 @@ _REPLACEMENTS = (
 )
 """Patterns for the keywords and prefixes of asynchronous code, and their replacements."""
 
-PACKAGE_DOCSTRING = '"""The client for programs without an event loop."""\n'
-"""The docstring of the generated package."""
+GENERATED_PACKAGES = {
+    PACKAGE / "synchronous": "The client for programs without an event loop.",
+    PACKAGE / "mem0" / "synchronous": "mem0's interfaces on the synchronous client.",
+}
+"""The folders that are generated, and their docstrings."""
 
 
 def generate_sync_modules() -> Mapping[Path, str]:
     """Return the text of each module of the synchronous client."""
-    texts = {
-        TARGET / path.name: GENERATED_HEADER.format(name=f"{SOURCE.name}/{path.name}") + _strip_async(path.read_text())
-        for path in sorted(SOURCE.glob("*.py"))
-        if path.name != "__init__.py"
-    }
-    return {
-        TARGET / "__init__.py": PACKAGE_DOCSTRING,
-        **{path: format_source(text, path) for path, text in texts.items()},
-    }
+    texts = {}
+    for package, docstring in GENERATED_PACKAGES.items():
+        texts[package / "__init__.py"] = f'"""{docstring}"""\n'
+        for source in sorted(package.with_name("asynchronous").glob("*.py")):
+            if source.name != "__init__.py":
+                header = GENERATED_HEADER.format(name=source.relative_to(PACKAGE).as_posix())
+                target = package / source.name
+                texts[target] = format_source(header + _strip_async(source.read_text()), target)
+    return texts
 
 
 def format_source(text: str, path: Path) -> str:
@@ -69,7 +70,6 @@ def _strip_async(text: str) -> str:
 
 def main() -> None:
     """Write the synchronous client."""
-    TARGET.mkdir(exist_ok=True)
     for path, text in generate_sync_modules().items():
         path.write_text(text)
 

@@ -11,10 +11,10 @@
 
 Design:
 
-* `asynchronous/` is the API, written by hand. `synchronous/` is generated from it; `wire` (structs) and `routes` are generated from the
-  server's OpenAPI document. The client does not import the server.
-* Each method builds an `ApiCall` (`call`) and passes it to the transport, which sends it with retries and follows redirects to the leader.
-  The retry policy (`retry`) and the choice of a node (`node_pool`) do no I/O.
+* `asynchronous/` is the API, written by hand. `synchronous/` is generated from it; `wire` (structs) and `http.routes` are generated from
+  the server's OpenAPI document. The client does not import the server.
+* Each method builds an `ApiCall` (`http.call`) and passes it to the transport, which sends it with retries and follows redirects to the leader.
+  The retry policy (`http.retry`) and the choice of a node (`http.node_pool`) do no I/O.
 * Ids are generated before the first attempt (`identifiers`), so a retried write takes effect once.
 * Each framework has an adapter module, such as `langgraph` or `mem0`. Adapters share `chat_history`, `framework_messages` and
   `tool_calls`, which store a framework's messages without loss.
@@ -31,7 +31,6 @@ from engram_client.asynchronous.mentions import AsyncMentions
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
-from engram_client.call import Page
 from engram_client.errors import (
     ConflictError,
     DeniedError,
@@ -44,6 +43,7 @@ from engram_client.errors import (
     TooLargeError,
     UnavailableError,
 )
+from engram_client.http.call import Page
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events

@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
-from engram_client.call import encode_json
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX, unwrap_framework_message, wrap_framework_message
+from engram_client.http.call import encode_json
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
 from engram_client.wire import MessageView, Role

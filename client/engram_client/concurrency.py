@@ -9,7 +9,7 @@ from typing import TypeVar
 
 import httpx2
 
-from engram_client.loopback import LoopbackPool
+from engram_client.http.loopback import LoopbackPool
 
 T = TypeVar("T")
 

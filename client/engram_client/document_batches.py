@@ -5,8 +5,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from engram_client.call import check_identifier, encode_json
 from engram_client.errors import ConflictError, DeniedError, InvalidError, NotFoundError, RequestError, TooLargeError
+from engram_client.http.call import check_identifier, encode_json
 from engram_client.wire import DocumentOp, OpResult
 
 BATCH_OPS_MAX: Final = 500

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from engram_client.call import encode_json
 from engram_client.errors import InvalidError
+from engram_client.http.call import encode_json
 
 T = TypeVar("T")
 

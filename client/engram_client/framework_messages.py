@@ -8,7 +8,7 @@ for contexts.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from engram_client.call import encode_json
+from engram_client.http.call import encode_json
 from engram_client.tool_calls import ToolActivity, extract_tool_activity
 from engram_client.wire import MessageView, Role
 

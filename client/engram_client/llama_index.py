@@ -9,9 +9,9 @@ from llama_index.core.memory import BaseMemory, BaseMemoryBlock
 from pydantic import ConfigDict, Field
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.call import encode_json
 from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
 from engram_client.framework_messages import unwrap_framework_message
+from engram_client.http.call import encode_json
 from engram_client.owner_queries import RecallMode
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from engram_client.call import encode_json
+from engram_client.http.call import encode_json
 
 DOCUMENT_BYTES_MAX: Final = 256 * 1024
 """A node's limit for the JSON of a document, and for a query."""

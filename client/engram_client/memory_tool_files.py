@@ -8,8 +8,8 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Any, Final, TypeVar
 
-from engram_client.call import encode_json
 from engram_client.document_batches import BATCH_BYTES_MAX, Namespace, Operation, check_results
+from engram_client.http.call import encode_json
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
 
 T = TypeVar("T")

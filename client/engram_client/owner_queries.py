@@ -5,9 +5,17 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Literal
 
-from engram_client import routes
-from engram_client.call import ApiCall, QueryValue, Route, encode_json, format_time, make_json_reader, truncate_query
 from engram_client.errors import InvalidError
+from engram_client.http import routes
+from engram_client.http.call import (
+    ApiCall,
+    QueryValue,
+    Route,
+    encode_json,
+    format_time,
+    make_json_reader,
+    truncate_query,
+)
 from engram_client.wire import Context, SearchResults
 
 Owner = Mapping[str, str]

@@ -7,7 +7,7 @@ so that contexts can show a call with its result.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from engram_client.call import encode_json
+from engram_client.http.call import encode_json
 
 Json = Mapping[str, Any]
 

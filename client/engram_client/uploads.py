@@ -5,8 +5,8 @@ import os
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
-from engram_client.call import check_identifier
 from engram_client.errors import InvalidError, TooLargeError
+from engram_client.http.call import check_identifier
 
 UPLOAD_BYTES_MAX: Final = 50 * 1024 * 1024
 """A node's limit."""

@@ -8,7 +8,7 @@ import pytest
 
 from engram_client import AsyncEngram, ConflictError, Engram, InvalidError
 from engram_client.client_types import to_sync_client
-from engram_client.log_position import LogPosition
+from engram_client.http.log_position import LogPosition
 from tests.cells.relay import Relay
 from tests.server_process import ServerProcess, find_free_port
 

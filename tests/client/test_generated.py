@@ -60,7 +60,7 @@ def needed_fields(name: str) -> set[str]:
 def test_generated_synchronous_client_is_up_to_date() -> None:
     twins = generate_sync_client.generate_sync_modules()
 
-    assert sorted(generate_sync_client.TARGET.glob("*.py")) == sorted(twins)
+    assert sorted(generate_sync_client.PACKAGE.glob("**/synchronous/*.py")) == sorted(twins)
     for path, text in twins.items():
         assert path.read_text() == text, f"{path.name} is not its source's twin: python -m tools.generate_sync_client"
 

@@ -3,7 +3,7 @@
 from tests.mutants.mutant import Mutant
 
 _RETRY, _TRANSPORT, _CLIENT = (f"tests/client/test_{name}.py" for name in ("retry", "transport", "client"))
-_DOCUMENTS, _MEM0 = "tests/client/test_documents.py", "tests/client/test_mem0.py"
+_DOCUMENTS, _MEM0 = "tests/client/test_documents.py", "tests/client/mem0/test_mem0.py"
 _PACKAGE = "client/engram_client"
 
 MUTANTS = (

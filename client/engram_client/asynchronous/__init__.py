@@ -5,7 +5,6 @@
 * All handles share one `transport`, which owns the connections, retries calls, and tracks the highest log index seen, so that reads
   see the client's own writes.
 * `pagination`, `events` and `backup_export` handle results that take several requests or are streamed.
-* `mem0` and `mem0_platform` implement mem0's interfaces on top of `documents`; `mem0_notes` adds the notes of a chat model.
 
 The generator removes `async`, `await` and the prefixes `Async` and `async_`. Any other difference between the two clients belongs in
 `engram_client.concurrency`.

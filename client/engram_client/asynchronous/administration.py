@@ -3,10 +3,10 @@
 from collections.abc import AsyncGenerator, Sequence
 from typing import Any
 
-from engram_client import routes
 from engram_client.asynchronous.backup_export import stream_download
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import ApiCall, Route, encode_json, make_json_reader
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, Route, encode_json, make_json_reader
 from engram_client.wire import (
     ClusterView,
     JobView,

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Final, Never, Self
 
 import httpx2
 
-from engram_client import routes
 from engram_client.asynchronous.administration import AsyncAdmin
 from engram_client.asynchronous.backup_export import stream_download, upload_export
 from engram_client.asynchronous.documents import AsyncDocuments
@@ -21,19 +20,21 @@ from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.asynchronous.user import AsyncUser
-from engram_client.call import (
+from engram_client.errors import InvalidError
+from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     encode_json,
     make_json_reader,
     make_page_reader,
 )
-from engram_client.errors import InvalidError
-from engram_client.headers import build_headers
-from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http.headers import build_headers
+from engram_client.http.node_pool import strip_credentials
+from engram_client.http.tls import Verify
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode, SettingValue
-from engram_client.node_pool import strip_credentials
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
@@ -44,7 +45,6 @@ from engram_client.owner_queries import (
     build_owner_search_call,
     build_search_params,
 )
-from engram_client.tls import Verify
 from engram_client.wire import (
     ClusterView,
     Consistency,

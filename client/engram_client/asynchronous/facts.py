@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Protocol
 
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import ApiCall, check_identifier
 from engram_client.errors import DeniedError
+from engram_client.http.call import ApiCall, check_identifier
 from engram_client.identifiers import is_generated_id
 from engram_client.wire import FactView
 

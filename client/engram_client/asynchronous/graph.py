@@ -4,10 +4,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from engram_client import routes
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import ApiCall, QueryValue, Route, make_json_reader
 from engram_client.errors import NotFoundError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, QueryValue, Route, make_json_reader
 from engram_client.owner_queries import Owner
 from engram_client.wire import (
     ConflictList,

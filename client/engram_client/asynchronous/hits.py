@@ -1,12 +1,12 @@
 """Erases the hits of a search that are no messages."""
 
-from engram_client import routes
 from engram_client.asynchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, USER_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import ApiCall
 from engram_client.errors import ConflictError, InvalidError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall
+from engram_client.http.responses import was_deleted
 from engram_client.owner_queries import Owner
-from engram_client.responses import was_deleted
 from engram_client.wire import HitView
 
 

@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from engram_client import routes
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import ApiCall, AsOf, Route, encode_json, format_time, make_json_reader, make_page_reader
 from engram_client.errors import InvalidError
-from engram_client.responses import was_deleted
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, AsOf, Route, encode_json, format_time, make_json_reader, make_page_reader
+from engram_client.http.responses import was_deleted
 from engram_client.wire import AnswerView, LearningProgress, LearningStatus, NoteList, NoteView
 
 LEARN_MARGIN_S: Final = 15.0

@@ -9,7 +9,6 @@ from typing import Any, Final, Never
 import httpx2
 from msgspec import UNSET, UnsetType
 
-from engram_client import routes
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.graph import SESSION_GRAPH_ROUTES, AsyncGraph
 from engram_client.asynchronous.hits import forget_other_kind
@@ -18,7 +17,10 @@ from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes,
 from engram_client.asynchronous.mentions import SESSION_MENTION_ROUTES, AsyncMentions
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import (
+from engram_client.errors import EngramError, InvalidError, NotFoundError
+from engram_client.hints import refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     QueryValue,
@@ -33,8 +35,7 @@ from engram_client.call import (
     refuse_bytes,
     truncate_query,
 )
-from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.hints import refuse_search_options
+from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import DefaultSessionId, new_id
 from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
 from engram_client.owner_queries import (
@@ -49,7 +50,6 @@ from engram_client.owner_queries import (
     is_max_matches_unknown,
     move_question_into_body,
 )
-from engram_client.responses import read_fact_id, was_deleted
 from engram_client.wire import (
     AnswerView,
     Consolidation,

@@ -12,8 +12,6 @@ from urllib.parse import urlsplit
 import httpx2
 import msgspec
 
-from engram_client import routes
-from engram_client.call import ApiCall, make_json_reader
 from engram_client.clock import monotonic_s
 from engram_client.concurrency import (
     async_connection_owner,
@@ -22,13 +20,13 @@ from engram_client.concurrency import (
     async_sleep,
 )
 from engram_client.errors import StrangerError
-from engram_client.identifiers import DefaultSessionId
-from engram_client.local import LocalNode
-from engram_client.log_position import LogPosition
-from engram_client.loopback import LoopbackPool
-from engram_client.node_pool import LOOPBACK, NodePool, url_origin
-from engram_client.redacted_calls import redact_call
-from engram_client.responses import (
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, make_json_reader
+from engram_client.http.log_position import LogPosition
+from engram_client.http.loopback import LoopbackPool
+from engram_client.http.node_pool import LOOPBACK, NodePool, url_origin
+from engram_client.http.redacted_calls import redact_call
+from engram_client.http.responses import (
     CLUSTER_HEADER,
     INDEX_HEADER,
     SUCCESS_STATUSES,
@@ -39,8 +37,10 @@ from engram_client.responses import (
     parse_problem,
     read_log_index,
 )
-from engram_client.retry import ATTEMPT_TIMEOUT_S, RetryState
-from engram_client.tls import VERIFY_FAILED_MARKER, Verify, build_ssl_context
+from engram_client.http.retry import ATTEMPT_TIMEOUT_S, RetryState
+from engram_client.http.tls import VERIFY_FAILED_MARKER, Verify, build_ssl_context
+from engram_client.identifiers import DefaultSessionId
+from engram_client.local import LocalNode
 from engram_client.wire import ClusterView
 
 T = TypeVar("T")

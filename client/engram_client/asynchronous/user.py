@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Final, Never
 
 from msgspec import UNSET, UnsetType
 
-from engram_client import routes
 from engram_client.asynchronous.backup_export import stream_download
 from engram_client.asynchronous.facts import unpin_fact
 from engram_client.asynchronous.files import AsyncFiles
@@ -15,7 +14,10 @@ from engram_client.asynchronous.learning import USER_NOTE_ROUTES, AsyncNotes, bu
 from engram_client.asynchronous.mentions import USER_MENTION_ROUTES, AsyncMentions
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.call import (
+from engram_client.errors import InvalidError
+from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     check_identifier,
@@ -24,8 +26,7 @@ from engram_client.call import (
     refuse_bytes,
     truncate_query,
 )
-from engram_client.errors import InvalidError
-from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import default_session_id, new_id
 from engram_client.message_batches import MessageInput
 from engram_client.owner_queries import (
@@ -38,7 +39,6 @@ from engram_client.owner_queries import (
     build_owner_search_call,
     build_search_params,
 )
-from engram_client.responses import read_fact_id, was_deleted
 from engram_client.uploads import FileSource
 from engram_client.wire import (
     AnswerView,

@@ -4,8 +4,8 @@
 from collections.abc import Generator, Sequence
 from typing import Any
 
-from engram_client import routes
-from engram_client.call import ApiCall, Route, encode_json, make_json_reader
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, Route, encode_json, make_json_reader
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (

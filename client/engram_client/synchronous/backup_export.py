@@ -7,11 +7,11 @@ from typing import Final
 import httpx2
 from msgspec.structs import replace
 
-from engram_client import routes
-from engram_client.call import ApiCall, QueryValue, Route, make_json_reader, raw_response
 from engram_client.errors import UnavailableError
 from engram_client.export_splitting import ExportPart, ExportSplitter
-from engram_client.responses import describe_network_error
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, QueryValue, Route, make_json_reader, raw_response
+from engram_client.http.responses import describe_network_error
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import Imported
 

@@ -10,20 +10,21 @@ from typing import TYPE_CHECKING, Any, Final, Never, Self
 
 import httpx2
 
-from engram_client import routes
-from engram_client.call import (
+from engram_client.errors import InvalidError
+from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     encode_json,
     make_json_reader,
     make_page_reader,
 )
-from engram_client.errors import InvalidError
-from engram_client.headers import build_headers
-from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http.headers import build_headers
+from engram_client.http.node_pool import strip_credentials
+from engram_client.http.tls import Verify
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode, SettingValue
-from engram_client.node_pool import strip_credentials
 from engram_client.owner_queries import (
     FilesMode,
     MemoryKind,
@@ -45,7 +46,6 @@ from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
 from engram_client.synchronous.user import User
-from engram_client.tls import Verify
 from engram_client.wire import (
     ClusterView,
     Consistency,

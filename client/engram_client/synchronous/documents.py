@@ -5,16 +5,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Literal
 
-from engram_client import routes
-from engram_client.call import (
-    ApiCall,
-    AsOf,
-    QueryValue,
-    check_identifier,
-    encode_json,
-    make_json_reader,
-    make_page_reader,
-)
 from engram_client.document_batches import (
     Operation,
     check_namespace,
@@ -23,7 +13,17 @@ from engram_client.document_batches import (
     split_into_batches,
 )
 from engram_client.errors import NotFoundError, TooLargeError
-from engram_client.responses import read_log_index, was_deleted
+from engram_client.http import routes
+from engram_client.http.call import (
+    ApiCall,
+    AsOf,
+    QueryValue,
+    check_identifier,
+    encode_json,
+    make_json_reader,
+    make_page_reader,
+)
+from engram_client.http.responses import read_log_index, was_deleted
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (

@@ -8,12 +8,12 @@ from typing import Final, Self
 import httpx2
 import msgspec
 
-from engram_client import routes
-from engram_client.call import ApiCall, QueryValue, raw_response
 from engram_client.concurrency import sleep
-from engram_client.responses import describe_network_error, foreign_response_error
-from engram_client.retry import BACKOFF_S
-from engram_client.sse_parser import SseParser
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, QueryValue, raw_response
+from engram_client.http.responses import describe_network_error, foreign_response_error
+from engram_client.http.retry import BACKOFF_S
+from engram_client.http.sse_parser import SseParser
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import EventView
 

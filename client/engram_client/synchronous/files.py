@@ -4,13 +4,13 @@
 from functools import partial
 from typing import Final
 
-from engram_client import routes
-from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, make_page_reader
 from engram_client.concurrency import run_blocking
 from engram_client.errors import InvalidError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader, make_page_reader
+from engram_client.http.responses import was_deleted
+from engram_client.http.retry import SLOW_NODE_BYTES_PER_S
 from engram_client.owner_queries import Owner, build_owner
-from engram_client.responses import was_deleted
-from engram_client.retry import SLOW_NODE_BYTES_PER_S
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
 from engram_client.uploads import FileSource, read_upload

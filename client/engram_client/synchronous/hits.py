@@ -1,11 +1,11 @@
 # Made from asynchronous/hits.py by tools/generate_sync_client.py: change it there.
 """Erases the hits of a search that are no messages."""
 
-from engram_client import routes
-from engram_client.call import ApiCall
 from engram_client.errors import ConflictError, InvalidError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall
+from engram_client.http.responses import was_deleted
 from engram_client.owner_queries import Owner
-from engram_client.responses import was_deleted
 from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, USER_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import HitView

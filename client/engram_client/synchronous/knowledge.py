@@ -9,12 +9,21 @@ from typing import Final, NamedTuple
 import httpx2
 import msgspec
 
-from engram_client import routes
-from engram_client.call import ApiCall, AsOf, Page, Route, encode_json, format_time, make_json_reader, make_page_reader
 from engram_client.errors import InvalidError
+from engram_client.http import routes
+from engram_client.http.call import (
+    ApiCall,
+    AsOf,
+    Page,
+    Route,
+    encode_json,
+    format_time,
+    make_json_reader,
+    make_page_reader,
+)
+from engram_client.http.responses import was_deleted
 from engram_client.identifiers import new_id
 from engram_client.owner_queries import Owner
-from engram_client.responses import was_deleted
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (

@@ -4,9 +4,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from engram_client import routes
-from engram_client.call import ApiCall, Route, encode_json, make_json_reader, refuse_bytes
 from engram_client.errors import InvalidError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, Route, encode_json, make_json_reader, refuse_bytes
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import MentionList, MentionsGone, MentionView
 

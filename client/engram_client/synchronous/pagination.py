@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, Generic, TypeVar
 
-from engram_client.call import ApiCall, Page
 from engram_client.errors import NotFoundError
+from engram_client.http.call import ApiCall, Page
 from engram_client.synchronous.transport import Transport
 
 T = TypeVar("T")

@@ -10,8 +10,10 @@ from typing import Any, Final, Never
 import httpx2
 from msgspec import UNSET, UnsetType
 
-from engram_client import routes
-from engram_client.call import (
+from engram_client.errors import EngramError, InvalidError, NotFoundError
+from engram_client.hints import refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     QueryValue,
@@ -26,8 +28,7 @@ from engram_client.call import (
     refuse_bytes,
     truncate_query,
 )
-from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.hints import refuse_search_options
+from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import DefaultSessionId, new_id
 from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
 from engram_client.owner_queries import (
@@ -42,7 +43,6 @@ from engram_client.owner_queries import (
     is_max_matches_unknown,
     move_question_into_body,
 )
-from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
 from engram_client.synchronous.hits import forget_other_kind

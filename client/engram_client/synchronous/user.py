@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, Any, Final, Never
 
 from msgspec import UNSET, UnsetType
 
-from engram_client import routes
-from engram_client.call import (
+from engram_client.errors import InvalidError
+from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http import routes
+from engram_client.http.call import (
     ApiCall,
     AsOf,
     check_identifier,
@@ -17,8 +19,7 @@ from engram_client.call import (
     refuse_bytes,
     truncate_query,
 )
-from engram_client.errors import InvalidError
-from engram_client.hints import build_attribute_error, refuse_search_options
+from engram_client.http.responses import read_fact_id, was_deleted
 from engram_client.identifiers import default_session_id, new_id
 from engram_client.message_batches import MessageInput
 from engram_client.owner_queries import (
@@ -31,7 +32,6 @@ from engram_client.owner_queries import (
     build_owner_search_call,
     build_search_params,
 )
-from engram_client.responses import read_fact_id, was_deleted
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.files import Files

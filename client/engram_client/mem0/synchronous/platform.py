@@ -1,4 +1,4 @@
-# Made from asynchronous/mem0_platform.py by tools/generate_sync_client.py: change it there.
+# Made from mem0/asynchronous/platform.py by tools/generate_sync_client.py: change it there.
 """The methods of `MemoryClient`, mem0's client for its hosted platform."""
 
 import warnings
@@ -7,7 +7,7 @@ from typing import Any, Protocol, Self
 
 from engram_client.document_batches import OFFSET_MAX
 from engram_client.errors import DeniedError, NotFoundError
-from engram_client.mem0_documents import (
+from engram_client.mem0.documents import (
     APP_ID_FIELD,
     OWNER_FIELDS,
     Mem0Item,
@@ -18,8 +18,8 @@ from engram_client.mem0_documents import (
     normalize_timestamp,
     to_platform_item,
 )
-from engram_client.mem0_filters import parse_end_time
-from engram_client.synchronous.mem0 import Mem0Store
+from engram_client.mem0.filters import parse_end_time
+from engram_client.mem0.synchronous.store import Mem0Store
 
 PAGE_SIZE = 100
 

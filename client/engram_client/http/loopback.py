@@ -16,9 +16,9 @@ from typing import Any, Final, NamedTuple
 
 import httpx2
 
-from engram_client.call import ApiCall
 from engram_client.clock import monotonic_s
-from engram_client.node_pool import LOOPBACK
+from engram_client.http.call import ApiCall
+from engram_client.http.node_pool import LOOPBACK
 
 URL_CHARACTERS_MAX: Final = 16_000
 """Longer URLs are left to httpx2, which has a limit of its own. No node accepts one."""

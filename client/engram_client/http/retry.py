@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import httpx2
 
-from engram_client.call import ApiCall
 from engram_client.errors import EngramError, OutcomeUnknownError, UnavailableError
-from engram_client.node_pool import NodePool
-from engram_client.responses import error_from_response, parse_problem
+from engram_client.http.call import ApiCall
+from engram_client.http.node_pool import NodePool
+from engram_client.http.responses import error_from_response, parse_problem
 
 BACKOFF_S: Final = 0.05
 BACKOFF_S_MAX: Final = 2.0

@@ -1,4 +1,4 @@
-# Made from asynchronous/mem0_notes.py by tools/generate_sync_client.py: change it there.
+# Made from mem0/asynchronous/notes.py by tools/generate_sync_client.py: change it there.
 """mem0's `infer=True` on a node that has a chat model.
 
 Each message is stored twice, under one id: as a document, which has the metadata and is what filters and searches find, and in a session,
@@ -14,7 +14,7 @@ from typing import Final, Literal
 
 from engram_client.clock import monotonic_s
 from engram_client.errors import DeniedError, EngramError, NotFoundError
-from engram_client.mem0_documents import (
+from engram_client.mem0.documents import (
     SESSION_FIELD,
     Payload,
     deduplication_key,

@@ -9,12 +9,12 @@ from collections.abc import Generator, Mapping
 from typing import Any, Final, Self
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.asynchronous.mem0 import AsyncMem0Store
-from engram_client.asynchronous.mem0_platform import AsyncMem0Platform
 from engram_client.client_types import check_client_type
+from engram_client.mem0.asynchronous.platform import AsyncMem0Platform
+from engram_client.mem0.asynchronous.store import AsyncMem0Store
+from engram_client.mem0.synchronous.platform import Mem0Platform
+from engram_client.mem0.synchronous.store import Mem0Store
 from engram_client.synchronous.client import Engram
-from engram_client.synchronous.mem0 import Mem0Store
-from engram_client.synchronous.mem0_platform import Mem0Platform
 
 COLLECTION: Final = "mem0"
 

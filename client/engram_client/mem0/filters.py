@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from engram_client.clock import unix_ms
 from engram_client.document_batches import field_path
-from engram_client.mem0_documents import (
+from engram_client.mem0.documents import (
     APP_ID_FIELD,
     OWNER_FIELDS,
     SESSION_FIELD,

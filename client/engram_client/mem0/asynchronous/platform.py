@@ -4,10 +4,10 @@ import warnings
 from types import TracebackType
 from typing import Any, Protocol, Self
 
-from engram_client.asynchronous.mem0 import AsyncMem0Store
 from engram_client.document_batches import OFFSET_MAX
 from engram_client.errors import DeniedError, NotFoundError
-from engram_client.mem0_documents import (
+from engram_client.mem0.asynchronous.store import AsyncMem0Store
+from engram_client.mem0.documents import (
     APP_ID_FIELD,
     OWNER_FIELDS,
     Mem0Item,
@@ -18,7 +18,7 @@ from engram_client.mem0_documents import (
     normalize_timestamp,
     to_platform_item,
 )
-from engram_client.mem0_filters import parse_end_time
+from engram_client.mem0.filters import parse_end_time
 
 PAGE_SIZE = 100
 

@@ -18,10 +18,11 @@ from typing import Any
 import httpx2
 import pytest
 
-from engram_client import AsyncEngram, DeniedError, Engram, StrangerError, TooLargeError, routes
-from engram_client.call import ApiCall, raw_response
-from engram_client.loopback import LoopbackPool
-from engram_client.responses import is_connection_refused
+from engram_client import AsyncEngram, DeniedError, Engram, StrangerError, TooLargeError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, raw_response
+from engram_client.http.loopback import LoopbackPool
+from engram_client.http.responses import is_connection_refused
 from engram_client.synchronous.transport import POOL_LIMITS
 from tests.client.scripted_server import (
     WAIT_S,

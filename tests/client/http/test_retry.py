@@ -14,9 +14,9 @@ from engram_client import (
     UnavailableError,
     routes,
 )
-from engram_client.call import ApiCall, Route, ignore_response
-from engram_client.node_pool import NodePool
-from engram_client.retry import RetryState
+from engram_client.http.call import ApiCall, Route, ignore_response
+from engram_client.http.node_pool import NodePool
+from engram_client.http.retry import RetryState
 
 A, B, C = "http://a:1", "http://b:1", "http://c:1"
 WRITE, READ = routes.ADD_MESSAGES, routes.GET_SESSION

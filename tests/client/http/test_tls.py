@@ -11,8 +11,8 @@ import pytest
 
 from engram_client import Engram
 from engram_client.errors import InvalidError, StrangerError
+from engram_client.http.tls import Verify
 from engram_client.mcp.storage import MemoryStorage
-from engram_client.tls import Verify
 from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 

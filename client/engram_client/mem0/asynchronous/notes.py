@@ -15,7 +15,7 @@ from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.clock import monotonic_s
 from engram_client.errors import DeniedError, EngramError, NotFoundError
-from engram_client.mem0_documents import (
+from engram_client.mem0.documents import (
     SESSION_FIELD,
     Payload,
     deduplication_key,

@@ -1,7 +1,7 @@
 # Made from a node's OpenAPI document by tools/client_wire.py: change it there.
 """The routes of a node, by the names that its OpenAPI document gives them."""
 
-from engram_client.call import Route
+from engram_client.http.call import Route
 
 OPENAPI = Route("GET", "/api-docs/openapi.json", is_write=False)
 CONSOLE = Route("GET", "/", is_write=False)

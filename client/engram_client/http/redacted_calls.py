@@ -7,9 +7,9 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from engram_client import routes
-from engram_client.call import ApiCall, encode_json
 from engram_client.errors import InvalidError
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, encode_json
 from engram_hooks.redaction import SECRET, redact
 
 T = TypeVar("T")
