@@ -12,8 +12,8 @@ from engram_client import (
     OutcomeUnknownError,
     StrangerError,
     UnavailableError,
-    routes,
 )
+from engram_client.http import routes
 from engram_client.http.call import ApiCall, Route, ignore_response
 from engram_client.http.node_pool import NodePool
 from engram_client.http.retry import RetryState
