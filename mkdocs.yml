@@ -51,16 +51,18 @@ nav:
           - open-webui.md
           - mem0.md
           - users.md
-          - forgetting.md
           - files.md
           - file-formats.md
+          - forgetting.md
           - knowledge.md
           - learning.md
           - models.md
+          - debugging.md
           - time-travel.md
           - console.md
       - Operate:
           - operations.md
+          - upgrading.md
           - security.md
           - cluster.md
           - moving-data.md

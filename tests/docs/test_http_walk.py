@@ -55,9 +55,7 @@ def walk(port: int, page: Path = PAGE, folder: Path | None = None) -> int:
 @pytest.mark.skipif(
     shutil.which("curl") is None, reason="NOT CHECKED: the walk needs curl (Debian: apt-get install curl)"
 )
-@pytest.mark.parametrize(
-    "page", [PAGE, *map(PAGE.with_name, ("time-travel.md", "chat.md"))], ids=lambda page: page.name
-)
+@pytest.mark.parametrize("page", [PAGE, *map(PAGE.with_name, ("debugging.md", "chat.md"))], ids=lambda page: page.name)
 def test_every_step_prints_what_the_page_says(tmp_path: Path, page: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         assert walk(server.port, page, tmp_path) > 2
