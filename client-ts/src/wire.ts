@@ -748,9 +748,10 @@ export interface LeftOut {
   tokens: number;
   /**
    * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
-   * `unpaired`: a tool call without its results, or the reverse.
+   * `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system
+   * prompt, and this one has its own.
    */
-  reason: "budget" | "duplicate" | "threshold" | "unpaired";
+  reason: "budget" | "duplicate" | "other_prompt" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
   index?: number | null;
   /** With `explain`: its first 300 characters. */
@@ -812,9 +813,10 @@ export interface CandidateExplained {
   /**
    * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
    * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
-   * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit.
+   * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
+   * another session's system prompt, and this one has its own.
    */
-  outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "repeats" | "threshold" | "top_k" | "unrelated";
   /**
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the

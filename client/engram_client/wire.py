@@ -831,7 +831,8 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The length of its text in cl100k_base tokens."""
     reason: str
     """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
-    `unpaired`: a tool call without its results, or the reverse."""
+    `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system prompt,
+    and this one has its own."""
     index: int | None = None
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
@@ -869,7 +870,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     outcome: str
     """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
     shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
-    (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit."""
+    (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
+    session's system prompt, and this one has its own."""
     reason: str = "match"
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user

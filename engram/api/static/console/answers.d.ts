@@ -13,7 +13,7 @@ export interface CandidateExplained {
   timestamp?: string | null;
   index?: number | null;
   excerpt?: string;
-  outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "repeats" | "threshold" | "top_k" | "unrelated";
   reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
@@ -774,7 +774,7 @@ export interface LeftOut {
   id: string;
   section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
-  reason: "budget" | "duplicate" | "threshold" | "unpaired";
+  reason: "budget" | "duplicate" | "other_prompt" | "threshold" | "unpaired";
   index?: number | null;
   excerpt?: string | null;
 }

@@ -4,7 +4,7 @@ Facts, summaries and memories are included whole or not at all. The user's last 
 do not fit, they are shortened.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
 from typing import Final
 
@@ -360,7 +360,8 @@ def _add_turns(
     structures = [allocation.candidates.structure_tokens.get(message.ordinal, 0) for message in messages]
     least_costs = (min(cost, tokens_min + structure) for cost, structure in zip(full_costs, structures, strict=True))
     least_totals = [0, *accumulate(least_costs)]
-    counts = [count for count in _list_cuts(allocation, messages) if least_totals[count] <= remaining_tokens]
+    cuts = allocation.candidates.list_cuts(messages, {ordinal for _, ordinal in allocation.turns})
+    counts = [count for count in cuts if least_totals[count] <= remaining_tokens]
     if not counts:
         return False
     count = counts[-1]
@@ -448,19 +449,6 @@ def _extend_shortened_messages(allocation: BudgetAllocation, max_tokens: int) ->
             allocation.shortened[key] = TokenAllowance(
                 max(granted - granted % step, min(initial_tokens, granted)), full_cost
             )
-
-
-def _list_cuts(allocation: BudgetAllocation, messages: Sequence[MessageRow]) -> Iterator[int]:
-    """Yield each number of the first `messages` that can be added without separating a tool call from one of its results."""
-    groups = {ordinal: group for group in allocation.candidates.tool_groups for ordinal in group}
-    included = {ordinal for _, ordinal in allocation.turns}
-    awaited: set[int] = set()
-    for count, message in enumerate(messages, 1):
-        if message.ordinal not in awaited:
-            awaited |= groups.get(message.ordinal, frozenset()) - included
-        awaited.discard(message.ordinal)
-        if not awaited:
-            yield count
 
 
 def _drop_incomplete_tool_groups(allocation: BudgetAllocation) -> None:

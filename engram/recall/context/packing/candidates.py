@@ -1,6 +1,8 @@
 """The candidates that a context is packed from, and helpers for messages and exchanges."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from itertools import accumulate, pairwise
 
 import msgspec
 
@@ -33,6 +35,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """... and only until all memories together have so many tokens."""
     unrelated: Sequence[SearchHit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
+    other_prompts: Sequence[SearchHit] = ()
+    """Hits that are the `opening` of another session. They are not shown, as this session has its own."""
     task: Sequence[MessageRow] = ()
     """The user's last message, or the last consecutive ones, perhaps after the answer that they reply to. In `recent`, or before it."""
     opening: Sequence[MessageRow] = ()
@@ -77,18 +81,22 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def conversation_parts(self) -> list[Sequence[MessageRow]]:
         """The recent conversation in parts that are included whole: an exchange, or several if a tool call group spans them."""
+        exchanges = split_into_exchanges(self.recent)
+        if not self.tool_groups:
+            return exchanges
+        ends = set(accumulate(map(len, exchanges))).intersection(self.list_cuts(self.recent))
+        return [self.recent[start:end] for start, end in pairwise(sorted({0, *ends, len(self.recent)}))]
+
+    def list_cuts(self, messages: Sequence[MessageRow], included: AbstractSet[int] = frozenset()) -> Iterator[int]:
+        """Yield each number of the first `messages` that separates no tool call from a result, given the `included` ordinals."""
         groups = {ordinal: group for group in self.tool_groups for ordinal in group}
-        parts: list[list[MessageRow]] = []
         awaited: set[int] = set()
-        for exchange in split_into_exchanges(self.recent):
+        for count, message in enumerate(messages, 1):
+            if message.ordinal not in awaited:
+                awaited |= groups.get(message.ordinal, frozenset()) - included
+            awaited.discard(message.ordinal)
             if not awaited:
-                parts.append([])
-            parts[-1] += exchange
-            for message in exchange if groups else ():
-                if message.ordinal not in awaited:
-                    awaited |= groups.get(message.ordinal, frozenset())
-                awaited.discard(message.ordinal)
-        return list(parts)
+                yield count
 
     @property
     def first_after_gap(self) -> MessageRow | None:

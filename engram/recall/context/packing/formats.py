@@ -31,8 +31,7 @@ def pack_in_format(
     if context_format == "text":
         prepared = render_calls_as_text(candidates, tokens.count)
         return prepared, pack_context(prepared, max_tokens, tokens)
-    for messages in (latest, candidates.turn):
-        ordinals = {message.ordinal for message in messages}
+    for ordinals in dict.fromkeys(frozenset(row.ordinal for row in rows) for rows in (latest, candidates.turn)):
         prepared, packed = _pack_for_api(candidates, max_tokens, context_format, tokens, ordinals)
         if not _is_crowded_by_large_parts(prepared, packed, ordinals, max_tokens):
             break
@@ -52,7 +51,7 @@ def _pack_for_api(
 
 
 def _is_crowded_by_large_parts(
-    prepared: ContextCandidates, packed: PackedContext, ordinals: set[int], max_tokens: int
+    prepared: ContextCandidates, packed: PackedContext, ordinals: frozenset[int], max_tokens: int
 ) -> bool:
     costs = (prepared.structure_tokens.get(ordinal, 0) for ordinal in ordinals)
     return max(costs, default=0) > max_tokens * STRUCTURE_SHARE and not ordinals.isdisjoint(packed.incomplete_ordinals)

@@ -50,7 +50,7 @@ from engram.recall.context.packing.budget_fill import add_guesses, allocate_budg
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
-OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired"]
+OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt"]
 
 ESTIMATE_ERROR_TOKENS = 3
 """An allocation is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
@@ -191,6 +191,7 @@ def _list_omitted_pieces(
             if id(row) not in row_costs
         ),
         *hits,
+        *(OmittedPiece("memories", hit.message, "other_prompt") for hit in candidates.other_prompts),
         *(
             OmittedPiece("memories", hit.message, "threshold")
             for hit in candidates.unrelated

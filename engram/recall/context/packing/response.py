@@ -28,7 +28,9 @@ from engram.recall.search_types import SearchHit
 
 ContextFormat = Literal["text", "openai", "anthropic"]
 
-CandidateOutcome = Literal["memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget"]
+CandidateOutcome = Literal[
+    "memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget", "other_prompt"
+]
 
 
 EXCERPT_CHARACTERS: Final = 300
@@ -56,7 +58,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         Meta(
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
-            "as asked for; `budget`: it did not fit"
+            "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own"
         ),
     ]
     reason: Annotated[
@@ -169,6 +171,7 @@ def _classify_hit_outcomes(
             yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
     guesses = {message_key(hit.message): hit for group in candidates.guesses for hit in group}
     yield from ((hit, "memory") for key, hit in guesses.items() if key in guessed)
+    yield from ((hit, "other_prompt") for hit in candidates.other_prompts)
     yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in guessed)
 
 
@@ -190,7 +193,8 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         OmissionReason,
         Meta(
             description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
-            "shown already; `unpaired`: a tool call without its results, or the reverse"
+            "shown already; `unpaired`: a tool call without its results, or the reverse; "
+            "`other_prompt`: it is another session's system prompt, and this one has its own"
         ),
     ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
