@@ -92,6 +92,21 @@ STATEMENTS: Final = (
     ("/users/ben", {"id": "s5", "relation": "owns", "object": "a boat", "valid_from": "2022-01-01T00:00:00Z"}),
 )  # fmt: skip
 
+LEASE: Final = "# Rent\nThe rent is 900 euros.\n# Pets\nCats are allowed. Dogs need written consent."
+LUGGAGE_RULES: Final = "<h1>Skis</h1><p>Skis travel free of charge.</p><h1>Prams</h1><p>Prams must be folded.</p>"
+
+FILES: Final[Mapping[str, str]] = {
+    "/files/lease.md?user_id=ana": LEASE,
+    "/files/luggage.html?agent_id=butler": LUGGAGE_RULES,
+    "/files/mooring.txt?user_id=ben": "The rent of the mooring is 70 dollars. Cats must stay on board.",
+}
+
+CUE: Final = "suggest a hotel for the weekend"
+"""It has no word in common with the message that it leads to."""
+
+CUES: Final[Mapping[str, Sequence[str]]] = {"I use a wheelchair": [CUE], "I live in Linz": ["find a dentist nearby"]}
+"""The cues of notes, by the words that they quote."""
+
 KEYS: Final[Mapping[str, Json]] = {
     "all": {},
     "user": {"user_id": "ana"},
@@ -205,7 +220,21 @@ def _list_searches(as_of: int) -> Iterator[tuple[str, Request]]:
     yield "past", _post(f"/search?as_of={as_of}", user_id="ana", query="Where do I live?", top_k=4)
 
 
-def list_requests(as_of: int) -> dict[str, Request]:
+def _list_file_reads(as_of: int) -> Iterator[tuple[str, Request]]:
+    cat: Json = {"user_id": "ana", "query": "Can I keep a cat?"}
+    yield "passage in a context", _get("/context", **cat)
+    yield "named in the question", _get("/context", user_id="ana", query="Summarize lease.md")
+    yield "of the agent", _get("/sessions/home-today/context", query="What do skis cost?")
+    yield "always", _get("/context", user_id="ana", query="Tell me a joke about penguins.", files="always")
+    yield "off", _get("/context", **cat, files="off")
+    yield "before they were added", _get("/context", **cat, as_of=as_of, now=None)
+    yield "key of a prefix", _get("/context", "prefix", **cat)
+    yield "search", Request("POST", "/files/search", cat)
+    yield "search with messages", _post("/search", **cat, top_k=3, kinds=["messages", "files"])
+
+
+def list_requests(as_of: int, *, with_files: bool) -> dict[str, Request]:
     """Return the reads whose responses are recorded, by name. `as_of` is a log index from the middle of the story."""
     groups = {"session context": _list_session_contexts, "context": _list_owner_contexts, "search": _list_searches}
+    groups |= {"files": _list_file_reads} if with_files else {}
     return {f"{group}: {name}": request for group, list_group in groups.items() for name, request in list_group(as_of)}

@@ -74,6 +74,14 @@ NEWEST: Final = (
 NOTES: Final = ("/users/cleo/notes?history=true", "/sessions/cleos/notes", "/users/cleo/knowledge?history=true")
 """Reads of features that commit 8d94084 did not have."""
 
+FILES: Final = (
+    "/files?user_id=ana",
+    "/files?agent_id=planner",
+    "/files/lease.md?user_id=ana",
+    "/files/rules%2Fluggage.html?agent_id=planner",
+)
+"""Reads of features that commit 0660b8c7 did not have."""
+
 READS: Final = (
     "/sessions",
     "/sessions/trip",
@@ -116,6 +124,10 @@ class StoryClient:
         async with self._http.get(path) as response:
             assert response.ok
             return await response.read()
+
+    async def upload(self, path: str, content: str) -> None:
+        async with self._http.put(path, data=content.encode()) as response:
+            assert response.ok, (path, await response.text())
 
 
 async def write_abandoned_work(client: StoryClient) -> None:
@@ -227,9 +239,19 @@ async def write_notes(client: StoryClient) -> None:
     await learn_all(client, "cleo")
 
 
+async def write_files(client: StoryClient) -> None:
+    """Add files of a user and of an agent, replace one, and forget one."""
+    await client.upload("/files/lease.md?user_id=ana", "# Rent\nThe rent is 800 euros.")
+    await client.upload("/files/draft.txt?user_id=ana", "Soon forgotten.")
+    await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
+    await client.upload("/files/rules%2Fluggage.html?agent_id=planner", recall_story.LUGGAGE_RULES)
+    await client("DELETE", "/files/draft.txt?user_id=ana")
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    paths = [path.format(as_of=as_of) for reads in (READS, LATER, NEWEST, NOTES)[: release + 1] for path in reads]
+    groups = (READS, LATER, NEWEST, NOTES, FILES)[: release + 1]
+    paths = [path.format(as_of=as_of) for reads in groups for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
             "id"
@@ -262,6 +284,18 @@ async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> 
         await asyncio.to_thread(server.stop)
 
 
+def build_note_taker(release: int) -> FakeNoteTaker:
+    """Return the scripted model. For a release that stores cues, it writes those of `recall_story`."""
+    note_taker = FakeNoteTaker()
+
+    def answer_with_cues(prompt: str) -> str:
+        notes = json.loads(note_taker.answer(prompt))["notes"]
+        return json.dumps({"notes": [note | {"cues": recall_story.CUES.get(note["quote"], [])} for note in notes]})
+
+    note_taker.override = answer_with_cues if release > 3 else None
+    return note_taker
+
+
 def learn_on_request(note_taker: FakeNoteTaker) -> dict[str, str]:
     """Return the settings of a node that takes notes only when the story asks for them."""
     return {**note_taker.environment, "KNOWLEDGE_DELAY_S": "3600"}
@@ -285,13 +319,13 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
     async def write_story(client: StoryClient) -> None:
         as_of = await write_trip_session(client)
         await write_other_sessions(client)
-        for addition in (write_tool_calls, write_records_and_users, write_notes)[:release]:
+        for addition in (write_tool_calls, write_records_and_users, write_notes, write_files)[:release]:
             await addition(client)
         responses.update(await collect_responses(client, as_of, release))
         (target / "node.backup").write_bytes(await client.download("/backup"))
         (target / "export.jsonl").write_bytes(await client.download("/export"))
 
-    with FakeNoteTaker() as note_taker:
+    with build_note_taker(release) as note_taker:
         await run_on_node(folder, {**SHORT, **(learn_on_request(note_taker) if release > 2 else {})}, write_story)
     now = json.loads(await run_command(folder, "replay", "--to", str(responses["index"]), "--json"))
     responses["digests"] = now["digests"]
@@ -342,7 +376,7 @@ async def write_files_with_keys(folder: Path, target: Path) -> None:
     pack(folder / "data", target / "keyed.tar.xz")
 
 
-async def write_memories(client: StoryClient) -> int:
+async def write_memories(client: StoryClient, *, with_files: bool) -> int:
     """Write the memories of `recall_story`, and return the log index after its second conversation."""
     indexes = []
     for session_id, conversation in recall_story.CONVERSATIONS.items():
@@ -360,6 +394,8 @@ async def write_memories(client: StoryClient) -> int:
         await client("PUT", f"{owner_path}/core-memory", {"id": fact_id, "fact": fact})
     for owner_path, statement in recall_story.STATEMENTS:
         await client("POST", f"{owner_path}/knowledge", {"statements": [statement]})
+    for path, content in recall_story.FILES.items() if with_files else ():
+        await client.upload(path, content)
     await client("DELETE", "/sessions/home-move/messages/m8")
     await summarize(client, recall_story.SUMMARIZED_SESSION)
     return indexes[1]
@@ -387,10 +423,11 @@ async def forget_notes(http: aiohttp.ClientSession, keys: Mapping[str, str]) -> 
             await http.delete(f"/users/{user_id}/notes/{note['id']}", headers=headers, raise_for_status=True)
 
 
-async def write_recall_files(folder: Path, target: Path) -> None:
+async def write_recall_files(folder: Path, target: Path, release: int) -> None:
     """Write the files of a node with every kind of memory, and its contexts and searches. The keys are valid only for these files."""
-    with FakeNoteTaker() as note_taker:
-        as_of = await run_on_node(folder, {**SHORT, **learn_on_request(note_taker)}, write_memories)
+    with build_note_taker(release) as note_taker:
+        settings = {**SHORT, **learn_on_request(note_taker)}
+        as_of = await run_on_node(folder, settings, partial(write_memories, with_files=release > 3))
     keys: dict[str, str] = {}
     with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
@@ -407,7 +444,7 @@ async def write_recall_files(folder: Path, target: Path) -> None:
             await forget_notes(http, keys)
             reads = [
                 {"name": name, "request": request, "response": await send_read(http, request, keys)}
-                for name, request in recall_story.list_requests(as_of).items()
+                for name, request in recall_story.list_requests(as_of, with_files=release > 3).items()
             ]
     lines = (json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n" for line in (keys, *reads))
     (target / "recalls.jsonl").write_text("".join(lines), encoding="utf-8")
@@ -430,7 +467,7 @@ async def main(target: Path, release: int) -> None:
         if release > 1:
             await write_files_with_keys(Path(scratch) / "keyed", target)
         if release > 2:
-            await write_recall_files(Path(scratch) / "recall", target)
+            await write_recall_files(Path(scratch) / "recall", target, release)
 
 
 if __name__ == "__main__":

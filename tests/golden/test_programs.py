@@ -68,6 +68,19 @@ SNIPPETS: Final = (
         "0660b8c7", "docs/learning.md", [1, 0], ["I live in Oslo", "The user lives in Porto."],
         CONNECT + "user = engram.user('ann')\n_ = user.add('[home] I live in Oslo'), user.learn()\n",
     ),
+    Snippets("9d582502", "client/README.md", [0], ["user: My sister Ana is allergic to nuts."]),
+    Snippets("9d582502", "docs/client.md", [0, 3, 4, 5], ["user: My sister Ana is allergic to nuts.", "We fly on the", "Lisbon"]),
+    Snippets("9d582502", "docs/users.md", [0, 1, 2], ["- Ann is allergic to peanuts.", "messages=1"]),
+    Snippets("9d582502", "docs/knowledge.md", [0, 1], ["['Porto']", "'Oslo'", "- lives in: Oslo (since", "jazz"]),
+    Snippets("9d582502", "docs/mem0.md", [0], ["'memory': 'I am a vegetarian.'", "'category': 'food'"]),
+    Snippets(
+        "9d582502", "docs/learning.md", [2, 1, 3], ["I live in Oslo", "The user lives in Porto.", "0 {"],
+        CONNECT + "user = engram.user('ann')\n_ = user.add('[home] I live in Oslo'), user.learn()\n",
+    ),
+    Snippets(
+        "9d582502", "docs/recall.md", [0, 1], ["messages She lives in Porto.", "The image build"],
+        CONNECT + "user = engram.user('me')\n_ = user.add('She lives in Porto.'), user.add('The image build is slow.')\n",
+    ),
 )  # fmt: skip
 
 
@@ -150,7 +163,12 @@ def test_the_snippets_of_a_page_give_what_it_says(
 
 
 @pytest.mark.parametrize(
-    ("commit", "page"), [("8d94084", "README.md"), ("0660b8c7", "README.md"), ("0660b8c7", "docs/tutorial.md")]
+    ("commit", "page"),
+    [
+        ("8d94084", "README.md"),
+        *(("0660b8c7", page) for page in ("README.md", "docs/tutorial.md")),
+        *(("9d582502", page) for page in ("README.md", "docs/tutorial.md", "docs/files.md")),
+    ],
 )
 def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
     commit: str, page: str, check_out: Callable[[str], Path], tmp_path: Path

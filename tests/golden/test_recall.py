@@ -10,7 +10,7 @@ from typing import Any, Final
 import aiohttp
 import pytest
 
-from tests.golden.recall_story import Request
+from tests.golden.recall_story import CUE, Request
 from tests.golden.releases import Stored, list_releases_since
 from tests.golden.story import forget_notes, send_read
 from tests.server_process import ServerProcess, find_free_port
@@ -23,7 +23,9 @@ FIT_TOLERANCE: Final = 1.5e-3
 UNDATED_READS: Final = {
     f"session context: {name}" for name in ("tool calls as openai", "summary", "long message cut", "past")
 }
-"""The release showed their old turns as today's, or the date as a turn of its own. They are compared without those dates."""
+"""Release 0660b8c7 showed their old turns as today's, or the date as a turn of its own. They are compared without those dates."""
+
+CUE_SEARCH: Final = {"user_id": "ana", "query": CUE, "top_k": 1}
 
 _TURN_DATE: Final = re.compile(r"^\[\d{4}-\d\d-\d\d\](?: |\n\n|\Z)", re.MULTILINE)
 
@@ -65,18 +67,22 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
     stored.unpack("recall.tar.xz", tmp_path)
     keys, *reads = map(json.loads, (stored.folder / "recalls.jsonl").read_text(encoding="utf-8").splitlines())
     differences: list[str] = []
+    undated = UNDATED_READS if commit == "0660b8c7" else ()
 
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", "ENGRAM_RECALL_MODE": "strict"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             with_notes = await send_read(http, Request("GET", "/context?user_id=ana&query=Where+do+I+live"), keys)
+            by_cue = await send_read(http, Request("POST", "/search", CUE_SEARCH), keys)
             await forget_notes(http, keys)
             for read in reads:
                 response = await send_read(http, Request(*read["request"]), keys)
                 pair = read["response"], response
-                old, new = map(remove_turn_dates, pair) if read["name"] in UNDATED_READS else pair
+                old, new = map(remove_turn_dates, pair) if read["name"] in undated else pair
                 differences += find_differences(old, new, read["name"])
 
     assert all(f"] Noted: {fact}" in with_notes["context"] for fact in ("I use a wheelchair", "I have moved to Oslo"))
     assert "] Noted: I live in Porto" not in with_notes["context"]
+    has_cues = commit in list_releases_since("9d582502")
+    assert (by_cue["results"][0]["text"] == "[health] I use a wheelchair") == has_cues
     assert reads
     assert differences == [], "\n".join(differences)
