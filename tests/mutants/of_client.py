@@ -2,7 +2,8 @@
 
 from tests.mutants.mutant import Mutant
 
-_RETRY, _TRANSPORT, _CLIENT = (f"tests/client/test_{name}.py" for name in ("retry", "transport", "client"))
+_RETRY, _TRANSPORT = "tests/client/http/test_retry.py", "tests/client/http/test_transport.py"
+_CLIENT = "tests/client/test_client.py"
 _DOCUMENTS, _MEM0 = "tests/client/test_documents.py", "tests/client/mem0/test_mem0.py"
 _PACKAGE = "client/engram_client"
 
@@ -42,7 +43,7 @@ MUTANTS = (
     Mutant(
         "client-lost-answer-taken-for-nothing-written",
         "a write that counted is called unwritten, and written again under another id",
-        f"{_PACKAGE}/retry.py",
+        f"{_PACKAGE}/http/retry.py",
         "self.may_have_applied |= is_outcome_unknown",
         "self.may_have_applied = is_outcome_unknown",
         (_RETRY,),
@@ -50,7 +51,7 @@ MUTANTS = (
     Mutant(
         "client-asks-the-dead-leader-again",
         "followers send a write to the leader that just died, again and again without a pause",
-        f"{_PACKAGE}/retry.py",
+        f"{_PACKAGE}/http/retry.py",
         "leader in self._tried_nodes or leader == self.node",
         "leader == self.node",
         (_RETRY,),
@@ -58,7 +59,7 @@ MUTANTS = (
     Mutant(
         "client-waits-whole-seconds-for-a-leader",
         "a failover that takes a tenth of a second holds calls up for a whole one",
-        f"{_PACKAGE}/retry.py",
+        f"{_PACKAGE}/http/retry.py",
         "if error.code not in _IGNORE_RETRY_AFTER_CODES:",
         "if error.code:",
         (_RETRY,),
@@ -82,7 +83,7 @@ MUTANTS = (
     Mutant(
         "client-waits-for-what-was-never-started",
         "who forgot to start a node waits for half a minute",
-        f"{_PACKAGE}/retry.py",
+        f"{_PACKAGE}/http/retry.py",
         "if self.is_unstarted and now_s + wait_s >= self._startup_deadline_s:",
         "if self.is_unstarted and now_s >= self._deadline_s:",
         (_RETRY,),
@@ -90,7 +91,7 @@ MUTANTS = (
     Mutant(
         "client-documents-written-over",
         "two who change a document at the same time lose one of the changes",
-        f"{_PACKAGE}/asynchronous/mem0.py",
+        f"{_PACKAGE}/mem0/asynchronous/store.py",
         "index=index, if_index=document.index",
         "index=index",
         (_MEM0,),
@@ -106,7 +107,7 @@ MUTANTS = (
     Mutant(
         "client-memories-of-everybody",
         "a filter without an owner finds the memories of all users",
-        f"{_PACKAGE}/mem0_filters.py",
+        f"{_PACKAGE}/mem0/filters.py",
         "if not _has_owner(filters, owners):",
         "if not owners:",
         (_MEM0,),
