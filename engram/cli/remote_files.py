@@ -74,5 +74,7 @@ class RemoteFiles:
 
 
 def _build_path(name: str) -> str:
-    segment = "%73earch" if name == "search" else quote(name, safe="")  # `/files/search` is a route of its own
+    segment = (
+        "%73earch" if name == "search" else quote(name, safe="")
+    )  # an older node takes `/files/search` for its search
     return f"/files/{segment}"

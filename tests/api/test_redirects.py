@@ -262,7 +262,7 @@ async def test_a_write_that_cannot_be_redirected_is_forwarded(
 
 @pytest.mark.node
 async def test_a_forwarded_url_arrives_as_it_was_sent(behind_a_balancer: Node, server: HttpServer) -> None:
-    names = {"%73earch": "search", "%2E%2E": "..", "a%252Fb": "a%2Fb"}
+    names = {"search": "search", "%73earch": "search", "%2E%2E": "..", "a%252Fb": "a%2Fb"}
 
     responses = [await exchange(server, request("PUT", f"/files/{sent}?user_id=ann", b"Text.")) for sent in names]
 

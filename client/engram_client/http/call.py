@@ -22,7 +22,7 @@ AsOf = int | datetime | str | None
 """The past state to read, as a log index or a time; None: the current state."""
 
 _RESERVED_SEGMENTS: Final = {".": "%2E", "..": "%2E%2E", "search": "%73earch"}
-"""Ids that would change the path if they were not encoded: `/files/search` is a route of its own."""
+"""Ids that would change the path if they were not encoded. An older node takes `/files/search` for its search, whatever the method."""
 
 QUERY_BYTES_MAX: Final = 4_000
 """Length of a percent-encoded query. Nodes accept request lines of up to 8 190 bytes, which contain ids, too."""

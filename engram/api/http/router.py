@@ -79,13 +79,17 @@ class PathNode(Generic[PathRoute]):
 
 
 class Router(Generic[PathRoute]):
-    """The routes as a tree of path segments. A fixed segment wins over a placeholder, if the rest of the path fits below it.
+    """The routes as a tree of path segments.
+
+    A fixed segment wins over a placeholder, if the rest of the path and the method fit below it: `POST /files/search` searches, and
+    `GET /files/search` reads the file of that name.
 
     Fixed segments are compared as they were sent, not decoded: so a client cannot bypass a proxy's rules for paths.
     """
 
     def __init__(self) -> None:
         self._root: PathNode[PathRoute] = PathNode("/")
+        self._methods: set[str] = set()
 
     def add(self, method: str, template: str, route: PathRoute) -> None:
         """Add a route for a path such as `/sessions/{session_id}/messages`."""
@@ -99,9 +103,12 @@ class Router(Generic[PathRoute]):
         node.template = template
         assert method not in node.methods, f"{method} {template} stands twice"
         node.methods[method] = route
+        self._methods.add(method)
 
-    def resolve(self, path: str) -> tuple[PathNode[PathRoute], list[str]]:
-        """Return the branch of a path, and the values of its placeholders.
+    def resolve(self, method: str, path: str) -> tuple[PathNode[PathRoute], list[str]]:
+        """Return the branch of a request, and the values of its placeholders.
+
+        If the path takes only other methods, the branch has those: the caller refuses the method after it has authenticated the request.
 
         Raises:
             MalformedRequestError: The percent-encoding is wrong.
@@ -109,26 +116,45 @@ class Router(Generic[PathRoute]):
         """
         if not path.startswith("/"):  # the `*` of OPTIONS
             raise UnknownPathError("no route has this path")
-        match = _match_segments(self._root, path[1:].split("/"))
+        segments = path[1:].split("/")
+        match = _match_segments(self._root, "GET" if method == "HEAD" else method, segments) or self._match_any_method(
+            segments
+        )
         if match is None:
             decode_percent("the path", path)  # a malformed path is refused as such
             raise UnknownPathError("no route has this path")
         node, values = match
         return node, [decode_percent("the path", value) for value in values]
 
+    def _match_any_method(self, segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
+        """Return a branch with the methods of all that fit `segments`, and the template and values of the most specific one."""
+        matches = {
+            method: match
+            for method in sorted(self._methods)
+            if (match := _match_segments(self._root, method, segments))
+        }
+        if not matches:
+            return None
+        specific, values = min(matches.values(), key=lambda match: len(match[1]))
+        merged: PathNode[PathRoute] = PathNode(specific.template)
+        merged.methods = {method: node.methods[method] for method, (node, _) in matches.items()}
+        return merged, values
 
-def _match_segments(node: PathNode[PathRoute], segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
-    """Return the branch at the end of `segments`, and those of them that are values of placeholders; None if there is none."""
+
+def _match_segments(
+    node: PathNode[PathRoute], method: str, segments: list[str]
+) -> tuple[PathNode[PathRoute], list[str]] | None:
+    """Return the branch with `method` at the end of `segments`, and those of them that are values of placeholders; None if there is none."""
     values: list[str] = []
     for depth, segment in enumerate(segments):
         fixed, placeholder = node.fixed_children.get(segment), node.placeholder
         if fixed is not None and placeholder is None:
             node = fixed
-        elif fixed is not None and (below := _match_segments(fixed, segments[depth + 1 :])) is not None:
+        elif fixed is not None and (below := _match_segments(fixed, method, segments[depth + 1 :])) is not None:
             return below[0], values + below[1]
         elif placeholder is not None:
             node = placeholder
             values.append(segment)
         else:
             return None
-    return (node, values) if node.methods else None
+    return (node, values) if method in node.methods else None

@@ -88,7 +88,7 @@ class FrontendApplication(Application):
             return False
         try:
             path, query = split_target(request.raw_path)
-            branch, _ = self._router.resolve(path)
+            branch, _ = self._router.resolve(request.method, path)
             handler = branch.route_for_method(request.method).route.handler
         except EngramError:
             return False

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from aiohttp import ClientSession
+from yarl import URL
 
 from engram import commands
 from engram.api.memory import files as memory_files
@@ -170,3 +171,15 @@ async def test_errors_tell_such_a_key_no_stored_sizes(
 
     assert problem["code"] == ("quota_reached" if limit == "quota" else "too_large")
     assert "".join(filter(str.isdigit, problem["detail"])) in {"", "1"}
+
+
+@pytest.mark.parametrize("path", ["/files/search", "/files/%73earch"])
+async def test_a_file_may_be_called_search(http: ClientSession, path: str) -> None:
+    url = URL(f"{path}?{ANN}", encoded=True)
+
+    stored = await (await http.put(url, data=b"One zebra.")).json()
+    read, hits = await get_json(http, url), await find(http, "zebra")
+    await http.delete(url)
+
+    assert (stored["name"], read["text"], len(hits)) == ("search", "One zebra.", 1)
+    assert await list_names(http) == []

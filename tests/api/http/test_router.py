@@ -16,6 +16,12 @@ def paths() -> Router[str]:
     paths.add("POST", "/sessions/{session_id}/messages", "add")
     paths.add("GET", "/swagger-ui/", "page")
     paths.add("GET", "/swagger-ui/{asset}", "asset")
+    paths.add("POST", "/files/search", "search")
+    paths.add("GET", "/files/{name}", "read")
+    paths.add("POST", "/files/{name}", "append")
+    paths.add("DELETE", "/files/{name}", "delete")
+    paths.add("PUT", "/files/search/settings", "configure")
+    paths.add("GET", "/files/{name}/settings", "settings")
     return paths
 
 
@@ -30,12 +36,18 @@ MATCHING_PATHS = [
     ("POST", "/sessions//messages", "add", [""]),
     ("GET", "/swagger-ui/", "page", []),
     ("GET", "/swagger-ui/x.js", "asset", ["x.js"]),
+    ("POST", "/files/search", "search", []),
+    ("GET", "/files/search", "read", ["search"]),
+    ("HEAD", "/files/search", "read", ["search"]),
+    ("DELETE", "/files/search", "delete", ["search"]),
+    ("POST", "/files/%73earch", "append", ["search"]),
+    ("GET", "/files/search/settings", "settings", ["search"]),
 ]
 
 
 @pytest.mark.parametrize(("method", "path", "route", "segments"), MATCHING_PATHS)
 def test_a_path_leads_to_its_route(paths: Router[str], method: str, path: str, route: str, segments: list[str]) -> None:
-    branch, actual_segments = paths.resolve(path)
+    branch, actual_segments = paths.resolve(method, path)
 
     assert (branch.route_for_method(method), actual_segments) == (route, segments)
 
@@ -43,22 +55,25 @@ def test_a_path_leads_to_its_route(paths: Router[str], method: str, path: str, r
 @pytest.mark.parametrize("path", ["/", "", "/session", "/sessions/s1/", "/sessions/s1/messages/x", "/swagger-ui"])
 def test_an_unknown_path_has_no_route(paths: Router[str], path: str) -> None:
     with pytest.raises(UnknownPathError):
-        paths.resolve(path)
+        paths.resolve("GET", path)
 
 
 @pytest.mark.parametrize("path", ["/%73essions", "/sessions/s1/%6Dessages", "/sessions%2Fs1"])
 def test_only_ids_may_be_spelt_in_more_than_one_way(paths: Router[str], path: str) -> None:
     with pytest.raises(UnknownPathError):
-        paths.resolve(path)
+        paths.resolve("POST", path)
 
 
-def test_a_wrong_method_gets_the_allowed_methods(paths: Router[str]) -> None:
-    branch, _ = paths.resolve("/sessions")
+@pytest.mark.parametrize(
+    ("path", "allowed"), [("/sessions", ["GET", "HEAD", "POST"]), ("/files/search", ["DELETE", "GET", "HEAD", "POST"])]
+)
+def test_a_wrong_method_gets_the_allowed_methods(paths: Router[str], path: str, allowed: list[str]) -> None:
+    branch, _ = paths.resolve("PUT", path)
 
     with pytest.raises(MethodNotAllowedError) as caught:
         branch.route_for_method("PUT")
 
-    assert list(caught.value.allowed) == ["GET", "HEAD", "POST"]
+    assert (branch.template, list(caught.value.allowed)) == (path, allowed)
 
 
 @pytest.mark.parametrize("text", ["%", "%4", "%zz", "a%f", "%ff", "%C3", "%ED%A0%80", "%-1"])

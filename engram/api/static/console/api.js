@@ -69,8 +69,7 @@ export function buildApiUrl(path, parameters = {}) {
     value !== null && value !== undefined && value !== ""
   );
   const query = new URLSearchParams(entries.map(([name, value]) => [name, String(value)])).toString();
-  // `/files/search` is a route of its own.
-  const encoded = path.map(encodeURIComponent).join("/").replace(/^files\/search$/, "files/%73earch");
+  const encoded = path.map(encodeURIComponent).join("/");
   return new URL(encoded + (query && `?${query}`), document.baseURI).href;
 }
 
