@@ -2,6 +2,7 @@
 
 import logging
 import random
+import ssl
 import threading
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -32,13 +33,13 @@ from engram_client.http.responses import (
     SUCCESS_STATUSES,
     TEMPORARY_REDIRECT,
     describe_network_error,
+    find_cause,
     foreign_response_error,
-    is_connection_refused,
     parse_problem,
     read_log_index,
 )
 from engram_client.http.retry import ATTEMPT_TIMEOUT_S, RetryState
-from engram_client.http.tls import VERIFY_FAILED_MARKER, Verify, build_ssl_context
+from engram_client.http.tls import UNKNOWN_AUTHORITY_CODES, Verify, build_ssl_context
 from engram_client.identifiers import DefaultSessionId
 from engram_client.local import LocalNode
 from engram_client.wire import ClusterView
@@ -222,11 +223,12 @@ class AsyncTransport:
     async def _handle_network_error(self, retry: RetryState, error: httpx2.RequestError) -> float:
         """Record in the retry state that no response arrived; return how long to wait before the next attempt."""
         node = retry.node
-        if VERIFY_FAILED_MARKER in str(error) and len(self._nodes) == 1:  # waiting does not change that
-            is_ca_problem = any(reason in str(error) for reason in ("issuer", "self-signed", "self signed"))
+        untrusted = find_cause(error, ssl.SSLCertVerificationError)
+        if untrusted is not None and len(self._nodes) == 1:  # waiting does not change that
+            is_ca_problem = getattr(untrusted, "verify_code", None) in UNKNOWN_AUTHORITY_CODES
             advice = "; set the trusted authorities with `verify` or ENGRAM_CA_FILE" if is_ca_problem else ""
             raise StrangerError(f"{node} shows a certificate that is not trusted{advice}: {error}")
-        if is_connection_refused(error) and self.local_node is None:
+        if find_cause(error, ConnectionRefusedError) and self.local_node is None:
             return retry.on_connection_refused(monotonic_s())
         wait_s = retry.on_no_response(
             describe_network_error(error), was_sent=not isinstance(error, UNSENT_ERRORS), now_s=monotonic_s()

@@ -1,6 +1,7 @@
 """Decodes responses: errors, and the log index in the headers. Pure."""
 
 from collections.abc import Mapping
+from typing import TypeVar
 from urllib.parse import unquote
 
 import httpx2
@@ -17,6 +18,8 @@ from engram_client.errors import (
     UnavailableError,
 )
 from engram_client.wire import Problem
+
+E = TypeVar("E", bound=BaseException)
 
 INDEX_HEADER = "Engram-Index"
 """Header of every response of a node: the log index of the write, or the one that a read saw."""
@@ -87,12 +90,12 @@ def describe_network_error(error: httpx2.RequestError) -> str:
     return str(error) or type(error).__name__
 
 
-def is_connection_refused(error: BaseException) -> bool:
-    """Return whether the connection was refused: the machine is up, but nothing listens at this port."""
-    if isinstance(error, ConnectionRefusedError):
-        return True
+def find_cause(error: BaseException, kind: type[E]) -> E | None:
+    """Return the first error of this kind among `error` and its causes: httpx2 has one class for all failures to connect."""
+    if isinstance(error, kind):
+        return error
     causes = error.exceptions if isinstance(error, BaseExceptionGroup) else (error.__cause__ or error.__context__,)
-    return any(is_connection_refused(cause) for cause in causes if cause is not None)
+    return next(filter(None, (find_cause(cause, kind) for cause in causes if cause is not None)), None)
 
 
 def read_fact_id(response: httpx2.Response) -> str:

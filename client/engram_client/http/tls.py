@@ -9,8 +9,8 @@ import httpx2
 
 from engram_client.errors import InvalidError
 
-VERIFY_FAILED_MARKER: Final = "CERTIFICATE_VERIFY_FAILED"
-"""In the text of an error: OpenSSL does not accept the other end's certificate."""
+UNKNOWN_AUTHORITY_CODES: Final = frozenset({2, 18, 19, 20})
+"""OpenSSL's verify codes for a certificate that is self-signed, or whose issuer is unknown."""
 
 Verify = ssl.SSLContext | str | Path | bool
 """As in httpx and requests: a context, the file or folder of the authorities to trust, or whether to verify certificates at all."""

@@ -4,8 +4,11 @@ import aiohttp
 import pytest
 
 from engram.api.app import build_application
-from engram.api.auth.authenticator import Authenticator, AuthSetting
+from engram.api.auth.authenticator import KEY_HEADER, Authenticator, AuthSetting
+from engram.api.auth.key_format import generate_key, parse_key
+from engram.api.auth.tokens import TokenClaims, sign_token
 from engram.api.server import HttpServer
+from engram.errors import NotReadyError, UnauthenticatedError
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import Node, StoppedClock
 
@@ -51,3 +54,24 @@ async def test_requests_without_a_key_are_accepted_if_the_auth_mode_allows_it(
         assert (with_limits, with_error, mine["rights"], counted) == (404, 401, ["read"], True)
     else:
         assert (with_limits, with_error, mine["key"], counted) == (200, 200, None, False)
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_joining", "error"),
+    [
+        ("key", True, NotReadyError),
+        ("token", True, NotReadyError),
+        ("typo", True, UnauthenticatedError),
+        ("key", False, UnauthenticatedError),
+    ],
+)
+def test_a_joining_node_sends_an_unknown_key_to_other_nodes(
+    kind: str, *, is_joining: bool, error: type[Exception]
+) -> None:
+    authenticator = Authenticator(operator_key=lambda: bytes(32), is_joining=lambda: is_joining)
+    key, _ = generate_key()
+    secrets = {"key": key, "token": sign_token(parse_key(key), TokenClaims(exp=2**32)), "typo": key[:-1]}
+    headers = {KEY_HEADER: secrets[kind]}
+
+    with pytest.raises(error):
+        authenticator.authorize(authenticator.authenticate_cached(headers), headers, "read")

@@ -22,7 +22,7 @@ from engram_client import AsyncEngram, DeniedError, Engram, StrangerError, TooLa
 from engram_client.http import routes
 from engram_client.http.call import ApiCall, raw_response
 from engram_client.http.loopback import LoopbackPool
-from engram_client.http.responses import is_connection_refused
+from engram_client.http.responses import find_cause
 from engram_client.synchronous.transport import POOL_LIMITS
 from tests.client.scripted_server import (
     WAIT_S,
@@ -258,7 +258,7 @@ class TestErrors:
             with pytest.raises(httpx2.ConnectError) as caught:
                 send(f"http://127.0.0.1:{unused.getsockname()[1]}")
 
-        assert is_connection_refused(caught.value)
+        assert find_cause(caught.value, ConnectionRefusedError)
 
     @pytest.mark.skipif(sys.platform != "linux", reason="other systems refuse a connection if the queue is full")
     def test_a_connection_that_is_not_accepted(self, send: Send) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from engram_client import Engram
+from engram_client import AsyncEngram, Engram
 from engram_client.errors import InvalidError, StrangerError
 from engram_client.http.tls import Verify
 from engram_client.mcp.storage import MemoryStorage
@@ -19,6 +19,7 @@ from tests.server_process import PROJECT, ServerProcess, find_free_port
 pytestmark = pytest.mark.node
 
 AUTHORITY = new_authority()
+UNKNOWN_AUTHORITY = "shows a certificate that is not trusted; set the trusted authorities"
 
 
 @pytest.fixture(scope="module")
@@ -67,8 +68,14 @@ def test_verify_accepts_the_same_forms_as_httpx(
 
 
 def test_a_node_of_an_unknown_authority_is_sent_nothing(url: str) -> None:
-    with Engram(url) as engram, pytest.raises(StrangerError, match="shows a certificate that is not trusted"):
+    with Engram(url) as engram, pytest.raises(StrangerError, match=UNKNOWN_AUTHORITY):
         engram.session("s").add("a secret")
+
+
+async def test_the_asynchronous_client_refuses_an_unknown_authority_too(url: str) -> None:
+    async with AsyncEngram(url) as engram:
+        with pytest.raises(StrangerError, match=UNKNOWN_AUTHORITY):
+            await engram.session("s").add("a secret")
 
 
 def test_verify_false_disables_the_certificate_check(url: str) -> None:
