@@ -17,10 +17,10 @@ import {
   toPromptMessages,
 } from "./ai_sdk_messages.ts";
 import { findOverlap, type Overlap } from "./ai_sdk_overlap.ts";
-import { checkOptions, checkSession, checkType } from "./arguments.ts";
+import { checkOptions, checkType } from "./arguments.ts";
 import { DeniedError, NotFoundError } from "./errors.ts";
 import { CONTEXT_OPTIONS, type ContextOptions, type Scope } from "./search_context.ts";
-import type { Session } from "./session.ts";
+import { checkSession, type Session } from "./session.ts";
 import type * as wire from "./wire.ts";
 
 /** How many stored messages to read beyond the length of the prompt, to allow for replaced and edited answers in between. */

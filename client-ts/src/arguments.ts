@@ -2,7 +2,6 @@
 
 import { formatValue } from "./call.ts";
 import { InvalidError } from "./errors.ts";
-import type { Session } from "./session.ts";
 
 /** Options of every call. */
 export const CALL_OPTIONS: readonly string[] = ["signal", "timeoutMs"];
@@ -125,14 +124,6 @@ export function checkNumber(name: string, value: unknown): void {
 export function toArray<T>(name: string, values: Iterable<T>): T[] {
   if (typeof values !== "string" && typeof values?.[Symbol.iterator] === "function") return [...values];
   throw new InvalidError(`${name} is ${formatValue(values)}; it takes a list: [...]`);
-}
-
-/** Return the session that an adapter was given. Not `instanceof`: a bundle may hold two copies of the class. */
-export function checkSession(adapter: string, session: Session): Session {
-  if (typeof session?.addAll === "function") return session;
-  throw new InvalidError(
-    `${adapter} got ${describeType(session)}; it takes a session: engram.user("ann").session()`,
-  );
 }
 
 /** Name the type of a value, for an error that must not repeat the value. */

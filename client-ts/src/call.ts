@@ -1,7 +1,6 @@
 /** A call: the parts of a request that are the same for every node and every retry. */
 
 import { InvalidError } from "./errors.ts";
-import type { OwnerIds } from "./search_context.ts";
 import type { Route } from "./routes.ts";
 
 /** A `Date` is sent with this machine's UTC offset, which defines days such as "yesterday"; a string is sent unchanged. */
@@ -16,6 +15,12 @@ export interface CallOptions {
   signal?: AbortSignal;
   /** How long the call may take, including retries. Defaults to the client's timeout. */
   timeoutMs?: number;
+}
+
+/** Whose memory a call is about: `user_id`, `agent_id` or both. */
+export interface OwnerIds {
+  user_id?: string;
+  agent_id?: string;
 }
 
 export type Query = Record<string, string | number | boolean | Date | null | undefined>;
@@ -69,7 +74,7 @@ function encodePathSegment(id: string): string {
   if (/^\.{0,2}$/.test(id)) {
     throw new InvalidError(`id is ${JSON.stringify(id)}; it takes 1 to 200 characters, other than "." and ".."`);
   }
-  if (id === "search") return "%73earch"; // `/files/search` is a route of its own
+  if (id === "search") return "%73earch"; // an older node takes `/files/search` for its search
   try {
     return encodeURIComponent(id);
   } catch {

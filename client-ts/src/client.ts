@@ -1,7 +1,7 @@
 /** The client: sessions, and searches and contexts across them. */
 
 import { CALL_OPTIONS, checkNoExtraArguments, checkOptions, checkType, OWNER_IDS, READ_OPTIONS, toArray } from "./arguments.ts";
-import { type CallOptions, formatValue } from "./call.ts";
+import { type CallOptions, formatValue, type OwnerIds } from "./call.ts";
 import { Documents } from "./documents.ts";
 import { InvalidError } from "./errors.ts";
 import { Events } from "./events.ts";
@@ -18,7 +18,6 @@ import {
   CONTEXT_OPTIONS,
   type ModelContext,
   type OwnerContextOptions,
-  type OwnerIds,
   SEARCH_OPTIONS,
   type SearchOptions,
   toModelContext,

@@ -1,11 +1,11 @@
 /** Documents: JSON values under keys, which change in place. */
 
 import { CALL_OPTIONS, checkNumber, checkOptions, checkType, OWNER_IDS, toArray } from "./arguments.ts";
-import { type AsOf, type CallOptions, checkIdentifier, formatValue } from "./call.ts";
+import { type AsOf, type CallOptions, checkIdentifier, formatValue, type OwnerIds } from "./call.ts";
 import { InvalidError, NotFoundError, TooLargeError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 import { Pages } from "./pagination.ts";
-import { type OwnerIds, pickOwnerIds } from "./search_context.ts";
+import { pickOwnerIds } from "./search_context.ts";
 import { type DocumentHits, toDocumentHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";

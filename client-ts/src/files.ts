@@ -1,12 +1,12 @@
 /** Files of a user or an agent, whose passages contexts show. */
 
 import { CALL_OPTIONS, checkOptions, describeType, OWNER_IDS, READ_OPTIONS } from "./arguments.ts";
-import { type AsOf, type CallOptions, checkIdentifier } from "./call.ts";
+import { type AsOf, type CallOptions, checkIdentifier, type OwnerIds } from "./call.ts";
 import { InvalidError, TooLargeError } from "./errors.ts";
 import { Pages } from "./pagination.ts";
 import { type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
-import { buildSearchCall, type OwnerIds, pickOwnerIds } from "./search_context.ts";
+import { buildSearchCall, pickOwnerIds } from "./search_context.ts";
 import type { Transport } from "./transport.ts";
 import type * as wire from "./wire.ts";
 

@@ -1,10 +1,9 @@
 /** Knowledge as a graph: of one session, or of all shared sessions. */
 
 import { checkOptions, READ_OPTIONS } from "./arguments.ts";
-import type { CallOptions, Time } from "./call.ts";
+import type { CallOptions, OwnerIds, Time } from "./call.ts";
 import { NotFoundError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
-import type { OwnerIds } from "./search_context.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 

@@ -1,10 +1,9 @@
 /** Erases the hits of a search that are not messages. */
 
-import { type CallOptions, extractId, formatValue } from "./call.ts";
+import { type CallOptions, extractId, formatValue, type OwnerIds } from "./call.ts";
 import { ConflictError, InvalidError } from "./errors.ts";
 import { Knowledge, SESSION_KNOWLEDGE_ROUTES, USER_KNOWLEDGE_ROUTES } from "./knowledge.ts";
 import * as routes from "./routes.ts";
-import type { OwnerIds } from "./search_context.ts";
 import type { Transport } from "./transport.ts";
 import type * as wire from "./wire.ts";
 

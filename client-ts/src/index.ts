@@ -11,7 +11,7 @@
  * (`timeoutMs`).
  */
 
-export type { AsOf, CallOptions, Time } from "./call.ts";
+export type { AsOf, CallOptions, OwnerIds, Time } from "./call.ts";
 export { Engram, type EngramOptions } from "./client.ts";
 export { Documents, type DocumentSearchOptions, type Operation, type PutOptions } from "./documents.ts";
 export type { Drafted, Role } from "./message_batches.ts";
@@ -25,15 +25,7 @@ export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type No
 export { Mentions } from "./mentions.ts";
 export { type Page, Pages } from "./pagination.ts";
 export type { ContextResult, DocumentHits, MessageHits } from "./results.ts";
-export type {
-  ContextOptions,
-  MemoryKind,
-  ModelContext,
-  OwnerContextOptions,
-  OwnerIds,
-  Scope,
-  SearchOptions,
-} from "./search_context.ts";
+export type { ContextOptions, MemoryKind, ModelContext, OwnerContextOptions, Scope, SearchOptions } from "./search_context.ts";
 export { type ListOptions, type MessageOptions, type RewindOptions, Session } from "./session.ts";
 export { User, type UserContextOptions } from "./user.ts";
 export type * from "./wire.ts";

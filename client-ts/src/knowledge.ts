@@ -1,12 +1,11 @@
 /** Knowledge: current and past statements, with their sources. */
 
 import { CALL_OPTIONS, checkOptions, fieldNames, READ_OPTIONS, toArray } from "./arguments.ts";
-import { type AsOf, type CallOptions, extractId, formatTime, formatValue, type Time } from "./call.ts";
+import { type AsOf, type CallOptions, extractId, formatTime, formatValue, type OwnerIds, type Time } from "./call.ts";
 import { EngramError, InvalidError } from "./errors.ts";
 import type { Transport } from "./transport.ts";
 import { newId } from "./identifiers.ts";
 import { Pages } from "./pagination.ts";
-import type { OwnerIds } from "./search_context.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 

@@ -11,11 +11,11 @@
 
 // deno-lint-ignore-file no-explicit-any
 
-import { checkNoExtraArguments, checkSession, toArray } from "./arguments.ts";
+import { checkNoExtraArguments, toArray } from "./arguments.ts";
 import { formatValue } from "./call.ts";
 import type { Drafted, Role } from "./message_batches.ts";
 import { InvalidError } from "./errors.ts";
-import type { Session } from "./session.ts";
+import { checkSession, type Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
 
 /** The message field that stores LangChain's original message. */

@@ -1,10 +1,10 @@
 /** Learning: the notes that a chat model writes about users, its answers from memory, and a tenant's settings for it. */
 
 import { CALL_OPTIONS, checkNumber, checkOptions, checkType, fieldNames, READ_OPTIONS, toArray } from "./arguments.ts";
-import { type ApiCall, type AsOf, type CallOptions, extractId, formatTime, type Time } from "./call.ts";
+import { type ApiCall, type AsOf, type CallOptions, extractId, formatTime, type OwnerIds, type Time } from "./call.ts";
 import { Pages } from "./pagination.ts";
 import * as routes from "./routes.ts";
-import type { OwnerIds, Scope } from "./search_context.ts";
+import type { Scope } from "./search_context.ts";
 import type { Transport } from "./transport.ts";
 import type * as wire from "./wire.ts";
 

@@ -1,10 +1,9 @@
 /** Forgetting a subject: list what mentions it, then erase that list. */
 
 import { checkOptions } from "./arguments.ts";
-import { type ApiCall, type CallOptions, formatValue } from "./call.ts";
+import { type ApiCall, type CallOptions, formatValue, type OwnerIds } from "./call.ts";
 import { InvalidError } from "./errors.ts";
 import * as routes from "./routes.ts";
-import type { OwnerIds } from "./search_context.ts";
 import type { Transport } from "./transport.ts";
 import type * as wire from "./wire.ts";
 

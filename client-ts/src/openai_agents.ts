@@ -5,12 +5,12 @@
  * what contexts and searches use: the text, or a tool call or result in the format of OpenAI's Responses API.
  */
 
-import { checkNoExtraArguments, checkNumber, checkSession, toArray } from "./arguments.ts";
+import { checkNoExtraArguments, checkNumber, toArray } from "./arguments.ts";
 import { formatValue } from "./call.ts";
 import { CompactedHistory, exactKey, type Item } from "./compacted_history.ts";
 import type { Drafted } from "./message_batches.ts";
 import { InvalidError } from "./errors.ts";
-import type { Session } from "./session.ts";
+import { checkSession, type Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
 
 /** The message field that stores the SDK's item. */

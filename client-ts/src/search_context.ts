@@ -1,7 +1,16 @@
 /** Searches and contexts: of a session, or over all sessions of a user or an agent. */
 
 import { CALL_OPTIONS, checkType, fieldNames, OWNER_IDS, READ_OPTIONS } from "./arguments.ts";
-import { type ApiCall, type AsOf, type CallOptions, formatTime, type Query, type Time, truncateQuery } from "./call.ts";
+import {
+  type ApiCall,
+  type AsOf,
+  type CallOptions,
+  formatTime,
+  type OwnerIds,
+  type Query,
+  type Time,
+  truncateQuery,
+} from "./call.ts";
 import { addContextText, type ContextResult, type ContextText } from "./results.ts";
 import { BUILD_CONTEXT_OF_OWNER, GET_CONTEXT_OF_OWNER, type Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
@@ -11,12 +20,6 @@ export type Scope = "session" | "agent" | "user";
 
 /** What a search can find: an item of its option `kinds`, and the `kind` of a hit. */
 export type MemoryKind = NonNullable<wire.HitView["kind"]>;
-
-/** Whose sessions to search: `user_id`, `agent_id` or both. */
-export interface OwnerIds {
-  user_id?: string;
-  agent_id?: string;
-}
 
 /** Return those of `user_id` and `agent_id` that are set. */
 export function pickOwnerIds({ user_id, agent_id }: wire.Owner): OwnerIds {

@@ -4,6 +4,7 @@ import {
   CALL_OPTIONS,
   checkNumber,
   checkOptions,
+  describeType,
   findNearestName,
   findUnknownOptions,
   OWNER_IDS,
@@ -18,6 +19,7 @@ import {
   extractId,
   formatTime,
   formatValue,
+  type OwnerIds,
   type Time,
   truncateQuery,
 } from "./call.ts";
@@ -48,7 +50,6 @@ import {
   type ContextOptions,
   type ModelContext,
   moveQuestionIntoBody,
-  type OwnerIds,
   pickOwnerIds,
   type Scope,
   SEARCH_OPTIONS,
@@ -485,4 +486,12 @@ export class Session {
   #buildOwnerClaim(): { session?: wire.Owner } {
     return Object.keys(this.#owner).length ? { session: this.#owner } : {};
   }
+}
+
+/** Return the session that an adapter was given. Not `instanceof`: a bundle may hold two copies of the class. */
+export function checkSession(adapter: string, session: Session): Session {
+  if (typeof session?.addAll === "function") return session;
+  throw new InvalidError(
+    `${adapter} got ${describeType(session)}; it takes a session: engram.user("ann").session()`,
+  );
 }
