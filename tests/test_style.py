@@ -172,6 +172,34 @@ def test_every_public_name_has_a_docstring() -> None:
     assert offences(PRODUCT, silent) == []
 
 
+def parameters(node: ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) -> set[str]:
+    """Return the parameters of a function, or those of a class: its fields, and what its `__init__` takes."""
+    if not isinstance(node, ast.ClassDef):
+        return {each.arg for each in ast.walk(node.args) if isinstance(each, ast.arg)}
+    fields = {ast.unparse(each.target) for each in node.body if isinstance(each, ast.AnnAssign)}
+    return fields.union(*(parameters(each) for each in node.body if getattr(each, "name", "") == "__init__"))
+
+
+def documented_parameters(docstring: str) -> list[str]:
+    """Return the names in the section `Args:`."""
+    section = re.search(r"^Args:\n((?: .*\n?)+)", docstring, re.MULTILINE)
+    entries = re.findall(r"^    ([*\w][*\w, ]*):", section[1], re.MULTILINE) if section else []
+    return re.findall(r"\w+", " ".join(entries))
+
+
+def test_a_docstring_describes_only_parameters_that_exist() -> None:
+    def stale(path: Path) -> Sequence[str]:
+        return [
+            f"{node.name} has no {name}"
+            for node in nodes(path)
+            if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef)
+            for name in documented_parameters(ast.get_docstring(node) or "")
+            if name not in parameters(node)
+        ]
+
+    assert offences([*PRODUCT, *AROUND], stale) == []
+
+
 @pytest.mark.parametrize(
     ("package", "folder", "paths"), [("engram", PROJECT, NODE), ("engram_client", PROJECT / "client", CLIENT)]
 )

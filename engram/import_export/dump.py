@@ -184,8 +184,8 @@ class LogDumper:
 
     Args:
         log: The log to copy.
-        store, erased: Pending erasures, and when they are done.
-        head: Makes the first frame of a backup: where it comes from.
+        store, erasure_waiter: Pending erasures, and when they are done.
+        make_header: Makes the first frame of a backup: where it comes from.
     """
 
     def __init__(

@@ -179,8 +179,8 @@ class GrpcServer:
     """A gRPC server at one address.
 
     Args:
-        streams: Handlers of streams, by method name.
-        answers: Handlers of unary requests, by method name. With TLS, only nodes get an answer.
+        stream_handlers: Handlers of streams, by method name.
+        unary_handlers: Handlers of unary requests, by method name. With TLS, only nodes get an answer.
         tls: The certificate to present; None: without TLS.
     """
 

@@ -114,8 +114,8 @@ class HandshakeValidator:
 
     Args:
         identity: Of this node.
-        store_of: Returns the store id that the cluster knows of a node; empty if it knows none.
-        known_up_to: Returns the log index that this is based on.
+        expected_store_id: Returns the store id that the cluster knows of a node; empty if it knows none.
+        store_id_log_index: Returns the log index that this is based on.
         last_index: Returns the last index of the node's own log.
     """
 
