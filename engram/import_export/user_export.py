@@ -4,14 +4,11 @@ from array import array
 from bisect import bisect_right
 from collections.abc import Sequence
 from functools import partial
-from typing import Final, Protocol
+from typing import Protocol
 
-from engram.projections.entries import LogEntry, ReadableLog
+from engram.projections.entries import LogEntry, ReadableLog, read_entries_at
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.users import user_entry_indexes
-
-GAP_ENTRIES_MAX: Final = 8
-"""Gaps up to this size are read along: cheaper than another read."""
 
 
 class ExportSourceLog(ReadableLog, Protocol):
@@ -51,25 +48,4 @@ class UserFilteredLog:
         if position == len(self._indexes):
             self._indexes, position = await self._store.run_query(partial(self._find_indexes, after=after)), 0
         indexes = self._indexes[position : position + limit]
-        user_entries: list[LogEntry] = []
-        while len(user_entries) < len(indexes):
-            run = _leading_dense_run(indexes[len(user_entries) :])
-            log_entries = await self._log.read(run[0] - 1, run[-1] - run[0] + 1)
-            matching = [entry for entry in log_entries if entry.index in frozenset(run)]
-            if not matching:  # the log ends before
-                break
-            user_entries += matching
-        return user_entries
-
-
-def _leading_dense_run(indexes: "array[int]") -> Sequence[int]:
-    """Return the leading indexes of an ascending array, up to the first gap wider than `GAP_ENTRIES_MAX`."""
-    end = next(
-        (
-            position
-            for position in range(1, len(indexes))
-            if indexes[position] - indexes[position - 1] > GAP_ENTRIES_MAX
-        ),
-        len(indexes),
-    )
-    return indexes[:end]
+        return [entry async for entry in read_entries_at(self._log, indexes)]
