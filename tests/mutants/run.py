@@ -12,8 +12,10 @@ import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
+import venv
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from enum import Enum
@@ -30,10 +32,13 @@ from tests.mutants import (
     of_client,
     of_consensus,
     of_erasure,
+    of_files,
     of_history,
+    of_hooks,
     of_learning,
     of_nodes,
     of_projections,
+    of_ranking,
     of_storage,
 )
 from tests.mutants.mutant import Mutant, StaleMutantError, apply_mutation
@@ -51,6 +56,9 @@ MUTANTS: Sequence[Mutant] = (
     *of_client.MUTANTS,
     *of_access.MUTANTS,
     *of_cells.MUTANTS,
+    *of_hooks.MUTANTS,
+    *of_files.MUTANTS,
+    *of_ranking.MUTANTS,
 )
 
 TEST_S = 20
@@ -91,10 +99,11 @@ class ProjectCopy:
     def __init__(self, folder: Path) -> None:
         self.root = folder / PROJECT.name
         shutil.copytree(PROJECT, self.root, ignore=_LEFT_OUT)
+        self._python = _create_environment(folder / "environment", self.root)
 
     def run(self, tests: Sequence[str], limit_s: float, *, keep_bytecode: bool = False) -> Outcome:
         """Run `tests` up to the first that fails."""
-        command = [sys.executable, "-m", "pytest", "-q", "-x", "--tb=short", "-m", "not drill"]
+        command = [str(self._python), "-m", "pytest", "-q", "-x", "--tb=short", "-m", "not drill"]
         command += ["-p", "no:cacheprovider", "-p", "tests.mutants.profile"]
         environment = {
             **os.environ,
@@ -134,6 +143,19 @@ class ProjectCopy:
         finally:
             module.write_bytes(source)
             os.utime(module, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+def _create_environment(folder: Path, root: Path) -> Path:
+    """Return a Python that has the copy installed. Hooks and their node inherit no PYTHONPATH, and would run the unmodified code."""
+    venv.create(folder, symlinks=True)
+    python = folder / "bin" / "python"
+    [packages] = folder.glob("lib/python*/site-packages")
+    dependencies = f"import site; site.addsitedir({sysconfig.get_path('purelib')!r})"
+    (packages / "copy.pth").write_text(f"{root}\n{root / 'client'}\n{dependencies}\n")
+    for script in Path(sysconfig.get_path("scripts")).glob("engram*"):
+        copied = Path(shutil.copy(script, python.parent))
+        copied.write_text(script.read_text().replace(str(script.parent), str(python.parent)))
+    return python
 
 
 def _classify_run(code: int, output: str, seconds: float) -> Outcome:

@@ -418,6 +418,17 @@ async def test_restricted_keys_reach_only_their_files(http: ClientSession) -> No
     assert await try_key(session_prefix="ann-") == ["", "", "", ""]
 
 
+async def test_a_users_key_is_told_that_it_cannot_change_the_files_of_an_agent(http: ClientSession) -> None:
+    keyed = KeyedClient(http, {})
+    operator = (await keyed.create_key(None, rights=["operator"]))[1]["key"]
+    key = (await keyed.create_key(operator, rights=["read", "write"], user_id="ann"))[1]["key"]
+
+    status, problem = await keyed.request("PUT", "/files/lease.md?agent_id=landlord", key, data=b"No rent.")
+
+    assert status == 403
+    assert "it can read the files of an agent, but not change them" in problem["detail"]
+
+
 async def test_a_broad_context_marks_the_passages_that_do_not_fit(http: ClientSession) -> None:
     await put(http, "lease.md", LEASE)
 

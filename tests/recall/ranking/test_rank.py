@@ -311,6 +311,13 @@ def test_rows_near_a_named_time_come_first() -> None:
     assert ranked_ordinals(messages, "What did we see 20 days ago?")[0] == 2
 
 
+def test_a_row_a_few_days_off_the_named_time_comes_before_those_months_away() -> None:
+    days_ago = (200, 94, 30, 1)
+    messages = [make_message(n, "we saw the lake", when_ms=START_MS - days * DAY_MS) for n, days in enumerate(days_ago)]
+
+    assert ranked_ordinals(messages, "What did we see 90 days ago?")[0] == 1
+
+
 def test_nearness_falls_with_the_distance_to_the_nearest_span() -> None:
     week = 7 * DAY_MS
     whens_ms = np.array([0, week, 2 * week, 10 * week], np.int64)
