@@ -74,7 +74,6 @@ class RemoteFiles:
 
 
 def _build_path(name: str) -> str:
-    segment = (
-        "%73earch" if name == "search" else quote(name, safe="")
-    )  # an older node takes `/files/search` for its search
+    # An older node takes `/files/search` for its search, whatever the method.
+    segment = "%73earch" if name == "search" else quote(name, safe="")
     return f"/files/{segment}"
