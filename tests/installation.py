@@ -12,7 +12,6 @@ import time
 import urllib.request
 import venv
 import zipfile
-from collections.abc import Mapping, Sequence
 from email import message_from_bytes
 from pathlib import Path
 
@@ -105,17 +104,16 @@ def install(folder: Path, wheel: Path) -> Path:
     pip(python, "install", "--no-compile", str(wheel))
     pip(python, "check")
     print_step(f"installed in {time.perf_counter() - started_s:.0f} s")
-    pinned, installed = versions(PINS.read_text().split()), versions(pip(python, "freeze").split())
-    newer = [f"{name} {version}" for name, version in installed.items() if version != pinned.get(name, version)]
+    pinned, installed = parse_pins(PINS.read_text()), parse_pins(pip(python, "freeze"))
+    newer = [f"{name} {version}" for name, version in sorted(installed - pinned)]
     print_step(f"not as pinned: {', '.join(newer) or 'nothing'}")
     return python
 
 
-def versions(lines: Sequence[str]) -> Mapping[str, str]:
-    """Parse `name==version` lines into versions by normalized package name."""
-    return {
-        name.lower().replace("_", "-"): version for name, mark, version in (x.partition("==") for x in lines) if mark
-    }
+def parse_pins(text: str) -> set[tuple[str, str]]:
+    """Return the normalized name and the version of each `name==version` in a text."""
+    pins = (word.partition("==") for word in text.split())
+    return {(name.lower().replace("_", "-"), version) for name, mark, version in pins if mark}
 
 
 def pip(python: Path, *arguments: str) -> str:

@@ -8,7 +8,7 @@ import pytest
 PROJECT = Path(__file__).parents[1]
 PINS = sorted((PROJECT / "requirements").glob("*.txt"))
 
-PIN = re.compile(r"[\w.-]+==[\w.]+( ; python_version < '[\d.]+')?( \\\n    --hash=sha256:[0-9a-f]{64})+\n")
+PIN = re.compile(r"[\w.-]+==[\w.]+( ; python_version (<|>=) '[\d.]+')?( \\\n    --hash=sha256:[0-9a-f]{64})+\n")
 
 
 @pytest.mark.parametrize("path", PINS, ids=lambda path: path.stem)
