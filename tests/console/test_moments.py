@@ -198,7 +198,9 @@ def test_a_message_a_conversation_and_a_person_are_forgotten(page: Page, node: S
     page.locator(".message", has_text="text 1").hover()
     page.locator(".message", has_text="text 1").get_by_label("Details of this message").click()
     page.get_by_role("button", name="Forget: text 1").click()
+    menu = page.get_by_label("More about this session").element_handle()
     page.get_by_role("dialog").get_by_role("button", name="Forget").click()
+    menu.wait_for_element_state("hidden")  # the screen is drawn anew, which would close a menu that was opened sooner
     expect(page.locator("main .message")).to_have_count(1)
     page.get_by_label("More about this session").click()
     check_looks(page, "session-menu")
