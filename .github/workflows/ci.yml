@@ -14,26 +14,40 @@ concurrency:
 
 jobs:
   verify:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
-    container:
-      # As root on Debian, .ci/run installs Redis and Chromium. Tests create network namespaces, and leave orphans to be reaped.
-      image: python:3.11-bookworm
-      options: --init --privileged
+    runs-on: ubuntu-24.04 # has Docker, Compose and Chromium
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the upgrade tests run released commits
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # As root, because tests mount file systems and create network namespaces.
+      - run: sudo env "PATH=$PATH" .ci/run
+
+  newest-python:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.15"
+      - run: make data test PYTHON=python3.15
 
   laptops:
     strategy:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
-        python: ["3.11", "3.13"]
+        python: ["3.11", "3.15"]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:

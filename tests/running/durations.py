@@ -88,5 +88,5 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterat
 
 if __name__ == "__main__":
     known = read(PROJECT)
-    table = [*by_folder(known), "", *slowest(known)] if known else [f"no {FILE} yet: `make verify` writes it"]
+    table = [*by_folder(known), "", *slowest(known)] if known else [f"no {FILE} yet: `make test` writes it"]
     print("\n".join(table))  # noqa: T201 - a command
