@@ -4,7 +4,7 @@
     python -m benchmarks.speed.bench_start --against REV --power-cut    only the start after a power cut
     python -m benchmarks.speed.bench_start --against REV --quick        one small round, and no waiting
 
-The README's example runs as a whole process, with the client and the node of each revision in turn, on a new data folder each time.
+A script that adds a message and reads a context runs as a whole process, with the client and the node of each revision in turn, on a new data folder each time.
 Then a node of each revision gets one message, and is left alone for two minutes. Both revisions are compiled first, as pip does.
 
 For the power cut, a node with few or with ten times as many sessions gets 1 000 more messages, and is killed. Its read models lose all of

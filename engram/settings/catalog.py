@@ -803,7 +803,7 @@ OTEL_ENDPOINT = Setting[str | None](
     None,
     parsers.parse_text,
     group=Group.LOGGING,
-    description="The `http://` or `https://` URL of a collector for [traces](operations.md#traces). Requires the "
+    description="The `http://` or `https://` URL of a collector for [traces](operations.md#opentelemetry). Requires the "
     "extra `otel`.",
 )
 OTEL_HEADERS = Setting[str | None](

@@ -35,7 +35,7 @@ KILLS = int(os.environ.get("KILLS", "1"))
 SLOW_MODEL_S = 3.5
 """Longer than the client waits for a node of a cluster in other calls."""
 
-PAGES = ["README.md", "client-ts/README.md", "docs/typescript.md"]
+PAGES = ["client-ts/README.md", "docs/typescript.md"]
 
 
 def programs() -> str:

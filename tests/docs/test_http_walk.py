@@ -14,6 +14,8 @@ from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PAGE = PROJECT / "docs" / "api.md"
 
+PAGES = [PAGE, PAGE.with_name("debugging.md"), PAGE.with_name("chat.md"), PROJECT / "README.md"]
+
 DEFINE_ENGRAM = f'engram() {{ PYTHONPATH={shlex.quote(str(PROJECT))} {shlex.quote(sys.executable)} -m engram "$@"; }}; '
 
 
@@ -38,8 +40,9 @@ def walk(port: int, page: Path = PAGE, folder: Path | None = None) -> int:
     """
     step_count = 0
     for command, printed in steps(page):
+        local_command = command.replace("localhost:3000", f"127.0.0.1:{port}").removeprefix(".venv/bin/")
         done = subprocess.run(
-            ["bash", "-c", DEFINE_ENGRAM + command.replace("localhost:3000", f"127.0.0.1:{port}")],
+            ["bash", "-c", DEFINE_ENGRAM + local_command],
             cwd=folder,
             capture_output=True,
             text=True,
@@ -55,7 +58,7 @@ def walk(port: int, page: Path = PAGE, folder: Path | None = None) -> int:
 @pytest.mark.skipif(
     shutil.which("curl") is None, reason="NOT CHECKED: the walk needs curl (Debian: apt-get install curl)"
 )
-@pytest.mark.parametrize("page", [PAGE, *map(PAGE.with_name, ("debugging.md", "chat.md"))], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_every_step_prints_what_the_page_says(tmp_path: Path, page: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         assert walk(server.port, page, tmp_path) > 2

@@ -11,7 +11,7 @@ _INTRODUCTION = """\
 `GET /metrics` responds in Prometheus's text format, or in OpenMetrics if the `Accept` header asks for it. The standard `process_*`
 metrics are included. The [runbook](runbook.md) says which metrics to alert on, and what to do.
 
-Label values come from fixed lists or are names of tenants, never text or ids from a client. With [traces](operations.md#traces), the
+Label values come from fixed lists or are names of tenants, never text or ids from a client. With [traces](operations.md#opentelemetry), the
 OpenMetrics histograms of requests, contexts, searches and embeddings have exemplars with trace ids. Prometheus stores them if it runs
 with `--enable-feature=exemplar-storage`."""
 
