@@ -17,6 +17,7 @@ const REASON_LABELS = {
   repeats: "Said already by an item that is there",
   duplicate: "Said already by an item that is there",
   unpaired: "A call of a tool without its result",
+  other_prompt: "The system prompt of another conversation",
 };
 
 const ROWS_MAX = 50;
