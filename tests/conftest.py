@@ -101,6 +101,13 @@ def pytest_collection_finish() -> None:
     gc.enable()
 
 
+@pytest.fixture(scope="module", autouse=True)
+def small_heap() -> None:
+    """Exclude what earlier modules have left for good (imports, caches, reports) from garbage collections, too."""
+    gc.collect()
+    gc.freeze()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def blockbuster() -> Iterator[BlockBuster]:
     """Fail a test in which engram's code blocks the event loop: sleeps, files, sockets, locks, SQLite.

@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from engram.inference import builtin_embedder
-from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import EmbeddingSpace, VectorRow
 from engram.recall.index.embedding_spaces import VectorsBySpace
@@ -25,7 +24,7 @@ class LazyBuiltinEmbedder:
     async def load(self) -> LocalEmbedder:
         """Return the embedder."""
         if self._embedder is None:
-            self._embedder = await self._thread.run([], BuiltinEmbedder)
+            self._embedder = await self._thread.run([], builtin_embedder.get_builtin_embedder)
         return self._embedder
 
 
