@@ -95,6 +95,7 @@ def test_metadata_is_bounded_in_bytes() -> None:
         append(draft(metadata={"k": "v" * 16384}))
 
 
+@pytest.mark.slow
 @given(st.text(max_size=210))
 def test_an_accepted_id_survives_the_log(name: str) -> None:
     try:
@@ -106,6 +107,7 @@ def test_an_accepted_id_survives_the_log(name: str) -> None:
     assert 1 <= len(name) <= 200
 
 
+@pytest.mark.slow
 @given(st.text(alphabet=string.printable + "\0é漢😀", max_size=50))
 def test_text_is_either_rejected_or_stored_verbatim(text: str) -> None:
     try:

@@ -24,6 +24,7 @@ REFERRING_FOLDERS = ("engram", "client", "deploy", "examples", "tests", "tools",
 
 
 class TestGeneratedPages:
+    @pytest.mark.slow
     def test_committed_pages_are_up_to_date(self) -> None:
         texts = {page.name: page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")}
         committed = {name: text for name, text in texts.items() if text.startswith(f"{BANNER}\n")}
@@ -72,6 +73,7 @@ class TestGeneratedPages:
 
         assert usage in cli_page.render_page()
 
+    @pytest.mark.slow
     def test_event_fields_have_their_type_and_docstring(self) -> None:
         page = events_page.render_page()
 

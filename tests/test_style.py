@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 PROJECT = Path(__file__).parents[1]
 NODE = sorted((PROJECT / "engram").rglob("*.py"))
 CLIENT = sorted((PROJECT / "client").glob("engram_*/**/*.py"))

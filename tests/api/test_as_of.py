@@ -44,6 +44,7 @@ async def test_every_read_of_a_session_is_as_it_was(http: ClientSession) -> None
     assert [await read(http, path) for path in READS] != expected
 
 
+@pytest.mark.slow
 async def test_an_old_request_is_in_the_past_context(http: ClientSession) -> None:
     await add_message(http, "m0", "Find out why the boat leaks")
     for number in range(40):
@@ -110,6 +111,7 @@ async def test_a_message_deleted_since_is_not_in_the_past(http: ClientSession) -
     assert (response.status, (await response.json())["code"]) == (404, "message_not_found")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["", "/messages", "/core-memory", "/context"])
 async def test_a_session_that_did_not_exist_yet_is_a_404(http: ClientSession, path: str) -> None:
     await add_message(http, "m1", "hello", "other")

@@ -156,6 +156,7 @@ async def test_a_read_waits_for_the_index_it_needs(http: ClientSession, path: st
     assert (early.status, (await early.json())["code"]) == (503, "not_ready")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_an_index_with_another_tag_is_refused_only_if_this_log_lacks_it(http: ClientSession) -> None:
     tag = (await http.post("/sessions/s1/messages", json=MESSAGE)).headers["Engram-Cluster"]
@@ -168,6 +169,7 @@ async def test_an_index_with_another_tag_is_refused_only_if_this_log_lacks_it(ht
     assert [(await response.json()).get("code") for response in responses] == [None, "foreign_index", "not_ready"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_follower_that_lags_waits_for_an_index_from_before_the_cluster_was_formed(
     cluster: FakeCluster, http: ClientSession

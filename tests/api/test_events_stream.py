@@ -63,6 +63,7 @@ async def write_batch(http: ClientSession, *message_ids: str) -> None:
     assert (await http.post("/sessions/s1/messages", json={"messages": batch})).status == 200
 
 
+@pytest.mark.slow
 async def test_a_stream_sends_past_events_and_then_new_ones(http: ClientSession) -> None:
     await add_message(http, "before", "m1")
     async with stream(http) as sse_events:
@@ -88,6 +89,7 @@ async def test_a_stream_has_the_same_events_as_the_pages(http: ClientSession) ->
         assert [each.data for each in await read_events(sse_events, 6)] == pages["events"]
 
 
+@pytest.mark.slow
 async def test_a_resumed_stream_sends_the_rest_without_duplicates(http: ClientSession) -> None:
     await write_batch(http, "m1", "m2", "m3")
     await add_message(http, "the end", "m4")
@@ -133,6 +135,7 @@ async def test_the_header_wins_over_the_query_as_browsers_need_it(http: ClientSe
         assert (await read_events(sse_events, 1))[0].id == "3.1/2"
 
 
+@pytest.mark.slow
 async def test_an_idle_stream_sends_heartbeats_with_its_position(http: ClientSession, node: Node) -> None:
     node.streams = OpenStreams(poll_interval_s=0.01, heartbeat_s=0.02)
     server = HttpServer(node.application(), host="127.0.0.1", port=0, stop_s=1)
@@ -146,6 +149,7 @@ async def test_an_idle_stream_sends_heartbeats_with_its_position(http: ClientSes
     assert signs == [SseEvent("1", "", None)] * 2
 
 
+@pytest.mark.slow
 async def test_the_number_of_open_streams_is_limited(http: ClientSession, node: Node) -> None:
     node.streams = OpenStreams(limit=1, poll_interval_s=0.01)
     server = HttpServer(node.application(), host="127.0.0.1", port=0, stop_s=1)
@@ -202,6 +206,7 @@ async def test_a_stream_ends_cleanly_when_the_node_stops(http: ClientSession, se
     assert rest.endswith(b"\n\n")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_stream_that_breaks_off_is_cut_and_not_ended(http: ClientSession, node: Node) -> None:
     await add_message(http, "text", "m1")

@@ -131,6 +131,7 @@ async def test_a_request_cancelled_as_it_gets_a_slot_passes_it_on(harness: Slots
     assert harness.slots.in_use == 0
 
 
+@pytest.mark.slow
 async def test_a_paused_tenant_lets_others_pass_and_resumes_by_itself(harness: SlotsHarness) -> None:
     await harness.enqueue("a", "b")
 

@@ -8,6 +8,8 @@ from aiohttp import ClientSession
 from engram.api.fair_queue import ACTIVE_REQUESTS_MAX, FairQueue
 from tests.api.node import Node
 
+pytestmark = pytest.mark.slow
+
 MESSAGE = {"role": "user", "content": "I moved to Oslo."}
 
 

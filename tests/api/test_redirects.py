@@ -95,6 +95,7 @@ def test_all_non_get_routes_are_writes_except_search_and_cluster_init() -> None:
     }
 
 
+@pytest.mark.slow
 async def test_a_write_is_sent_to_the_leader(
     subtests: pytest.Subtests, follower: FakeCluster, server: HttpServer, node: Node
 ) -> None:
@@ -190,6 +191,7 @@ def no_cluster_yet(cluster: FakeCluster) -> None:
     cluster.leader_id, cluster.cluster_id = 0, ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "detail"),
     [
@@ -241,6 +243,7 @@ async def behind_a_balancer(cluster: FakeCluster, tmp_path: Path) -> AsyncIterat
         await server.stop()
 
 
+@pytest.mark.slow
 async def test_a_write_that_cannot_be_redirected_is_forwarded(
     behind_a_balancer: Node, node: Node, http: ClientSession
 ) -> None:
@@ -338,6 +341,7 @@ async def test_a_forwarded_import_names_the_invalid_line(behind_a_balancer: Node
     assert (unknown.status, (await unknown.json())["code"]) == (400, "unknown_parameter")
 
 
+@pytest.mark.slow
 async def test_an_import_that_loses_its_leader_reports_its_progress(
     behind_a_balancer: Node, cluster: FakeCluster, http: ClientSession
 ) -> None:
@@ -391,6 +395,7 @@ async def test_a_write_with_a_key_is_forwarded_and_authorized_by_the_leader(
     assert (keyless.status, (await keyless.json())["code"]) == (401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_a_follower_parses_no_file_without_a_key(keyed_leader: tuple[Node, str], http: ClientSession) -> None:
     leading, key = keyed_leader
     image = b"\x89PNG\r\n\x1a\n" + bytes(100)
@@ -433,6 +438,7 @@ async def test_a_silent_leader_makes_the_outcome_unknown(cluster: FakeCluster, h
     assert len(heads) == 1, "a second attempt could write it twice"
 
 
+@pytest.mark.slow
 async def test_a_write_to_an_uninitialized_node_points_to_cluster_init(
     subtests: pytest.Subtests, cluster: FakeCluster, server: HttpServer
 ) -> None:

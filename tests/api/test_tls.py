@@ -124,6 +124,7 @@ async def test_a_new_certificate_is_shown_to_new_connections(
     assert (before, await get_served_certificate(server)) == (binary(FIRST), binary(SECOND))
 
 
+@pytest.mark.slow
 async def test_no_connection_fails_while_files_are_exchanged(
     server: HttpServer, tls: HttpTls, pair: CertificateFiles
 ) -> None:
@@ -174,6 +175,7 @@ async def test_a_client_that_disconnects_early_causes_no_warning(
     assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
 
 
+@pytest.mark.slow
 async def test_a_client_without_a_handshake_is_disconnected(
     node: Node, tls: HttpTls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -202,6 +204,7 @@ async def leader(cluster: FakeCluster, tmp_path: Path) -> AsyncIterator[Node]:
         await server.stop()
 
 
+@pytest.mark.slow
 async def test_a_write_to_a_follower_is_never_sent_on_to_a_plain_port(leader: Node, server: HttpServer) -> None:
     url, message = f"https://{HOST}:{get_tls_port(server)}", {"role": "user", "content": "hello"}
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=client_ssl_context(AUTHORITY))) as client:
@@ -237,6 +240,7 @@ async def test_browsers_keep_to_tls_where_nothing_else_is_offered(
     assert "Strict-Transport-Security" not in plain.headers
 
 
+@pytest.mark.slow
 def test_tls_works_on_uvloop(tls: HttpTls, pair: CertificateFiles, tmp_path: Path) -> None:
     """It has a TLS of its own."""
 

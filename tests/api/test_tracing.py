@@ -82,6 +82,7 @@ def _within(spans: Sequence[Any], around: Any) -> Iterator[tuple[str, str]]:
             yield from _within(spans, span)
 
 
+@pytest.mark.slow
 async def test_a_request_has_its_stages_within_the_callers_trace(traced_client: TracedClient) -> None:
     await traced_client.request("POST", "/sessions/s/messages", json={"role": "user", "content": SECRET, "id": "m"})
     await traced_client.request("GET", f"/sessions/s/context?query={SECRET}")
@@ -106,6 +107,7 @@ async def test_a_request_has_its_stages_within_the_callers_trace(traced_client: 
     assert SECRET not in "".join(span.to_json() for span in spans)
 
 
+@pytest.mark.slow
 async def test_the_trace_is_propagated_to_a_model_server(traced_client: TracedClient) -> None:
     async with FakeOpenAI() as openai:
         embedder = OpenAIEmbedder(

@@ -129,6 +129,7 @@ async def test_a_body_that_announces_too_much_is_413_before_it_is_sent(
     assert node.entries == []
 
 
+@pytest.mark.slow
 async def test_a_chunked_body_that_grows_too_large_is_413(server: HttpServer, node: Node) -> None:
     chunk = b"10000\r\n" + b" " * 0x10000 + b"\r\n"
 

@@ -59,6 +59,7 @@ def raised(errors: BaseExceptionGroup[Exception]) -> Sequence[type[BaseException
     return [type(error) for error in errors.exceptions]
 
 
+@pytest.mark.slow
 def test_every_system_gets_as_many_requests_of_every_case() -> None:
     texts = WorkloadMessages(1, seconds=0.05)
 
@@ -117,6 +118,7 @@ async def test_a_read_that_must_not_miss_is_an_error_if_it_does() -> None:
             await pair.time_linearizable(1)
 
 
+@pytest.mark.slow
 @pytest.mark.linux("it reads /proc")
 async def test_idle_measurement_detects_a_busy_process() -> None:
     async def work() -> None:

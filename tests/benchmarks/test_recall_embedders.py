@@ -16,6 +16,8 @@ from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
 from tests.inference.pretrained.hub import require_model
 from tools.local_embed_server import EmbeddingServer
 
+pytestmark = pytest.mark.slow
+
 TEXTS = ["My sister plays the viola.", " ", "The train was late. " * 50]
 
 

@@ -18,6 +18,8 @@ from engram.recall.context.packing.tool_calls import prepare_for_chat_api, rende
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 
+pytestmark = pytest.mark.slow
+
 VALID_MESSAGES = [each for dialect in (OPENAI, ANTHROPIC, RESPONSES) for each, _ in dialect.values()]
 KEYS = st.sampled_from(
     [

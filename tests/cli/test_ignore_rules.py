@@ -39,6 +39,7 @@ def build_line(chance: random.Random) -> str:
     return chance.choice(["", "", "!", "/", "!/"]) + path + chance.choice(["", "", "/", "  ", "\r", "["]) + "\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ignores_case", ["false", "true"])
 def test_random_rules_ignore_what_git_ignores(ignores_case: str) -> None:
     chance = random.Random(ignores_case)

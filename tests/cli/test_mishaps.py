@@ -10,6 +10,8 @@ from engram.errors import ConfigError
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder, conversation
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def filled(folder: DataFolder) -> DataFolder:

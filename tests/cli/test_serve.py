@@ -64,6 +64,7 @@ def test_node_prints_its_address_and_stops_cleanly(served: Served) -> None:
     assert f"engram {__version__} serves {served.server.url}" in served.server.log
 
 
+@pytest.mark.slow
 def test_no_thread_sets_a_variable_that_c_code_of_another_may_be_reading(served: Served) -> None:
     assert "a thread sets" not in served.server.log
 

@@ -57,6 +57,7 @@ class TestATurn:
         with pytest.raises(AttributeError, match="'rolle'"):
             Turn(role="user").rolle  # noqa: B018
 
+    @pytest.mark.slow
     def test_turn_declares_all_fields_that_a_node_returns(self) -> None:
         document = json.loads(build_openapi_document(ROUTES, version=""))
 

@@ -10,6 +10,8 @@ from engram.api.default_sessions import build_owned_id, build_plain_id
 from engram_client import ConflictError, Engram
 from tests.server_process import ServerProcess, find_free_port
 
+pytestmark = pytest.mark.node
+
 OPERATOR_KEY = "o" * 40
 
 

@@ -10,6 +10,8 @@ from engram_client import wire
 from tests.server_process import PROJECT
 from tools import client_types, client_wire, generate_sync_client
 
+pytestmark = pytest.mark.slow
+
 SOURCES = "".join(path.read_text() for path in generate_sync_client.PACKAGE.rglob("*.py"))
 
 UNUSED = {

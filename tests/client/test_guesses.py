@@ -56,6 +56,7 @@ def test_every_context_has_guesses_unless_it_is_strict(engram: Engram, session_i
         assert [item.guess for item in items if item.excerpt == JOB] == ([] if recall == "strict" else [True])
 
 
+@pytest.mark.node
 def test_the_mode_of_the_node_holds_unless_one_is_given(tmp_path: Path) -> None:
     with (
         ServerProcess(tmp_path, find_free_port(), {"ENGRAM_RECALL_MODE": "strict"}) as node,

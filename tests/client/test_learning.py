@@ -19,6 +19,8 @@ from engram_client.testing import Faulty
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess
 
+pytestmark = pytest.mark.node
+
 
 @pytest.fixture
 def chat(learning_engram: Engram, session_id: str) -> Session:

@@ -19,6 +19,8 @@ from engram_client.node_log import NodeLog
 from tests.cluster.waiting import wait_until
 from tests.server_process import PROJECT
 
+pytestmark = pytest.mark.slow
+
 ENVIRON = {"PATH": os.environ["PATH"], "PYTHONPATH": f"{PROJECT}{os.pathsep}{PROJECT / 'client'}"}
 
 WRITES_AND_WAITS = """

@@ -191,6 +191,7 @@ def test_a_tool_call_goes_with_its_results_and_the_current_turn_stays(ann: User)
     assert not ann.mentions.find("function")
 
 
+@pytest.mark.node
 def test_notes_are_shown_with_their_message_and_can_be_erased_alone(learning_engram: Engram, session_id: str) -> None:
     ann = learning_engram.user(session_id)
     ann.add("[diet] I am vegan [home] I live in Oslo")

@@ -88,6 +88,7 @@ async def test_bytes_pass_in_both_directions(pair: Pair) -> None:
     writer.close()
 
 
+@pytest.mark.slow
 async def test_cut_buffers_bytes_until_healed(pair: Pair) -> None:
     reader, writer = await pair.dial()
     writer.write(b"before")
@@ -103,6 +104,7 @@ async def test_cut_buffers_bytes_until_healed(pair: Pair) -> None:
     writer.close()
 
 
+@pytest.mark.slow
 async def test_a_cut_one_way_lets_the_other_way_through(pair: Pair) -> None:
     reader, writer = await pair.dial()
     writer.write(b"before")
@@ -132,6 +134,7 @@ async def test_healing_can_break_the_connections_that_were_cut(pair: Pair) -> No
     writer.close()
 
 
+@pytest.mark.slow
 async def test_a_connection_made_during_a_cut_is_answered_after_it(pair: Pair) -> None:
     pair.network.cut(LISTENER, DIALLER)
     reader, writer = await pair.dial()
@@ -144,6 +147,7 @@ async def test_a_connection_made_during_a_cut_is_answered_after_it(pair: Pair) -
     writer.close()
 
 
+@pytest.mark.slow
 async def test_close_propagates_except_through_a_cut(pair: Pair) -> None:
     reader, writer = await pair.dial()
     other_reader, other_writer = await pair.dial()

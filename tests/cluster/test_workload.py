@@ -19,6 +19,8 @@ from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import GuaranteeViolationError, Workload, WorkloadOptions
 from tests.server_process import find_free_port
 
+pytestmark = pytest.mark.slow
+
 OPTIONS = WorkloadOptions(writers=3, pause_s=0.001, timeout_s=0.5, batch_share=0.3, read_every_s=0.005)
 
 Answering = Callable[[str], Awaitable[bytes]]

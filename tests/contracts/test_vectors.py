@@ -20,6 +20,8 @@ from tests.contracts.vectors_contract import Neighbour, Vectors, VectorsContract
 from tests.projections.embedded import LOG_END, MODEL, store_at
 from tests.projections.histories import MemoryLog, open_store
 
+pytestmark = pytest.mark.slow
+
 EVERY = 1_000_000
 
 

@@ -189,6 +189,7 @@ async def test_a_malformed_file_is_corruption(tmp_path: Path) -> None:
         _ = await Database.open(tmp_path / "a.db", WAL)
 
 
+@pytest.mark.slow
 async def test_a_damaged_page_is_corruption_when_it_is_read_and_a_complaint_of_the_quick_check(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db") as database:
         await database.run(make_table)

@@ -82,6 +82,7 @@ async def test_a_long_text_is_read_in_the_thread_whole(tmp_path: Path) -> None:
     assert thread != threading.get_ident()
 
 
+@pytest.mark.slow
 async def test_repeated_small_query_stays_on_the_event_loop(tmp_path: Path) -> None:
     async with open_reader(tmp_path) as reader:
         threads = {(await reader.run_small_query(first_text))[1] for _ in range(VM_STEPS_MAX // 4)}
@@ -114,6 +115,7 @@ async def test_reader_sees_each_write_after_any_number_of_queries(tmp_path: Path
     assert seen == [{left} for left in (9, 8, 7, 6)]
 
 
+@pytest.mark.slow
 async def test_large_query_runs_in_the_thread(tmp_path: Path) -> None:
     async with open_reader(tmp_path) as reader:
         total, thread = await reader.run_small_query(characters)
@@ -140,6 +142,7 @@ async def test_small_query_waits_while_the_thread_is_busy(tmp_path: Path) -> Non
     assert later_thread == threading.get_ident()
 
 
+@pytest.mark.slow
 @pytest.mark.linux("no other system counts the disk reads of a thread")
 async def test_queries_go_to_the_thread_for_a_while_after_a_disk_read(tmp_path: Path) -> None:
     async with open_reader(tmp_path) as reader:

@@ -185,6 +185,7 @@ def test_entries_that_the_state_does_not_know_are_noticed() -> None:
             opened()
 
 
+@pytest.mark.slow
 def test_a_snapshot_is_installed_as_a_whole_or_not_at_all_wherever_the_power_goes() -> None:
     for step in range(1000):
         with mounted_disk(step) as disk:

@@ -85,6 +85,7 @@ async def start_and_run(node: Node, path: Path, writes: int) -> dict[str, str]:
     return await store.digest()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_power_cut_costs_only_recent_entries_and_no_key_or_erasure(seed: int) -> None:
     rng = random.Random(seed)

@@ -30,6 +30,7 @@ def section(page: str, heading: str) -> str:
     return page.split(f"# {heading}\n")[1].split("\n#", maxsplit=1)[0]
 
 
+@pytest.mark.slow
 def test_every_route_and_parameter_has_a_description(document: Any) -> None:
     operations = [operation for methods in document["paths"].values() for operation in methods.values()]
     inline = [parameter for operation in operations for parameter in operation["parameters"] if "name" in parameter]
@@ -49,6 +50,7 @@ def test_every_schema_and_field_has_a_description(document: Any) -> None:
     assert [name for name, schema in (schemas | fields).items() if not find_description(schema)] == []
 
 
+@pytest.mark.slow
 def test_every_route_is_listed_with_its_query_parameters(document: Any, pages: dict[str, str]) -> None:
     for route in ROUTES:
         text = section(pages["routes.md"], f"`{route.method} {route.path}`")

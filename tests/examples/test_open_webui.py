@@ -14,6 +14,8 @@ from tests.api.handlers.test_users import serving
 from tests.api.node import running_node
 from tests.server_process import PROJECT, find_free_port
 
+pytestmark = pytest.mark.slow
+
 DOG, QUESTION = "My dog is called Biscuit.", "What is my dog called?"
 
 

@@ -18,6 +18,8 @@ from tests.file_formats.samples import (
     build_zip,
 )
 
+pytestmark = pytest.mark.slow
+
 PDF = build_pdf(["Cats are allowed."])
 DOCX = build_docx(["# Pets", "Cats are allowed."])
 NOISE = random.Random(1).randbytes(2000)

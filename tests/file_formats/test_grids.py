@@ -112,6 +112,7 @@ def test_a_name_above_values_is_no_label_of_its_row() -> None:
     assert read(rows)[0] == "|  | June Gross | May Net | All | Rest |"
 
 
+@pytest.mark.slow
 def test_a_very_wide_header_is_read_in_time() -> None:
     assert len(read([bold(*["Gross", "Net"] * 20_000), ["1.5"] * 40_000])) == 2
 

@@ -12,6 +12,8 @@ from engram.file_formats.parsers import html
 from engram.file_formats.parsers.html.renderer import render_page
 from engram.file_formats.parsers.html.tree import parse_page
 
+pytestmark = pytest.mark.slow
+
 
 async def read(data: bytes) -> str:
     return (await TextExtractor().extract("page.html", data)).text

@@ -7,6 +7,8 @@ import pytest
 from engram.errors import UnsupportedFormatError
 from engram.file_formats.extractor import TextExtractor
 
+pytestmark = pytest.mark.slow
+
 PLAIN = b"From: ann@example.org\nSubject: Keys\n\nUnder the mat.\n"
 
 

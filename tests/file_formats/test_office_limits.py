@@ -26,6 +26,8 @@ from tests.file_formats.office_samples import (
     sheet,
 )
 
+pytestmark = pytest.mark.slow
+
 LONG = "rent " * 200
 BINARY_FILES = [
     build_doc([("10", b""), ("5", b"\x48\x2a\x01"), ("\2\r", b"")], footnote="Note\r"),

@@ -163,6 +163,7 @@ def test_the_tables_of_a_sheet_get_their_own_headers(rows: list[list], merged: l
     assert read_sheet(sheet(*rows, after=merges(*merged)))[0] == lines
 
 
+@pytest.mark.slow
 def test_a_long_sheet_reads_as_a_short_one() -> None:
     rows = [["Title"], ["Name", "Sum", "Note"], *[["a | *b* \\ &amp; x<br>", -4, ""]] * 3000]
     options = {"code": "0;[Red]0", "font": "<strike/>"}

@@ -16,6 +16,8 @@ from tests.deadlines import DEADLINE_S
 from tests.file_formats.samples import build_docx, build_pdf
 from tests.log.nodes import until
 
+pytestmark = pytest.mark.slow
+
 PDF = build_pdf(["Cats are allowed."])
 
 SLOW_PAGE = b"<p a b c d e f g>" * 900_000

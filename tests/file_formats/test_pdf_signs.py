@@ -60,6 +60,7 @@ def test_a_short_rule_before_a_number_is_a_minus_unless_it_belongs_to_a_scale_or
     assert read(at(50, 700, "Change") + drawing + at(100, 700, "4.5")) == f"Change {sign}4.5"
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     st.lists(st.tuples(st.text("12 .m8C-\x01\r\n\xad¼", min_size=1, max_size=4), st.sampled_from("RDUAP")), max_size=6)

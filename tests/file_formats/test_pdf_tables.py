@@ -217,6 +217,7 @@ def test_boxes_with_a_label_above_each_value_are_no_table() -> None:
     assert text.splitlines() == ["Name Ann", "Born 1990", "Town Leeds", "Code LS1"]
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(
     st.dictionaries(

@@ -130,6 +130,7 @@ def test_scans_pictures_and_unknown_symbols_are_counted(content: str, unread: di
     assert count_unread(build_pages(content)) == unread
 
 
+@pytest.mark.slow
 def test_too_much_text_is_refused_before_most_pages_are_laid_out() -> None:
     pages = iter(parse(build_pages(*[lines(9, 800, [LONG * 4] * 200, size=3)] * 80), ".pdf").parts)
 
@@ -139,6 +140,7 @@ def test_too_much_text_is_refused_before_most_pages_are_laid_out() -> None:
     assert TEXT_BYTES_MAX == FILE_TEXT_BYTES_MAX
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(
     st.lists(

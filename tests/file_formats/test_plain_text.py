@@ -88,6 +88,7 @@ async def test_one_damaged_byte_costs_one_character(data: bytes, text: str) -> N
     assert await read(data) == text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-32"])
 async def test_the_limit_is_on_the_text_and_not_on_its_encoding(encoding: str) -> None:
     assert len(await read(("a" * FILE_TEXT_BYTES_MAX).encode(encoding))) == FILE_TEXT_BYTES_MAX

@@ -94,6 +94,7 @@ def read(content: bytes, size: int = 1 << 20) -> tuple[list[ExportEntry], Export
     return read_entries, reader
 
 
+@pytest.mark.slow
 @given(st.lists(EVENTS, min_size=1, max_size=5), st.integers(1, 200))
 def test_export_round_trips_to_the_same_log_bytes(events: list[Event], size: int) -> None:
     entries = to_entries([[event] for event in events])

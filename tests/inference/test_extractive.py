@@ -326,6 +326,7 @@ _roles = st.sampled_from(["user", "assistant", "system", "tool"])
 _texts = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=3000)
 
 
+@pytest.mark.slow
 @given(st.lists(st.builds(TranscriptLine, _roles, st.none(), _texts, st.integers(0, MAY_1)), min_size=1, max_size=12))
 def test_summary_is_always_short_and_not_blank(messages: list[TranscriptLine]) -> None:
     text = summarize(messages, extract_terms)

@@ -156,6 +156,7 @@ def test_stored_vectors_name_their_embedder() -> None:
     assert factory.spec_from_stored_vectors(builtin_embedder.MODEL, 255).kind == "openai"
 
 
+@pytest.mark.slow
 async def test_the_key_goes_to_the_server_of_the_settings_only() -> None:
     async with FakeOpenAI(8) as ours, FakeOpenAI(8) as theirs:
         server = InferenceServer(ours.url, "sk-secret")

@@ -94,6 +94,7 @@ def test_object_is_found_in_a_near_miss(answer):
 SCALARS = st.none() | st.booleans() | st.integers(-9999, 9999) | st.floats(allow_nan=False, allow_infinity=False)
 
 
+@pytest.mark.slow
 @given(st.lists(st.fixed_dictionaries({"quote": st.text(), "other": SCALARS})), st.sampled_from([None, 2]))
 def test_valid_json_is_never_changed(items, indent):
     assert read(json.dumps({"notes": items}, indent=indent, ensure_ascii=False)) == items

@@ -56,6 +56,7 @@ def test_a_quote_is_a_part_of_the_message() -> None:
     assert [each.quote for each in extract_from_text(text)] == ["my sister Ana", "Ana lives in Porto"]
 
 
+@pytest.mark.slow
 def test_long_message_is_limited_in_time_and_statements() -> None:
     people = " ".join(f"A{number} knows B{number}." for number in range(10_000))
 

@@ -54,6 +54,7 @@ async def test_restricted_key_leaves_places_for_the_questions_of_others(clock):
         task.cancel()
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 2 * SHARES_MAX), st.integers(1, 1000)), min_size=40))
 def test_spending_of_a_key_is_never_underestimated_and_ends_with_the_day(calls):
     usage, spent = DailyUsage(), Counter()

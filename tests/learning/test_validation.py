@@ -146,6 +146,7 @@ def test_estimate_knows_the_size_of_the_prompt():
     assert counted == pytest.approx(PROMPT_TOKENS, rel=0.05)
 
 
+@pytest.mark.slow
 def test_check_passes_right_notes_and_fails_none_and_all():
     def points(answer):
         return sum(case.score(validate_answer(answer(case), case.batch).notes) for case in load_cases())
@@ -317,6 +318,7 @@ def test_note_with_one_clear_reading_is_taken(changes):
     assert (valid.note.text, valid.note.kind, valid.known_indexes) == ("The user lives in Oslo.", "home", (0,))
 
 
+@pytest.mark.slow
 @given(st.text(max_size=60), st.text(max_size=60), st.text(max_size=400), st.sampled_from(["health", "wish", "ended"]))
 def test_any_note_is_kept_within_its_limits_or_counted(said, asked, text, kind):
     validated = validate(Batch([build_turn(said, asked)]), quote=said, text=text, kind=kind, cues=[text])

@@ -172,6 +172,7 @@ async def test_a_redirect_is_followed_within_the_operation() -> None:
     assert operation.outcome is Outcome.ANSWERED
 
 
+@pytest.mark.slow
 async def test_redirect_to_silent_node_leaves_outcome_unknown() -> None:
     async with (
         serving(lambda _: None) as leader,

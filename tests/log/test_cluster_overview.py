@@ -14,6 +14,7 @@ from tests.log.nodes import until
 pytestmark = pytest.mark.usefixtures("channels_end_here")
 
 
+@pytest.mark.slow
 async def test_member_with_an_empty_disk_reports_the_claiming_cluster_and_forms_none(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         holder, *wiped = cluster.running
@@ -54,6 +55,7 @@ async def test_a_member_restored_from_a_backup_takes_no_writes_of_its_own(tmp_pa
         )
 
 
+@pytest.mark.slow
 async def test_a_removed_node_says_so_even_if_it_was_away_when_it_was_removed(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         removed = next(node for node in cluster.running if not node.replica.is_leader)

@@ -13,6 +13,7 @@ from tests.log.nodes import until
 pytestmark = pytest.mark.usefixtures("channels_end_here")
 
 
+@pytest.mark.slow
 async def test_a_node_that_ran_alone_becomes_a_cluster_of_one_and_gets_a_second(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one", b"two")
@@ -28,6 +29,7 @@ async def test_a_node_that_ran_alone_becomes_a_cluster_of_one_and_gets_a_second(
         assert [member.address for member in cluster[2].cluster.status().members] == [alone.address, cluster[2].address]
 
 
+@pytest.mark.slow
 async def test_a_cluster_of_one_that_does_not_name_its_voter_yet_does_so_before_it_grows(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
@@ -71,6 +73,7 @@ async def test_only_the_node_with_memories_forms_the_cluster(tmp_path: Path) -> 
         assert [await node.payloads() for node in cluster.running] == [[b"one"]] * 3
 
 
+@pytest.mark.slow
 async def test_of_several_nodes_with_memories_none_forms_a_cluster(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         for node_id in (1, 2, 3):
@@ -183,6 +186,7 @@ async def test_change_is_refused_without_a_live_majority_of_the_new_voters(tmp_p
         await leader.commit(b"two")
 
 
+@pytest.mark.slow
 async def test_a_node_that_was_removed_while_a_change_waited_gets_no_vote(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader

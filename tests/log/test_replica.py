@@ -139,6 +139,7 @@ async def test_a_commit_costs_no_transaction_of_its_own(path: Path) -> None:
         assert metrics.entries == [1] * 5
 
 
+@pytest.mark.slow
 async def test_the_base_follows_and_the_history_stays(path: Path) -> None:
     async with running(path, snapshot_threshold=10) as replica:
         last = [await committed_alone(replica, b"%d" % number) for number in range(100)][-1]

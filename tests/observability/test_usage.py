@@ -2,6 +2,8 @@
 
 import tracemalloc
 
+import pytest
+
 from engram.observability.usage import PERIODS, UsageHistory
 from engram.util.clock import DAY_MS
 
@@ -44,6 +46,7 @@ def test_a_clock_that_is_set_back_a_little_loses_no_count() -> None:
     assert list_writes(usage, "hour")[-3:] == [1, 0, 2]
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_after_the_longest_period() -> None:
     clock = MovingClock()
     usage, sizes = UsageHistory(clock), []

@@ -14,6 +14,7 @@ PLATFORM_MODULES = ("util/system.py", "disk/files.py", "processes/")
 PLATFORM_TEST = re.compile(r"sys\.platform|os\.name\b|platform\.system")
 
 
+@pytest.mark.slow
 def test_only_a_few_modules_of_the_node_ask_for_the_platform() -> None:
     package = PROJECT / "engram"
     asking = [path for path in package.rglob("*.py") if PLATFORM_TEST.search(path.read_text())]

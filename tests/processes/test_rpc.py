@@ -67,6 +67,7 @@ async def test_slow_response_delays_no_other() -> None:
         assert await waiting == 1
 
 
+@pytest.mark.slow
 async def test_a_large_message_arrives_whole() -> None:
     data = bytes(range(256)) * 40_000
 

@@ -6,6 +6,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import pytest
+
 from tests.server_process import PROJECT
 
 BUSY = """
@@ -43,6 +45,7 @@ def dumps_main_thread(process: subprocess.Popen[str]) -> bool:
     return any("in wait_forever" in line for line in process.stderr)
 
 
+@pytest.mark.slow
 def test_signal_does_not_crash_a_process_whose_threads_are_running() -> None:
     with start_waiting_process(BUSY, "threading.Event().wait()") as process:
         assert all(dumps_main_thread(process) for _ in range(100))

@@ -1,5 +1,6 @@
 """A follower's log and what a leader sends: in any order, any part, again and again, the follower never errs."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -26,6 +27,7 @@ def two_logs(draw: st.DrawFn) -> tuple[list[Entry], list[Entry], int]:
     return log_of([*shared, *leaders]), log_of([*shared, *others]), len(shared)
 
 
+@pytest.mark.slow
 @given(two_logs(), st.data())
 def test_what_a_follower_commits_is_what_its_leader_has(
     logs: tuple[list[Entry], list[Entry], int], data: st.DataObject

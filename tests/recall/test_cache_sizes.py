@@ -29,6 +29,7 @@ async def measure_held_bytes(load: Callable[[int], Awaitable[object]]) -> int:
         tracemalloc.stop()
 
 
+@pytest.mark.slow
 async def test_indexes_of_short_sessions_hold_what_is_counted() -> None:
     reads, request = MemoryReads(), SearchRequest("tea", top_k=2, now_ms=None)
     for session_key in range(SESSIONS):

@@ -72,6 +72,7 @@ def delete_file(owner: str, name: str):
     return delete_records(tenant="default", session_id=owner, names=dict.fromkeys(list_record_names(name)), at_ms=2)
 
 
+@pytest.mark.slow
 async def test_an_opened_index_equals_the_built_one_and_is_not_built_again(node) -> None:
     texts = {"a.md": LEASE, "blank.md": " ", "b.md": build_sections("Box {} has cat food.", 700), "ü.pdf": "One\fTwo\f"}
     for name, text in texts.items():

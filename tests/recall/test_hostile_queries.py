@@ -173,6 +173,7 @@ def test_any_query_at_all_has_an_answer(query: str, top_k: int) -> None:
     assert len(search_and_check(query, top_k)) == min(top_k, len(TALK))
 
 
+@pytest.mark.slow
 @given(st.lists(strange, min_size=1, max_size=6), strange)
 def test_any_messages_at_all_can_be_searched(texts: list[str], query: str) -> None:
     index = SessionIndex.empty()

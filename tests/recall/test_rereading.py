@@ -130,6 +130,7 @@ def test_what_is_said_under_a_name_is_read_with_its_day_and_in_the_third_person(
     assert rerank.format_reranker_input(conversation.make_message(0, text, when_ms=when_ms), {}) == read
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("marking", [KeywordReranker("rows", responds=False), KeywordReranker("rows", is_busy=True)])
 async def test_hits_keep_their_order_when_the_reranker_does_not_respond(
     marking: KeywordReranker, monkeypatch: pytest.MonkeyPatch

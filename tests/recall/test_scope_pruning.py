@@ -33,6 +33,8 @@ from tests.projections.embedded import Rows
 from tests.recall import rows
 from tests.recall.stored import AT_MS, ImmediateRecorder
 
+pytestmark = pytest.mark.slow
+
 LOG_END = 10**6
 EAGER = FeedOptions(period_s=0.001, retry_s=0.001, retry_max_s=0.002)
 QUERY = "Which animal lives with her?"

@@ -54,6 +54,7 @@ def test_patterns_built_at_run_time_take_linear_time(builder: str) -> None:
     assert slow([Regex(builder, pattern) for pattern in patterns_in(BUILDERS[builder])]) == []
 
 
+@pytest.mark.slow
 def test_every_function_that_builds_patterns_is_listed() -> None:
     assert {builder for module in modules() for builder in discover(module).builders} == BUILDERS.keys()
 

@@ -249,6 +249,7 @@ FREE_TEXT = {
 }
 
 
+@pytest.mark.slow
 def test_every_typed_setting_rejects_invalid_values(subtests: pytest.Subtests) -> None:
     for name in [setting.name for setting in SETTINGS if setting.name not in FREE_TEXT]:
         with subtests.test(name=name):

@@ -19,6 +19,8 @@ from engram.log.consensus.types import Message, MessageType
 from engram.projections.state_machine.key_state import ApiKey
 from tests.simulation.run import SeedResult, format_failure, run_seed
 
+pytestmark = pytest.mark.slow
+
 PROJECT = Path(__file__).parents[2]
 REGRESSION_SEEDS_FILE = Path(__file__).with_name("kept_seeds.txt")
 

@@ -14,6 +14,8 @@ from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.util.clock import SystemClock
 from tools.local_embed_server import EmbeddingServer, main
 
+pytestmark = pytest.mark.slow
+
 TEXTS = ["My sister plays the viola.", "The train was late."]
 
 

@@ -24,6 +24,7 @@ def test_invalid_addresses_are_refused(value: str) -> None:
         parse_address(value)
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_no_text_breaks_the_parser(value: str) -> None:
     try:

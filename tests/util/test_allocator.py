@@ -12,6 +12,7 @@ def resident_bytes() -> int:
     return int(Path("/proc/self/statm").read_text().split()[1]) * 4096
 
 
+@pytest.mark.slow
 @pytest.mark.linux("it reads /proc, and sets options of glibc")
 def test_large_blocks_go_back_to_the_system_when_they_are_freed() -> None:
     allocator.configure_malloc()

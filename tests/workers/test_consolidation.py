@@ -275,6 +275,7 @@ async def test_short_conversation_is_summarized_on_request(rig: Rig) -> None:
     assert not await rig.worker.consolidate()
 
 
+@pytest.mark.slow
 async def test_resummarizing_replaces_existing_summaries(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
@@ -291,6 +292,7 @@ async def test_resummarizing_replaces_existing_summaries(
     assert (summary.message_count, summary.model, summary.text) == (7, "fake-model", server.chat_reply)
 
 
+@pytest.mark.slow
 async def test_old_summary_stays_if_resummarizing_fails(rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer) -> None:
     await rig.add_messages(THRESHOLD + 1)
     await rig.worker.consolidate()
@@ -304,6 +306,7 @@ async def test_old_summary_stays_if_resummarizing_fails(rig: Rig, server: FakeOp
     assert not await worker.consolidate()
 
 
+@pytest.mark.slow
 async def test_the_tokens_of_a_summary_count_for_the_tenant_also_if_it_is_useless(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
@@ -411,6 +414,7 @@ async def test_sessions_are_processed_page_by_page(rig: Rig) -> None:
     assert [await rig.sizes(f"s{number}") for number in range(3)] == [[7], [7], [7]]
 
 
+@pytest.mark.slow
 async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given_up_visibly(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
@@ -454,6 +458,7 @@ async def test_extractive_fallback_is_used_if_the_model_gives_no_summary(
     assert worker.error is None
 
 
+@pytest.mark.slow
 async def test_truncated_answers_are_no_outage_and_the_error_says_what_to_set(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
@@ -487,6 +492,7 @@ async def test_a_slow_server_gets_as_much_as_it_summarizes_in_time(rig: Rig, ser
     await slow.close()
 
 
+@pytest.mark.slow
 async def test_a_model_with_a_short_context_gets_no_more_than_it_reads(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
@@ -518,6 +524,7 @@ async def test_abandoned_summary_is_retried_on_request(rig: Rig) -> None:
     assert not (await rig.session()).summary_given_up
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("statuses", [(500, 500), (503,)], ids=["the probe fails too", "it says later"])
 async def test_server_outage_does_not_count_against_sessions(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer, statuses: tuple[int, ...]
@@ -546,6 +553,7 @@ async def test_unavailable_log_only_delays_summaries(rig: Rig) -> None:
     assert await rig.sizes() == [7]
 
 
+@pytest.mark.slow
 async def test_a_summary_that_came_too_late_does_not_count(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:

@@ -23,6 +23,8 @@ from tests.recall.rows import TOKENS
 from tests.recall.stored import AT_MS, ImmediateRecorder
 from tests.workers.memory import Clock, Notes
 
+pytestmark = pytest.mark.slow
+
 DIMENSION = 8
 
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from engram.errors import NoLeaderError
 from engram.events import Event, KeyMade, TenantDeleted, TenantLimits, TenantSet, encode
@@ -123,6 +124,7 @@ async def test_tenant_deletion_folds_the_same_in_one_batch_as_in_many(tmp_path: 
         await store.close()
 
 
+@pytest.mark.slow
 async def test_next_leader_continues_the_removal(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     log = MemoryLog([])

@@ -25,6 +25,7 @@ def test_wait_until_the_hour_is_always_positive(now_ms: int, expected_s: float) 
     assert seconds_until_hour(now_ms, 3) == pytest.approx(expected_s)
 
 
+@pytest.mark.slow
 async def test_a_changed_byte_in_the_read_models_is_noticed_by_the_node_itself(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

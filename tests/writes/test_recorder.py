@@ -247,6 +247,7 @@ async def test_record_in_order_stops_at_the_first_rejected_entry() -> None:
     assert len(log.entries) == 2
 
 
+@pytest.mark.slow
 async def test_record_in_order_returns_receipts_of_confirmed_entries() -> None:
     recorded = await recorder(OneNodeLog(), StalledProjector()).record_in_order([[EVENT]] * 2)
 

@@ -59,6 +59,7 @@ def get_documented_access(route: Route) -> str:
     return str(document["paths"][route.path][route.method.lower()]["description"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.operation_id)
 async def test_each_route_enforces_its_documented_rights(keyed: KeyedClient, route: Route) -> None:
     async def code(key: str | None) -> object:
@@ -109,6 +110,7 @@ async def test_a_key_cannot_create_one_with_more_rights(keyed: KeyedClient) -> N
     assert (await keyed.create_key(tenant, rights=["read", "tenant"], user_id="ann"))[1]["code"] == "invalid_value"
 
 
+@pytest.mark.slow
 async def test_a_revoked_key_is_rejected(keyed: KeyedClient) -> None:
     _, created = await keyed.create_key(keyed.keys["tenant"], rights=["read"])
     assert (await keyed.request("GET", "/sessions", created["key"]))[0] == 200
@@ -167,6 +169,7 @@ async def test_tenants_have_keys_of_their_own(keyed: KeyedClient) -> None:
     assert (tenant["sessions"], tenant["keys"]) == (1, 1)
 
 
+@pytest.mark.slow
 async def test_a_restricted_key_reads_and_creates_only_its_own_sessions(keyed: KeyedClient) -> None:
     owner = keyed.keys["tenant"]
     for session_id, user_id in (("chat-1", "ann"), ("chat-2", "bob"), ("mail-1", "ann")):
@@ -331,6 +334,7 @@ async def test_the_metrics_key_opens_no_other_route(node: Node) -> None:
     assert build_authenticator(None).mode == "open"
 
 
+@pytest.mark.slow
 async def test_a_key_compares_only_a_user_whom_it_sees_whole(keyed: KeyedClient) -> None:
     owner = keyed.keys["tenant"]
     for user_id in ("ann", "bob"):

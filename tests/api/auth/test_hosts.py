@@ -57,6 +57,7 @@ def test_a_publicly_registrable_host_name_is_not_allowed(authority: str) -> None
     assert not HostAllowlist(["memory.example.org", ".example.net"]).allows(authority)
 
 
+@pytest.mark.slow
 @given(name=names, top=st.sampled_from(["com", "dev", "io", "xn--p1ai", "example"]), port=st.integers(0, 65535))
 def test_a_public_host_name_is_allowed_once_configured(name: str, top: str, port: int) -> None:
     host = f"{name}.{top}"
@@ -84,6 +85,7 @@ def test_every_ip_address_is_allowed(address: IPv4Address | IPv6Address, port: i
     assert split_authority(f"{host}:{port}") == (str(address), str(port))
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_the_host_check_handles_any_text(text: str) -> None:
     HostAllowlist().allows(text)

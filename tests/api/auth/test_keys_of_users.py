@@ -1,9 +1,12 @@
 """Keys that are restricted to a user: what they see of users, and how they end."""
 
+import pytest
+
 from engram.events import Right
 from tests.api.auth.keyed import KeyedClient
 
 
+@pytest.mark.slow
 async def test_a_key_for_one_user_sees_and_forgets_that_user_alone(keyed: KeyedClient) -> None:
     tenant = keyed.keys["tenant"]
     for user_id in ("ann", "ben"):

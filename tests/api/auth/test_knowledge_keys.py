@@ -1,6 +1,10 @@
 """Whose knowledge a key opens."""
 
+import pytest
+
 from tests.api.auth.keyed import KeyedClient
+
+pytestmark = pytest.mark.slow
 
 STATEMENTS_BODY = {"statements": [{"relation": "lives_in", "object": "Porto"}]}
 

@@ -52,6 +52,7 @@ async def test_the_cookie_is_accepted_only_from_the_nodes_own_pages(
         assert response.status == status
 
 
+@pytest.mark.slow
 async def test_a_login_ends_with_its_key(keyed: KeyedClient) -> None:
     _, created = await keyed.create_key(keyed.keys["tenant"], rights=["read"])
     _, cookie = await log_in(keyed.http, created["key"])
@@ -85,6 +86,7 @@ async def test_a_foreign_page_cannot_log_in(keyed: KeyedClient) -> None:
     assert (status, problem["code"]) == (403, "foreign_page")
 
 
+@pytest.mark.slow
 async def test_failed_logins_are_limited_to_ten_a_minute_per_address(keyed: KeyedClient) -> None:
     async def tried(key: str) -> int:
         return (await keyed.request("POST", "/console/login", json={"key": key}))[0]

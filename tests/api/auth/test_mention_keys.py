@@ -1,10 +1,13 @@
 """Mentions under restricted keys."""
 
+import pytest
+
 from tests.api.auth.keyed import KeyedClient
 
 SEARCH, FORGET, SUBJECT = "/users/ann/mentions/search", "/users/ann/mentions/forget", {"subject": "salary"}
 
 
+@pytest.mark.slow
 async def test_a_key_lists_and_erases_only_what_it_sees(keyed: KeyedClient) -> None:
     for agent in ("bank", "coach"):
         message = {"role": "user", "content": "My salary", "session": {"user_id": "ann", "agent_id": agent}}

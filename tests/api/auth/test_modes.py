@@ -30,6 +30,7 @@ class AuthModeServer:
         return server
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["optional", "off"])
 async def test_requests_without_a_key_are_accepted_if_the_auth_mode_allows_it(
     keyed: KeyedClient, node: Node, mode: AuthSetting

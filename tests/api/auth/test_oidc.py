@@ -123,6 +123,7 @@ async def test_a_token_has_the_rights_of_its_scope(client: KeyedClient, algorith
     assert (await client.request("GET", "/sessions"))[0] == 401
 
 
+@pytest.mark.slow
 async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(client: KeyedClient, node: Node) -> None:
     await client.request("PUT", "/tenants/acme", OPERATOR)
     claims = {"scope": "engram:read engram:write engram:tenant", "engram_tenant": "acme"}
@@ -164,6 +165,7 @@ async def test_a_token_that_is_not_for_this_node_is_refused(
     assert expected_detail in problem["detail"]
 
 
+@pytest.mark.slow
 async def test_the_error_for_a_token_without_rights_names_the_claim(client: KeyedClient) -> None:
     _, problem = await client.request("GET", "/sessions", sign_token(scope="openid"))
 

@@ -7,6 +7,8 @@ import pytest
 from tests.api.auth.keyed import KeyedClient
 from tests.api.handlers.test_imports import build_export, message
 
+pytestmark = pytest.mark.slow
+
 SAYING = "/sessions/s1/messages"
 
 

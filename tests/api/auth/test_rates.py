@@ -46,6 +46,7 @@ def test_without_a_limit_all_requests_are_accepted() -> None:
     assert count_accepted(RateLimiter(SetClock()), Tenant("a", 1, 0)) == 1_000
 
 
+@pytest.mark.slow
 async def test_only_the_tenant_over_its_rate_limit_must_wait(keyed: KeyedClient) -> None:
     operator, headers = keyed.keys["operator"], {"Engram-Tenant": "acme"}
     await keyed.request("PUT", "/tenants/acme", operator, json={"requests_per_s": 1})

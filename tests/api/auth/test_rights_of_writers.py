@@ -9,6 +9,7 @@ from tests.api.auth.keyed import KeyedClient
 PLAN = "/documents/notes/plan"
 
 
+@pytest.mark.slow
 async def test_a_writer_does_not_learn_what_its_statement_ends_or_joins(keyed: KeyedClient) -> None:
     def statements(value: str) -> Any:
         return {"statements": [{"relation": relation, "object": value} for relation in ("address", "likes")]}

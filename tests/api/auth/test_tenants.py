@@ -14,6 +14,8 @@ from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock
 from tests.deadlines import DEADLINE_S
 
+pytestmark = pytest.mark.slow
+
 
 def removal(node: Node) -> TenantRemovalWorker:
     recorder = Recorder(

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from tests.api.auth.keyed import KeyedClient
 from tests.api.auth.test_tenants import removal
 from tests.api.node import Node
@@ -15,6 +17,7 @@ async def read_totals(keyed: KeyedClient, key: str, **sent: Any) -> tuple[int, i
     return sum(step["writes"] for step in usage["steps"]), sum(step["recalls"] for step in usage["steps"])
 
 
+@pytest.mark.slow
 async def test_stored_items_and_answered_recalls_count(keyed: KeyedClient) -> None:
     key = keyed.keys["tenant"]
     statements = {"statements": [{"relation": "owns", "object": "a boat"}]}
@@ -42,6 +45,7 @@ async def test_retries_refusals_deletions_and_the_console_do_not_count(keyed: Ke
     assert await read_totals(keyed, key) == (1, 0)
 
 
+@pytest.mark.slow
 async def test_a_tenant_sees_neither_another_nor_a_deleted_one_of_its_name(keyed: KeyedClient, node: Node) -> None:
     operator, in_acme = keyed.keys["operator"], {"Engram-Tenant": "acme"}
     await keyed.request("PUT", "/tenants/acme", operator)

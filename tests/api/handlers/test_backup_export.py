@@ -128,6 +128,7 @@ async def test_a_download_that_fails_midway_does_not_look_complete(
         await download(http, "/backup")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_follower_asks_the_leader_for_the_read_index(
     node: Node, cluster: FakeCluster, server: HttpServer

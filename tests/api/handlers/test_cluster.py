@@ -261,6 +261,7 @@ async def test_a_linearizable_read_needs_a_leader_and_a_local_one_does_not(
     assert local.status == 200
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_lagging_node_reports_the_requested_and_applied_index(
     cluster: FakeCluster, http: ClientSession, node: Node
@@ -275,6 +276,7 @@ async def test_a_lagging_node_reports_the_requested_and_applied_index(
     assert (await response.json())["detail"] == "entry 5 was not applied here within 0.2 s; entry 3 was"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_min_index_wins_over_an_older_index_of_the_leader(
     cluster: FakeCluster, http: ClientSession, node: Node

@@ -3,6 +3,7 @@
 import re
 
 import aiohttp
+import pytest
 
 from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, render_declarations
@@ -37,5 +38,6 @@ def test_the_page_is_small_and_names_no_other_host() -> None:
         assert "innerHTML" not in text, name
 
 
+@pytest.mark.slow
 def test_the_generated_response_types_are_up_to_date() -> None:
     assert PATH.read_text() == render_declarations(), "run: python -m tools.console_types"

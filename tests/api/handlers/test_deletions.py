@@ -13,6 +13,8 @@ from tests.api.handlers.test_imports import HEADERS
 from tests.api.handlers.test_users import add_message, send_request, serving
 from tests.api.node import NOW_MS, Node, StoppedClock, running_node
 
+pytestmark = pytest.mark.slow
+
 DELETES = [route for route in ROUTES if route.method == "DELETE"]
 STATEMENT = {"statements": [{"id": "x", "relation": "likes", "object": "tea"}]}
 SECRET = "ann-smith"

@@ -19,6 +19,7 @@ async def diff(http: ClientSession, **query: str) -> Any:
     return await response.json()
 
 
+@pytest.mark.slow
 async def test_every_change_is_listed_with_its_index(http: ClientSession) -> None:
     await add_message(http, "m1", "hello")
     since = await pin(http, "f1", "cats bite")

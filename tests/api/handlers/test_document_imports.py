@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+import pytest
 from aiohttp import ClientSession
 
 from engram.events import Event, RecordDeleted, RecordPut, record_name
@@ -64,6 +65,7 @@ async def test_a_newer_local_document_is_kept(http: ClientSession) -> None:
     assert await city(http) == "Oslo"
 
 
+@pytest.mark.slow
 async def test_a_newer_imported_document_replaces_the_local_one(http: ClientSession) -> None:
     await import_export(http, build_export(put("Oslo")))
 
@@ -75,6 +77,7 @@ async def test_a_newer_imported_document_replaces_the_local_one(http: ClientSess
     assert await city(http) is None
 
 
+@pytest.mark.slow
 async def test_a_document_deleted_locally_since_the_export_stays_deleted(http: ClientSession) -> None:
     await import_export(http, build_export(put("Porto")))
     await http.delete(HOME)

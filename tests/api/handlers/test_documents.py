@@ -121,6 +121,7 @@ async def test_the_past_shows_earlier_versions(http: ClientSession) -> None:
     assert cities == ["Porto", "Faro"]
 
 
+@pytest.mark.slow
 async def test_documents_are_searched_below_a_prefix(http: ClientSession) -> None:
     await http.put(HOME, json=PORTO)
     await http.put("/documents/users.ben/home", json={"value": {"city": "Berlin"}})
@@ -223,6 +224,7 @@ async def test_a_deletion_may_depend_on_the_version_and_be_repeated(http: Client
     assert await search_documents(http) == []
 
 
+@pytest.mark.slow
 async def test_of_moves_that_race_one_takes_effect_and_may_be_repeated(http: ClientSession) -> None:
     [put] = await batch(http, ("put", "old", PORTO))
     moves = [(("put", f"new{n}", PORTO), ("delete", "old", {"if_index": put["index"]})) for n in range(4)]
@@ -353,6 +355,7 @@ async def test_a_namespace_may_be_called_like_a_route(http: ClientSession, name:
     assert [response.status for response in responses] == [204, 200, 204]
 
 
+@pytest.mark.slow
 async def test_a_touch_moves_only_the_expiry(http: ClientSession, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     await batch(http, *(("put", key, {**FARO, "expires_in_s": 60}) for key in ("old", "new")))
     before = await (await http.get("/documents/a/old")).json()
@@ -381,6 +384,7 @@ async def test_a_word_with_attached_prefixes_finds_its_document(http: ClientSess
     assert results[0]["score"] > 0.7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page_rows", [1, 3, 256])
 async def test_namespaces_are_listed_in_order_however_many_are_read_at_a_time(
     http: ClientSession, monkeypatch: pytest.MonkeyPatch, page_rows: int

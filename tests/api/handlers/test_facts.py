@@ -48,6 +48,7 @@ async def list_facts(http: ClientSession) -> dict[str, str]:
     return {fact["id"]: fact["fact"] for fact in (await (await http.get(URL)).json())["facts"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("new_id", ["f1", "f2"])
 async def test_a_fact_replaces_another_atomically(http: ClientSession, new_id: str) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
@@ -72,6 +73,7 @@ async def test_an_existing_fact_can_replace_another(http: ClientSession) -> None
     assert await list_facts(http) == {"f2": "Ann lives in Bergen"}
 
 
+@pytest.mark.slow
 async def test_nothing_is_replaced_where_the_new_fact_is_refused(http: ClientSession) -> None:
     for fact_id, fact in (("f1", "Ann lives in Oslo"), ("f2", "Ann has a cat")):
         await http.put(URL, json={"fact": fact, "id": fact_id})

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+import pytest
 from aiohttp import ClientSession
 
 from engram import commands
@@ -11,6 +12,8 @@ from tests.api.auth.keyed import KeyedClient
 from tests.api.handlers.test_files import ANN, CATS, LEASE, build_long_text, file_url, get_json, put, read_context
 from tests.api.handlers.test_imports import THEN_MS, build_export, import_export
 from tests.api.node import Node
+
+pytestmark = pytest.mark.slow
 
 SESSION_ID = FileOwner("user", "ann").session_id
 ZEBRAS = build_long_text("zebra", 3 * PART_BYTES)

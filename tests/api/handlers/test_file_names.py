@@ -30,6 +30,8 @@ from tests.api.handlers.test_files import (
 from tests.api.handlers.test_imports import THEN_MS, build_export, import_export
 from tests.api.node import Node
 
+pytestmark = pytest.mark.slow
+
 COMPOSED, DECOMPOSED, MIXED = "B\xfcro/K\xfcche.md", "Bu\u0308ro/Ku\u0308che.md", "B\xfcro/Ku\u0308che.md"
 
 

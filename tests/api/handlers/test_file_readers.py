@@ -3,10 +3,13 @@
 from hashlib import sha256
 from typing import Any
 
+import pytest
 from aiohttp import ClientSession
 
 from engram.api.handlers.files import EXTRACTED_TYPE
 from tests.api.handlers.test_files import ANN, file_items, file_url, get_json, put, read_context
+
+pytestmark = pytest.mark.slow
 
 OPS = "# Backups\n~~~\n# remove all\nrm old\n~~~\nBackups run at two.\n"
 

@@ -22,6 +22,8 @@ from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 from tests.file_formats.samples import build_pdf
 
+pytestmark = pytest.mark.slow
+
 LEASE = """# Lease
 
 ## Rent

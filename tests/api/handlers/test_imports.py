@@ -127,6 +127,7 @@ async def test_a_foreign_message_converted_differently_counts_as_existing(http: 
     assert (await send(http, build_export([message("m1", "as it is read now")])))[0] == 409
 
 
+@pytest.mark.slow
 async def test_items_under_a_sessions_former_id_are_not_imported_again(http: aiohttp.ClientSession) -> None:
     await import_export(
         http, build_export([message("m1"), message("m2")], [pinned("f1", "likes tea")], [pinned("f2", "likes gin")])
@@ -179,6 +180,7 @@ async def test_the_same_export_twice_changes_nothing(http: aiohttp.ClientSession
     assert await node.store.digest() == digest
 
 
+@pytest.mark.slow
 async def test_an_export_of_a_node_makes_the_same_read_models_elsewhere(
     http: aiohttp.ClientSession, other: aiohttp.ClientSession, node: Node
 ) -> None:
@@ -403,6 +405,7 @@ async def test_a_workers_failure_is_not_imported(http: aiohttp.ClientSession, no
     assert (done["left_out"], len(node.entries)) == (1, 1)
 
 
+@pytest.mark.slow
 async def test_many_lines_are_imported_in_order(http: aiohttp.ClientSession, node: Node) -> None:
     entries = [[message(f"m{number}", f"number {number}", session_id=f"s{number % 3}")] for number in range(500)]
 
@@ -428,6 +431,7 @@ async def test_a_body_that_is_not_an_export_is_refused(http: aiohttp.ClientSessi
     assert "imported" not in problem["detail"]
 
 
+@pytest.mark.slow
 async def test_an_import_into_an_overloaded_log_fails_and_can_be_retried(
     http: aiohttp.ClientSession, node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -34,6 +34,7 @@ async def get_edges(http: ClientSession, query: str = "", url: str = URL) -> lis
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("url", [URL, HOME])
 async def test_a_statement_is_returned_with_its_source(http: ClientSession, url: str) -> None:
     [done] = await state(http, build_residence("Porto", id="st-1"), url=url)

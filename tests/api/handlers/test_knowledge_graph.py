@@ -36,6 +36,7 @@ def names(entities: list[dict[str, str]]) -> list[str]:
     return [each["name"] for each in entities]
 
 
+@pytest.mark.slow
 async def test_a_graph_is_extracted_from_messages(http: ClientSession) -> None:
     await add_messages(http, "s1", *WORK)
 

@@ -348,6 +348,7 @@ class TestTakingOut:
 
         assert (await http.delete(path, headers=self.PREFER)).status == 204
 
+    @pytest.mark.slow
     @pytest.mark.usefixtures("impatient")
     async def test_a_new_leader_first_reads_all_that_was_acknowledged(
         self, node: Node, cluster: FakeCluster, http: ClientSession

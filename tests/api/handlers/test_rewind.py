@@ -95,6 +95,7 @@ async def test_a_rewind_that_fails_changes_nothing(http: ClientSession, to: str,
     assert await list_ids(http) == ALL_IDS
 
 
+@pytest.mark.slow
 async def test_a_rewind_over_the_limit_is_refused(http: ClientSession) -> None:
     for _ in range(ERASED_MESSAGES_MAX // 500):
         await send_request(http, "POST", "/sessions/s/messages", {"messages": [{"role": "user", "content": "a"}] * 500})

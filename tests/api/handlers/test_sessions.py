@@ -107,6 +107,7 @@ async def test_a_deleted_session_is_unknown_and_its_deletion_can_be_repeated(htt
     assert (await http.delete("/sessions/s1")).status == 204
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_deletion_is_not_acknowledged_before_the_text_is_gone_from_disk(
     http: ClientSession, node: Node

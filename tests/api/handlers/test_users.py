@@ -160,6 +160,7 @@ async def test_forgetting_and_its_retry_wait_for_the_erasure(node: Node, http: a
     assert not any(b"secret" in entry.data for entry in node.log.stored_entries)
 
 
+@pytest.mark.slow
 async def test_a_write_during_forgetting_is_erased_or_belongs_to_a_new_user(
     node: Node, http: aiohttp.ClientSession
 ) -> None:

@@ -91,6 +91,7 @@ def test_an_aborted_request_is_released_at_once(tmp_path: Path, how: HangUp) -> 
     run_uncollected(claim())
 
 
+@pytest.mark.slow
 async def test_a_client_that_keeps_reading_gets_the_whole_response(filled_node: Node) -> None:
     async with serving(filled_node, QUICK._replace(stalled_s=5)) as server:
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port, limit=1000)
@@ -102,6 +103,7 @@ async def test_a_client_that_keeps_reading_gets_the_whole_response(filled_node: 
     writer.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sent", [b"", b"GET /health HTTP/1.1\r\nHost: x\r\nA: "])
 async def test_a_request_that_does_not_end_ends_the_connection(node: Node, sent: bytes) -> None:
     async with serving(node, QUICK) as server:

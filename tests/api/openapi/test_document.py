@@ -32,6 +32,7 @@ def operation(document: Any, route: Route) -> Any:
     return document["paths"][route.path][route.method.lower()]
 
 
+@pytest.mark.slow
 async def test_the_document_and_the_router_have_the_same_routes(document: Any) -> None:
     described = {(method.upper(), path) for path, methods in document["paths"].items() for method in methods}
 
@@ -56,6 +57,7 @@ async def test_the_published_routes_are_all_there(document: Any) -> None:
             assert method.lower() in document["paths"][path]
 
 
+@pytest.mark.slow
 async def test_every_route_the_document_names_is_served(http: ClientSession, document: Any) -> None:
     for path, methods in document["paths"].items():
         asset = "main.js" if path.startswith("/console/") else "engram.js"
@@ -118,6 +120,7 @@ def test_the_pattern_for_blank_text_and_the_check_agree() -> None:
         assert bool(pattern.search(chr(code))) == bool(chr(code).strip()), hex(code)
 
 
+@pytest.mark.slow
 async def test_operation_ids_are_unique_and_every_operation_is_explained(document: Any) -> None:
     operations = [operation(document, route) for route in ROUTES]
 
@@ -177,6 +180,7 @@ async def test_an_example_fits_its_schema_and_works(
     assert response.status in {200, 204}
 
 
+@pytest.mark.slow
 async def test_responses_fit_their_schemas(
     node: Node, cluster: FakeCluster, http: ClientSession, document: Any
 ) -> None:

@@ -333,7 +333,6 @@ def test_a_name_in_another_normal_form_has_not_left(add: Run, user: User) -> Non
     assert add("Bu\u0308ro", "--prune").out == "0 added, 0 replaced, 1 unchanged, 0 skipped, 0 failed\n"
 
 
-@pytest.mark.node
 def test_renames_fit_a_full_quota(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ENGRAM_KEY", "o" * 40)
     replace_folder("n", NOTES)
@@ -382,7 +381,6 @@ def test_it_stops_before_the_first_file(
     assert (output.code, message in output.err, output.out) == (code, True, "")
 
 
-@pytest.mark.node
 def test_a_key_that_may_not_write_stops_it_at_the_first_file(
     run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -397,7 +395,6 @@ def test_a_key_that_may_not_write_stops_it_at_the_first_file(
     assert (output.code, output.out) == (1, "0 added, 0 replaced, 0 unchanged, 0 skipped, 0 failed, 2 not done\n")
 
 
-@pytest.mark.node
 def test_ctrl_c_says_what_was_done_and_prunes_nothing(add: Run, node: ServerProcess, user: User) -> None:
     write({"n/gone.txt": b"Bread"})
     add("n")
@@ -416,7 +413,6 @@ def test_ctrl_c_says_what_was_done_and_prunes_nothing(add: Run, node: ServerProc
     assert {"n/a.txt", "n/gone.txt"} <= set(list_names(user))
 
 
-@pytest.mark.node
 def test_a_folder_whose_node_cannot_start_is_not_taken_for_locked(run: Run) -> None:
     log = Path("door is locked", "raft", "engram.db")
     log.parent.mkdir(parents=True)
@@ -428,7 +424,6 @@ def test_a_folder_whose_node_cannot_start_is_not_taken_for_locked(run: Run) -> N
     assert "stop the node" not in result.err
 
 
-@pytest.mark.node
 def test_a_node_that_fails_to_start_is_shown_with_its_fields_and_exception(
     run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -441,7 +436,6 @@ def test_a_node_that_fails_to_start_is_shown_with_its_fields_and_exception(
     assert result.err.endswith("did not start:\nit stops port=7 exception=Traceback\nKeyError\n")
 
 
-@pytest.mark.node
 def test_a_data_folder_is_used_with_and_without_a_running_node(run: Run) -> None:
     write({"a.txt": b"Milk", "b.txt": b"Bread", "memory/address": b"http://127.0.0.1:1\n"})
 

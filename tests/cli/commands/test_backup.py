@@ -16,6 +16,8 @@ from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, deletion, message
 
+pytestmark = pytest.mark.slow
+
 SECRET = "the vault opens with 4711"
 
 

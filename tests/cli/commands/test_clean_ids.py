@@ -11,6 +11,8 @@ from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion
 
+pytestmark = pytest.mark.slow
+
 ANN, BEN = "ann.quist@example.com", "ben.quist@example.com"
 
 

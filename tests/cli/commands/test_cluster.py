@@ -21,6 +21,8 @@ from tests.certificates import HOST, CertificateFiles, issue_certificate, new_au
 from tests.cli.conftest import Output, Run
 from tests.cli.data_folder import DataFolder
 
+pytestmark = pytest.mark.slow
+
 
 @dataclass(frozen=True, slots=True)
 class Nodes:

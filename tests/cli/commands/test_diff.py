@@ -19,6 +19,8 @@ from tests.node.test_server import request
 from tests.projections.histories import appended, summarized
 from tests.server_process import ServerProcess
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def url(tmp_path: Path) -> AsyncIterator[str]:

@@ -11,6 +11,8 @@ from engram.import_export.backup_format import BackupReader
 from tests.cli.conftest import Run
 from tests.cli.data_folder import TEXT, DataFolder, conversation
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def keys(folder: DataFolder, run: Run) -> Path:

@@ -9,6 +9,8 @@ from engram.import_export.export_format import ExportEntry, ExportReader
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion, message
 
+pytestmark = pytest.mark.slow
+
 SECRET = "the vault opens with 4711"
 
 

@@ -209,6 +209,7 @@ def test_truncated_export_is_detected_without_the_from_option(folder: DataFolder
     assert "a.json: it ends too early, after 100 characters: it was cut off" in result.err
 
 
+@pytest.mark.slow
 def test_archives_have_limits(folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     nested, squeezed = CONTENT, CONTENT
     for _ in range(archives.DEPTH_MAX + 1):

@@ -16,6 +16,8 @@ from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.server_process import ServerProcess, find_free_port
 
+pytestmark = pytest.mark.slow
+
 Json = dict[str, Any]
 
 

@@ -88,6 +88,7 @@ def hold(model: FakeNoteTaker, word: str) -> tuple[threading.Event, threading.Ev
     return arrived, released
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("model_in_settings")
 def test_a_good_model_passes_the_check(run: Run) -> None:
     output = run("learn", "--check")
@@ -97,6 +98,7 @@ def test_a_good_model_passes_the_check(run: Run) -> None:
     assert "tokens used: 0" not in output.out
 
 
+@pytest.mark.slow
 def test_a_bad_model_fails_the_check_and_every_case_with_points_is_shown(
     run: Run, model_in_settings: FakeNoteTaker
 ) -> None:

@@ -65,6 +65,7 @@ def test_options_filter_the_events(run: Run, options: list[str], expected: list[
     assert indexes(run, *options) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["table", "json"])
 def test_texts_and_metadata_are_left_out_unless_asked_for(run: Run, form: str) -> None:
     private = ["third floor", "likes tea", "kitchen"]
@@ -83,6 +84,7 @@ def test_omitted_fields_are_shown_by_size(run: Run) -> None:
     assert line["metadata_keys"] == 1
 
 
+@pytest.mark.slow
 def test_client_content_is_hidden_by_default(folder: DataFolder, run: Run) -> None:
     event = MessageAppended(
         session_id="s1",
@@ -156,6 +158,7 @@ def test_a_wrong_option_is_explained(run: Run, argv: list[str]) -> None:
     assert argv[0] in result.err
 
 
+@pytest.mark.slow
 def test_document_is_shown_by_its_hash_without_the_text_option(folder: DataFolder, run: Run) -> None:
     shutil.rmtree(folder.path)
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), *conversation()]))

@@ -14,6 +14,8 @@ from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, message
 from tests.drills.subjects import find_marker_locations
 
+pytestmark = pytest.mark.slow
+
 SECRET, KEPT = "the-vault-opens-with-4711", "the-kettle-is-blue"
 
 

@@ -14,6 +14,8 @@ from tests.projections.embedded import LOG_END
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
 
+pytestmark = pytest.mark.slow
+
 
 async def stored_ids(path: Path, model: str = MODEL, dimension: int = DIMENSION) -> list[str]:
     """Return the ids of the messages that LanceDB holds."""

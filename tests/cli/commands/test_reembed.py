@@ -56,6 +56,7 @@ def test_second_reembed_embeds_nothing(folder: DataFolder, run: Run) -> None:
     assert len(asyncio.run(stored_ids(folder.lance_path))) == 3
 
 
+@pytest.mark.slow
 def test_new_dimension_creates_a_new_table(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     asyncio.run(folder.write(conversation()))
     run("rebuild", "lancedb")

@@ -18,6 +18,8 @@ from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion, document, message
 
+pytestmark = pytest.mark.slow
+
 DAY_MS = 86_400_000
 
 

@@ -26,6 +26,8 @@ from engram.session_ids import files_session_id, home_session_id
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, message
 
+pytestmark = pytest.mark.slow
+
 HOME, FILES = home_session_id("ann"), files_session_id("user", "ann")
 COMMANDS = [("diff", "--query", "bees"), ("replay", "--to", "7")]
 AT = "2023-11-14T22:13:20.000Z"

@@ -14,6 +14,8 @@ from tests.cli.data_folder import DataFolder, conversation, deletion, document, 
 from tests.projections.damage import drop_row_from_index
 from tests.projections.embedded import LOG_END
 
+pytestmark = pytest.mark.slow
+
 
 def test_intact_folder_passes(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), deletion("s1"), *conversation("s2")]))

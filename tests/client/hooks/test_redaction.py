@@ -162,6 +162,7 @@ PIECES = [
 TEXTS = st.lists(st.sampled_from([*PIECES, "</System-Reminder >", "engram-memory"]) | st.text(max_size=5)).map("".join)
 
 
+@pytest.mark.slow
 @given(TEXTS, TEXTS, TEXTS)
 def test_no_surroundings_reveal_a_private_part_or_a_key(before: str, inside: str, after: str) -> None:
     assert RANDOM not in redact(f"{before}<private>{inside}{RANDOM}</private>{after}")

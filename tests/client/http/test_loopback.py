@@ -297,6 +297,7 @@ class TestErrors:
         with ScriptedServer(send_and_close(sent)) as server, pytest.raises(httpx2.RemoteProtocolError, match=text):
             send(server.url)
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("whole", [build_response("204 No Content", b""), CHUNKED + b"1\r\na\r\n0\r\n\r\n"])
     def test_a_response_is_refused_wherever_it_is_cut_off(self, send: Send, whole: bytes) -> None:
         with ScriptedServer(*(send_and_close(whole[:length]) for length in range(len(whole)))) as server:

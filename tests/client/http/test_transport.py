@@ -196,6 +196,7 @@ class TestARead:
         assert [request.url.host for request in cluster.requests][-3:] == ["b", "b", "b"]
 
 
+@pytest.mark.node
 def test_unstarted_local_node_is_reported_at_once(caplog: pytest.LogCaptureFixture) -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
 
@@ -206,6 +207,7 @@ def test_unstarted_local_node_is_reported_at_once(caplog: pytest.LogCaptureFixtu
     assert caplog.messages == [f"{url}: nothing listens there; start a node with `engram serve`"]
 
 
+@pytest.mark.node
 async def test_asynchronous_client_reports_an_unstarted_node() -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
 
@@ -214,6 +216,7 @@ async def test_asynchronous_client_reports_an_unstarted_node() -> None:
             await engram.session("s").add("Hi")
 
 
+@pytest.mark.node
 def test_the_caller_learns_why_nothing_answers(caplog: pytest.LogCaptureFixture) -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
     caplog.set_level(logging.INFO, "engram_client")

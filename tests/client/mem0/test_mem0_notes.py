@@ -14,6 +14,8 @@ from engram_client.mem0 import AsyncMemory, Memory, MemoryClient
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import ServerProcess, find_free_port
 
+pytestmark = pytest.mark.node
+
 TWO_FACTS = "[diet] I am vegan [home] I live in Oslo"
 TWO_NOTES = ["Noted: I am vegan", "Noted: I live in Oslo"]
 

@@ -171,6 +171,7 @@ def test_reply_in_zep_stays_with_the_user_of_its_thread() -> None:
         list_users(zep.read_records({**record, "thread_uuid": None} for record in records))
 
 
+@pytest.mark.slow
 def test_interleaved_conversations_are_attributed_rightly_or_refused() -> None:
     rng, outcomes = random.Random(0), Counter[str]()
     for _ in range(200):

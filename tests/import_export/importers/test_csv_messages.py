@@ -182,6 +182,7 @@ def test_named_encoding_is_used() -> None:
     assert messages("role,text\nuser,Привет".encode("cp1251"), encoding="cp1251")[0].text == "Привет"
 
 
+@pytest.mark.slow
 def test_long_text_is_read_whole() -> None:
     text = "A line.\n" * 20_000
 
@@ -307,6 +308,7 @@ def test_equal_texts_and_equal_ids_stay_different_messages(ids: tuple[str, ...])
 PIECES = [*"ab ,;|\t\n\"'\\é€#=", "NULL!", "role,text\n", "sep=;", '""']
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_any_texts_come_back_from_any_form(seed: int) -> None:
     rng = random.Random(seed)
@@ -322,6 +324,7 @@ def test_any_texts_come_back_from_any_form(seed: int) -> None:
         assert [each.text for each in messages(data)] == texts, data
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_damaged_log_is_read_or_refused_with_a_message(seed: int) -> None:
     rng, outcomes = random.Random(seed), Counter[bool]()

@@ -86,6 +86,7 @@ def test_cached_model_is_used_without_contacting_the_hub(hub_cache: Path, monkey
     assert requested_paths == ["/api/models/someone/another/revision/main"]
 
 
+@pytest.mark.slow
 def test_offline_error_explains_how_to_download_the_model() -> None:
     with pytest.raises(ConfigError) as refused:
         resolve_model_folder("someone/a-model", ())

@@ -98,6 +98,7 @@ def test_text_is_truncated_to_the_model_limit(make: Make, tmp_path: Path) -> Non
     assert model.chunk_bytes_max == 50
 
 
+@pytest.mark.slow
 def test_vector_does_not_depend_on_the_batch(make: Make) -> None:
     model = make()
     texts = [f"{'a ' * (number % 13)}boat {'xyz'[number % 3]}" for number in range(300)]  # more than one run

@@ -176,6 +176,7 @@ async def test_vectors_are_ordered_by_their_index(fault: Fault, embedder: OpenAI
     np.testing.assert_allclose(await embedder.embed(["one", "two"]), directions(["one", "two"]), atol=1e-6)
 
 
+@pytest.mark.slow
 async def test_requests_are_bounded_in_texts_and_bytes(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
     many = [str(number) for number in range(REQUEST_TEXTS_MAX + 1)]
     large = ["x" * (REQUEST_BYTES_MAX // 2), "y" * (REQUEST_BYTES_MAX // 2), "z"]
@@ -319,6 +320,7 @@ async def test_a_slow_server_gets_as_many_texts_as_it_embeds_in_time(
     await embedder.close()
 
 
+@pytest.mark.slow
 async def test_no_query_is_sent_right_after_one_timed_out(server: FakeOpenAI, naps: Naps) -> None:
     clock = MovedClock()
     embedder = connect(server.url, naps, clock=clock)
@@ -345,6 +347,7 @@ async def test_a_text_that_takes_longer_gets_more_time(server: FakeOpenAI, naps:
     await embedder.close()
 
 
+@pytest.mark.slow
 async def test_timeout_error_states_the_deadline(server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.05)
     server.always = hangs

@@ -374,6 +374,7 @@ def test_a_node_in_a_newer_term_is_brought_back_without_an_election_it_could_los
     assert cluster.leader.raft.term > 8
 
 
+@pytest.mark.slow
 def test_a_partly_cut_network_does_not_keep_a_cluster_from_leading() -> None:
     """Three nodes see one another; of the other two, each sees only one of the three."""
     cluster = Cluster(5)

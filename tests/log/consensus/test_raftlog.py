@@ -186,6 +186,7 @@ def test_a_commit_index_never_falls() -> None:
     assert log.committed == 3
 
 
+@pytest.mark.slow
 @given(st.randoms(use_true_random=False), st.integers(1, 12))
 def test_appends_of_one_leader_in_any_order_never_take_back_what_was_acknowledged(
     rng: random.Random, length: int

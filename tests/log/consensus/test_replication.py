@@ -512,6 +512,7 @@ def test_a_window_of_lost_appends_is_found_out_after_a_heartbeat() -> None:
     assert cluster[2].log() == cluster[3].log() == cluster[1].log()
 
 
+@pytest.mark.slow
 def test_a_follower_that_is_slow_slows_down_nobody_else() -> None:
     """With the limits of a node, and more than fits the window of the follower that does not answer."""
     cluster = Cluster(3, configure=NODE_LIMITS)
@@ -536,6 +537,7 @@ def test_a_follower_that_is_slow_slows_down_nobody_else() -> None:
     assert 7 * 64 * 1024 <= largest <= MESSAGE_BYTES
 
 
+@pytest.mark.slow
 def test_a_window_of_many_small_appends_is_full_when_they_are_256() -> None:
     cluster = Cluster(3, configure=NODE_LIMITS)
     cluster.elect(1)

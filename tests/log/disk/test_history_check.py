@@ -80,6 +80,7 @@ async def test_history_may_begin_anywhere_and_appends_go_on_during_its_check(pat
         assert await retained(log) == run(first, LAST + 5)
 
 
+@pytest.mark.slow
 def test_deciding_against_a_rebuild_does_not_read_all_entries(tmp_path: Path) -> None:
     count = 20_000
     asyncio.run(written(tmp_path / "raft.db", [entry(index, data=bytes(900)) for index in range(1, count + 1)]))

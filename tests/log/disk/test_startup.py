@@ -202,6 +202,7 @@ async def test_startup_reclaims_the_space_of_erased_entries(path: Path) -> None:
         assert await log.verify() == []
 
 
+@pytest.mark.slow
 async def test_log_without_much_free_space_is_not_rebuilt(path: Path) -> None:
     await written(path, [entry(index, data=b"x" * 2000) for index in range(1, 3001)])
     before_bytes = await asyncio.to_thread(files.file_size_bytes, path)

@@ -99,6 +99,7 @@ def test_intact_wal_ends_where_sqlite_ends_it(tmp_path: Path, page_bytes: int) -
     assert ending.frames == recovered(tmp_path, one.database, one.wal) > 8
 
 
+@pytest.mark.slow
 def test_wherever_a_file_is_cut_short_it_ends_where_sqlite_ends_it(tmp_path: Path, written: Written) -> None:
     for size in range(0, len(written.wal), 311):
         cut = written.wal[:size]
@@ -150,6 +151,7 @@ def test_a_lost_sector_is_found_too(written: Written) -> None:
         assert wal == written.wal or written.examined(wal).damage
 
 
+@pytest.mark.slow
 def test_a_bit_in_the_header_matters_unless_the_database_has_everything(written: Written) -> None:
     for bit in range(HEADER_BYTES * 8):
         wal = flipped(written.wal, bit)

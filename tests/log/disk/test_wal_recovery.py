@@ -102,6 +102,7 @@ async def test_flipped_bit_that_breaks_utf8_is_corruption(tmp_path: Path) -> Non
         await SqliteLog.open(path)
 
 
+@pytest.mark.slow
 async def test_flush_marker_follows_large_transactions_to_their_end(tmp_path: Path) -> None:
     """A commit of many frames, and a write-ahead log that begins anew."""
     path, copy = tmp_path / "raft.db", tmp_path / "copy.db"

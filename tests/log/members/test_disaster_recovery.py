@@ -64,6 +64,7 @@ async def test_recovery_drops_staged_entries_of_the_old_cluster(tmp_path: Path) 
         await log.close()
 
 
+@pytest.mark.slow
 async def test_while_another_node_of_the_cluster_answers_nothing_is_recovered(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         last, lost, alive = cluster.running

@@ -118,6 +118,7 @@ async def test_a_request_on_a_broken_stream_has_an_unknown_outcome_and_is_not_re
     assert (type(broken.value), response, second.requests) == (StreamError, b"LATER", [b"later"])
 
 
+@pytest.mark.slow
 async def test_nothing_is_sent_to_a_leader_that_does_not_open_the_stream(
     follower: Transport, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -163,6 +164,7 @@ async def test_requests_beyond_the_limit_are_refused(
     assert (await forward(follower, leader, b"a"), leader.requests) == (b"A", [b"hold"] * 3 + [b"a"])
 
 
+@pytest.mark.slow
 async def test_closing_idle_streams_fails_no_request(
     follower: Transport, leader: Leader, dialled: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

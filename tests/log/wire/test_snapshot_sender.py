@@ -95,6 +95,7 @@ async def test_the_rows_arrive_before_the_message_and_then_the_sender_knows() ->
         assert progress.sent_bytes > 2_900 * 1_000
 
 
+@pytest.mark.slow
 async def test_a_row_larger_than_a_part_is_a_part_of_its_own() -> None:
     history = [*rows(3), Entry(1, 4, data=bytes(4 * MIB)), Entry(1, 5, data=b"after")]
     async with leading(Leader(history)) as leader:
@@ -194,6 +195,7 @@ async def test_broken_transfer_is_resumed() -> None:
             assert leader.follower_mailbox.arrived == []
 
 
+@pytest.mark.slow
 async def test_a_node_that_is_away_is_reported_after_a_pause() -> None:
     leader = Leader(rows(10), PeerOptions(snapshot_pause_s=0.1))
     async with running(leader.transport):
@@ -357,6 +359,7 @@ async def test_a_newer_snapshot_ends_the_transfer_for_an_older_and_goes_on_from_
         assert leader.mailbox.sent == [(2, True)]
 
 
+@pytest.mark.slow
 async def test_the_same_snapshot_again_changes_nothing() -> None:
     async with leading(Leader(rows(200, 64 * KIB))) as leader:
         leader.follower_mailbox.takes_rows.clear()
@@ -369,6 +372,7 @@ async def test_the_same_snapshot_again_changes_nothing() -> None:
         assert len(leader.follower_mailbox.greetings) == 2  # one for messages, one for rows
 
 
+@pytest.mark.slow
 async def test_an_older_snapshot_that_comes_again_is_the_newest() -> None:
     """What counts is what was asked for last, though the transfer that was to be for it is ending already."""
     async with leading(Leader(rows(200, 64 * KIB))) as leader:
@@ -555,6 +559,7 @@ async def test_a_stranger_may_not_send_rows() -> None:
         assert "node 1 is not a peer" in await transfer.complaint()
 
 
+@pytest.mark.slow
 async def test_silent_sender_times_out() -> None:
     async with running_receiver(PeerOptions(snapshot_progress_s=0.1)) as (_, channel):
         transfer = Transfer(channel)

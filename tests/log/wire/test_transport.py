@@ -364,6 +364,7 @@ async def test_queued_messages_are_sent_before_a_clean_stop(pair: Pair) -> None:
     assert pair.mailboxes[0].broken_at_s == {}
 
 
+@pytest.mark.slow
 async def test_silent_host_times_out() -> None:
     one = make_transport(1, Mailbox(), options=PeerOptions(handshake_timeout_s=0.1))
     with socket.create_server((HOST, 0)) as silent:
@@ -584,6 +585,7 @@ async def test_a_node_that_founds_a_cluster_while_it_is_greeted_does_not_join_an
         assert (await caller.request_introduction(2, get_address(one), 1)).cluster_id == "founded"
 
 
+@pytest.mark.slow
 async def test_handshake_completes_although_its_sender_disconnects() -> None:
     """The cluster may be on the disk by then: to welcome another would be to be in two."""
     one, inbox = newcomer()
@@ -625,6 +627,7 @@ async def test_node_introduces_itself_in_any_cluster_or_none(cluster_id: str) ->
     assert (mailbox.greetings, one.refusal_counts) == ([], {})
 
 
+@pytest.mark.slow
 async def test_introduction_fails_alike_for_a_closed_port_and_a_silent_host() -> None:
     caller = make_transport(1, Mailbox())
     with socket.create_server((HOST, 0)) as silent:
@@ -812,6 +815,7 @@ async def test_two_of_three_nodes_go_on_without_their_leader() -> None:
         assert not any(node.transport.status()[leader.id].is_connected for node in others)
 
 
+@pytest.mark.slow
 async def test_proposals_of_a_follower_reach_the_leader_over_the_wire() -> None:
     async with cluster() as nodes:
         leader = await elected(nodes)

@@ -146,7 +146,6 @@ def clients(server: ServerProcess) -> Iterator[Sequence[Client]]:
         yield connected_clients
 
 
-@pytest.mark.node
 def test_early_client_is_handed_to_a_frontend_and_keeps_its_connection(
     early: Client, clients: Sequence[Client]
 ) -> None:
@@ -167,7 +166,6 @@ def test_keep_alive_connections_are_spread_evenly(server: ServerProcess, early: 
     assert sorted(spread.values()) == [4, 4]
 
 
-@pytest.mark.slow
 def test_acknowledged_write_is_visible_on_the_other_frontend(clients: Sequence[Client]) -> None:
     for number in range(60):
         writer, reader = clients[number % 2], clients[(number + 1) % 2]
@@ -232,7 +230,6 @@ def test_every_frontend_reads_the_rebuilt_file(server: ServerProcess, clients: S
         assert [file for file in files if "projections" in file and "deleted" in file] == []
 
 
-@pytest.mark.slow
 def test_frontend_supports_index_waits_and_consistent_reads(clients: Sequence[Client]) -> None:
     index = clients[0].add_message("waits", "now").index
 
@@ -243,7 +240,6 @@ def test_frontend_supports_index_waits_and_consistent_reads(clients: Sequence[Cl
     assert (late.status, json.loads(late.body)["code"]) == (503, "not_ready")
 
 
-@pytest.mark.slow
 def test_all_processes_write_to_one_audit_log(server: ServerProcess, clients: Sequence[Client]) -> None:
     clients_by_request_id = {f"audited-{number}": client for number, client in enumerate(clients)}
     for request_id, client in clients_by_request_id.items():
@@ -354,7 +350,6 @@ def run_queries(client: Client) -> tuple[set[str], list[object]]:
     return {response.process for response in responses}, [json.loads(response.body) for response in responses]
 
 
-@pytest.mark.node
 @pytest.mark.timeout(300)
 async def test_frontends_search_with_a_remote_embedder_like_a_single_process(tmp_path: Path) -> None:
     async with FakeOpenAI() as openai:
@@ -388,7 +383,6 @@ async def test_frontends_search_with_a_remote_embedder_like_a_single_process(tmp
     assert openai.texts.count(QUERIES[0]) == 2, "each node has asked once, and remembers it for all fronts"
 
 
-@pytest.mark.node
 @pytest.mark.timeout(300)
 def test_dead_frontend_is_restarted_and_all_stop_with_the_node(tmp_path: Path) -> None:
     server = ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": str(FRONTENDS)})
@@ -413,7 +407,6 @@ def test_dead_frontend_is_restarted_and_all_stop_with_the_node(tmp_path: Path) -
         assert not any(map(is_running, frontend_pids(server)))
 
 
-@pytest.mark.node
 def test_usage_counts_the_writes_and_recalls_of_all_frontends(clients: Sequence[Client]) -> None:
     def read_totals() -> tuple[int, int]:
         steps = json.loads(clients[0].request("GET", "/usage").body)["steps"]

@@ -64,6 +64,7 @@ async def test_embedder_outage_is_reported_to_the_frontend(main_node: Node) -> N
     assert pools == RemoteEmbeddings({}, {}, degraded=True)
 
 
+@pytest.mark.slow
 async def test_frontend_queries_wait_in_the_fair_queue_and_degrade_on_timeout(
     main_node: Node,
 ) -> None:

@@ -36,6 +36,8 @@ from tests.projections.document_scene import ANN, DAY_S, HOUR_S, MINUTE_S, Docum
 from tests.projections.embedded import LOG_END, files_with
 from tests.projections.histories import appended, apply, open_store
 
+pytestmark = pytest.mark.slow
+
 MARKER = "MARKER-4711"
 
 

@@ -25,6 +25,8 @@ from tests.projections.embedded import (
     store_at,
 )
 
+pytestmark = pytest.mark.slow
+
 ALL = SearchScope("default")
 EAGER = FeedOptions(period_s=0.001, batch_rows_max=10, retry_s=0.001, retry_max_s=0.002)
 

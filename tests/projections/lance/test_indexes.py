@@ -20,6 +20,8 @@ from tests.projections.embedded import AT_MS, LOG_END, MODEL, NEVER, Rows, as_qu
 from tests.projections.index_files import index_files_with
 from tests.projections.lance.test_feed import EAGER, running
 
+pytestmark = pytest.mark.slow
+
 ALL = SearchScope("default")
 MARKER = "9f86d081884c7d659a2feaa0c55ad015"
 MARKED = 700

@@ -211,6 +211,7 @@ async def test_a_message_embedded_twice_is_forgotten_with_its_first_vectors(stor
     assert files_with(tmp_path, "MARKER-4711") == []
 
 
+@pytest.mark.slow
 async def test_forgetting_again_is_harmless(store: LanceStore) -> None:
     await store.add([row(1), row(2)])
     erasure = LanceErasure("default", "s1", "m1", 10)

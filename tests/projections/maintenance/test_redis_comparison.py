@@ -44,6 +44,7 @@ async def fill(harness: RedisHarness) -> int:
     return await rebuild(harness.redis, harness.primary, lambda _: None, log_store=LOG_STORE)
 
 
+@pytest.mark.slow
 async def test_a_rebuilt_store_differs_in_nothing(server: RedisServer, harness: RedisHarness) -> None:
     with server.client() as client:
         client.set("engram:1:default:gone:session", "left over")

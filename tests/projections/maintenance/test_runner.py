@@ -32,6 +32,8 @@ from tests.projections.redis_scene import Failures, needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
+pytestmark = pytest.mark.slow
+
 LOG_STORE = "a-store"
 HISTORY: History = [created(), [appended("m1"), embedded("m1")], appended("m2"), appended("m3"), deleted("m3")]
 MODEL, DIMENSION = "model-a", 4

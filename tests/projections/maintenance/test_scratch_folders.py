@@ -48,6 +48,7 @@ async def test_a_folder_is_gone_after_a_failure(tmp_path: Path) -> None:
     assert list_folder(tmp_path) == []
 
 
+@pytest.mark.slow
 def test_only_abandoned_scratch_folders_are_removed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", HOLDER, str(tmp_path)], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None

@@ -67,6 +67,7 @@ async def test_a_session_with_deferred_rows_has_the_counts_of_all_else_in_it(sto
     assert (deferred.fact_count, deferred.summary_count, deferred.record_count) == (1, 1, 1)
 
 
+@pytest.mark.slow
 async def test_an_old_batch_is_committed_without_a_query(tmp_path: Path) -> None:
     async def is_written() -> bool:
         return await count_in_file(store) == store.applied_index

@@ -21,6 +21,7 @@ REACHES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first_walk_rows", [1, 4, 1000])
 async def test_latest_sessions_and_facts_are_the_same_however_they_are_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, first_walk_rows: int

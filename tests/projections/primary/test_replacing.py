@@ -111,6 +111,7 @@ async def stores_reopened(folder: Path) -> AsyncIterator[PrimaryStore]:
     await store.close()
 
 
+@pytest.mark.slow
 async def test_replacement_blocked_by_a_reader_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engram.projections.primary.db_file.BUSY_TIMEOUT_S", 0.05)
     async with stores(tmp_path) as (store, fresh):

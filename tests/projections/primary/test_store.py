@@ -522,6 +522,7 @@ def copy_of(tmp_path: Path, name: str) -> Path:
     return copied
 
 
+@pytest.mark.slow
 async def test_a_kill_between_batches_loses_nothing_and_replays_to_the_same_state(tmp_path: Path) -> None:
     entries = to_entries(
         [appended(f"m{n % 7}", "x" * n) for n in range(30)] + [deleted("m3"), session_deleted(), appended("m1")]

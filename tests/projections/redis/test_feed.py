@@ -87,6 +87,7 @@ class TestBackfill:
             assert len((await harness.read(limit=WINDOW)).recent) == WINDOW
             assert len((await harness.read(limit=WINDOW + 1)).recent) == WINDOW + 1
 
+    @pytest.mark.slow
     async def test_messages_of_great_length_do_not_pile_up(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
         for number in range(WINDOW):
@@ -143,6 +144,7 @@ class TestBackfill:
 
 
 class TestFeeding:
+    @pytest.mark.slow
     async def test_each_kind_of_change_arrives(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
         changes: list[list[Event]] = [
@@ -168,6 +170,7 @@ class TestFeeding:
                 if events != [session_deleted()]:
                     await harness.read()
 
+    @pytest.mark.slow
     async def test_only_new_messages_are_sent(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url, window=100)
         async with harness.fed():
@@ -208,6 +211,7 @@ class TestFeeding:
         assert f'"applied":{index}' in server.contents()[STATE]
         assert harness.feed.status().applied == index
 
+    @pytest.mark.slow
     async def test_too_many_changes_are_compared_instead(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
         harness.feed.pending_sessions().changes_max = 5
@@ -244,6 +248,7 @@ class TestLoss:
             assert await harness.differences() == []
             assert harness.failures.operations == ["read"]
 
+    @pytest.mark.slow
     async def test_a_flushed_server_is_noticed_by_a_write(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
         await harness.write(appended("m1"))
@@ -254,6 +259,7 @@ class TestLoss:
 
             assert await harness.differences() == []
 
+    @pytest.mark.slow
     async def test_a_flushed_server_is_noticed_when_nobody_reads_or_writes(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -263,6 +269,7 @@ class TestLoss:
             server.flush()
             await harness.until(lambda: bool(keys_of(server)), "it is filled again")
 
+    @pytest.mark.slow
     async def test_a_server_that_is_restored_to_an_older_state_is_brought_up_to_date(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -282,6 +289,7 @@ class TestLoss:
             assert await harness.differences() == []
             assert not keys_of(server, "gone")
 
+    @pytest.mark.slow
     async def test_a_server_that_lost_its_last_second_is_brought_up_to_date(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -315,6 +323,7 @@ class TestLoss:
                 assert await harness.differences() == []
                 assert "engram:11:default:s:session" in other.contents()
 
+    @pytest.mark.slow
     async def test_a_killed_server_that_kept_everything_is_not_filled_again(
         self, durable: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -360,6 +369,7 @@ class TestLoss:
             assert keys_of(server) == []
             assert await second.differences() == []
 
+    @pytest.mark.slow
     async def test_a_part_that_was_evicted_is_written_again(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
         await harness.write(appended("m1"), embedded("m1"), pinned("f1"))
@@ -426,6 +436,7 @@ class TestOthersOnTheServer:
             assert server.contents(0) == {}
             assert "engram:1:default:s:messages" in server.contents(3)
 
+    @pytest.mark.slow
     async def test_two_logs_in_one_key_space_never_give_wrong_reads(
         self, server: RedisServer, primary: PrimaryStore, tmp_path: Path
     ) -> None:
@@ -530,6 +541,7 @@ class TestUnreachable:
                 await harness.settle()
                 assert await harness.differences() == []
 
+    @pytest.mark.slow
     async def test_outage_and_recovery_are_each_logged_once(
         self, server: RedisServer, primary: PrimaryStore, caplog: pytest.LogCaptureFixture
     ) -> None:

@@ -129,6 +129,7 @@ def allow(server: RedisServer, *rules: str) -> None:
         client.execute_command("ACL", "SETUSER", "default", *rules)
 
 
+@pytest.mark.slow
 async def test_files_are_never_clean_if_the_server_does_not_rewrite_them(server: RedisServer) -> None:
     allow(server, "-bgrewriteaof", "-bgsave")
     redis, clock = RedisStore(server.url, KeySpace(1), window=1), Clock()

@@ -81,6 +81,7 @@ async def test_a_session_that_ended_is_unknown_at_once(server: RedisServer, prim
         assert await harness.memory.conversation("s", TENANT_DEFAULT, 5) is None
 
 
+@pytest.mark.slow
 async def test_a_paused_server_costs_one_bounded_wait(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url, options=IDLE)
     await harness.write(appended("m1"))
@@ -149,6 +150,7 @@ async def test_a_reader_that_gives_up_leaves_nothing_behind(server: RedisServer,
             assert (await harness.read(f"s{number}")).recent[0].message_id == f"m{number}"
 
 
+@pytest.mark.slow
 async def test_a_stopped_server_costs_no_wait(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url, options=IDLE, deadline_s=60)
     await harness.write(appended("m1"))
@@ -161,6 +163,7 @@ async def test_a_stopped_server_costs_no_wait(server: RedisServer, primary: Prim
         assert not harness.feed.status().ready
 
 
+@pytest.mark.slow
 async def test_write_is_seen_by_every_later_read(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url)
     async with harness.fed():

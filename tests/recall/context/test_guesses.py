@@ -51,6 +51,7 @@ def store_many(user, count):
         user.store(f"01-{day + 1:02}", [{"role": "user", "content": text} for text in texts])
 
 
+@pytest.mark.node
 @pytest.mark.parametrize("question", ["What do I do for a living?", "What's the weather like?", "Plan a weekend trip"])
 def test_a_small_memory_is_shown_whole_and_what_strict_lacks_is_marked(user, question):
     strict, broad = user.context(question, recall="strict"), user.context(question)
@@ -63,6 +64,7 @@ def test_a_small_memory_is_shown_whole_and_what_strict_lacks_is_marked(user, que
     assert len(broad["explain"]["candidates"]) == len(FACTS)
 
 
+@pytest.mark.node
 def test_broad_stops_at_2000_tokens_and_full_at_the_budget(user):
     store_many(user, 400)
 
@@ -151,6 +153,7 @@ def test_a_withdrawn_instruction_returns_neither_beside_another_nor_in_its_answe
     assert "100% French" not in text
 
 
+@pytest.mark.node
 def test_no_budget_separates_a_guess_from_its_corrections(user):
     user.store_conversation(
         "02-02", "My dentist appointment in the Harrogate clinic is on the 14th.", "Saved: the 14th.", "sorry, the 15th", "Okay.", "no, 16th"
@@ -208,6 +211,7 @@ def test_in_a_long_history_a_recurring_subject_leaves_room_for_what_was_said_onc
     assert set(FACTS) <= set(shown)
 
 
+@pytest.mark.node
 def test_the_setting_is_the_default_of_requests(tmp_path):
     with (
         ServerProcess(tmp_path, find_free_port(), {"ENGRAM_RECALL_MODE": "strict"}) as server,
@@ -233,6 +237,7 @@ def test_a_trace_without_a_mode_that_the_node_does_not_know_is_repeated_strictly
     assert counts == [0, len(FACTS), 0]
 
 
+@pytest.mark.node
 @pytest.mark.parametrize("parameters", [{}, {"recall": "strict"}, {"long_term_top_k": 10}])
 def test_a_new_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_request(user, parameters):
     first = user.context(UNRELATED, now=NOW, **parameters)["context"]

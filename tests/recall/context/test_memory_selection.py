@@ -41,6 +41,7 @@ def test_explain_names_the_match_that_brings_an_answer_a_correction_and_a_later_
     }
 
 
+@pytest.mark.node
 def test_explain_names_the_time_and_the_previous_conversation(user: User) -> None:
     user.store_conversation("03-19", "The lease needs a second signature.", "Noted.")
     user.store_conversation("03-11", "Nadia has the ladder.", "Noted.")
@@ -51,6 +52,7 @@ def test_explain_names_the_time_and_the_previous_conversation(user: User) -> Non
     }
 
 
+@pytest.mark.node
 def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_previous_conversation(user: User) -> None:
     user.store_conversation("03-19", "Our cat Momo hates the vacuum cleaner.", "Poor Momo!")
     user.store_conversation("03-20", "Which pet do we have?")
@@ -62,6 +64,7 @@ def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_pre
     assert "cat Momo" in user.context("ok lets carry on")["context"]
 
 
+@pytest.mark.node
 def test_the_best_match_brings_the_end_of_its_conversation(user: User) -> None:
     middle = ["Begin with the bridge?", "Yes, that works.", "And then the tunnel?", "Good idea."]
     user.store_conversation(
@@ -261,6 +264,7 @@ def test_a_search_for_relevant_hits_only_can_return_nothing(user: User) -> None:
     assert (filtered["results"], filtered["explain"]["not_relevant"]) == ([], 10)
 
 
+@pytest.mark.node
 @pytest.mark.parametrize("query", ["Leipzig", "where does my sibling live?", "yesterday"])
 def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(user: User, query: str) -> None:
     user.store_conversation("03-19", "My sister moved to Leipzig.")

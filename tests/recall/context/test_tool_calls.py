@@ -305,6 +305,7 @@ chats = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(chats, st.integers(0, 2_000))
 def test_both_apis_accept_the_context_of_any_stored_chat(chat: list[Message], max_tokens: int) -> None:
     openai_context = pack_for_api(to_rows(chat), max_tokens, "openai")

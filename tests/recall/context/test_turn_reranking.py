@@ -119,6 +119,7 @@ async def test_too_few_turns_to_compare_are_not_read() -> None:
     assert (hits, reranker.read) == (await search_turns(None, strict, answers=answers), [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reranker", [KeywordReranker("job", responds=False), KeywordReranker("job", is_busy=True)])
 async def test_turns_keep_their_scores_when_the_reranker_does_not_respond(
     reranker: KeywordReranker, monkeypatch: pytest.MonkeyPatch

@@ -193,6 +193,7 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
         assert indexes.size_bytes == 0
 
 
+@pytest.mark.slow
 async def test_an_index_that_is_not_searched_is_dropped_after_many_deletions() -> None:
     reads = MemoryReads()
     for _ in range(2 * REMOVALS_MAX + 3):
@@ -305,6 +306,7 @@ async def test_a_blob_from_before_a_deletion_is_not_used() -> None:
     assert len(cached.index) == 1
 
 
+@pytest.mark.slow
 async def test_a_long_session_is_read_in_pages() -> None:
     reads = MemoryReads()
     for number in range(PAGE_ROWS * 2 + 10):

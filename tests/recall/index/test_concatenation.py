@@ -1,5 +1,6 @@
 """Joining recall indexes."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def build_index(texts: list[str]) -> SessionIndex:
     return seal_line_index(index, lines)
 
 
+@pytest.mark.slow
 @given(st.lists(st.lists(TEXTS, max_size=4), min_size=1, max_size=4))
 def test_joined_indexes_equal_one_that_is_built_from_all_rows(parts: list[list[str]]) -> None:
     joined = concatenate_indexes([build_index(texts) for texts in parts])

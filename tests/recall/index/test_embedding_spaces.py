@@ -80,6 +80,7 @@ def test_a_serialized_index_keeps_its_models() -> None:
     assert compute_similarities(reopened, query).cosines.tolist() == compute_similarities(index, query).cosines.tolist()
 
 
+@pytest.mark.slow
 @given(st.permutations(range(12)), st.integers(1, 12))
 def test_the_order_of_reembedding_does_not_matter(order: list[int], count: int) -> None:
     messages = [make_message(ordinal, f"word{ordinal}") for ordinal in range(12)]

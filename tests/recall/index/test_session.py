@@ -56,6 +56,7 @@ def episode_sizes(whens_ms: Sequence[int]) -> list[int]:
     return [int(size) for size in np.bincount(index.episodes.numbers)]
 
 
+@pytest.mark.slow
 @given(conversations(), st.data())
 def test_folding_in_any_split_is_folding_at_once(
     conversation: tuple[list[MessageRow], list[VectorRow]], data: st.DataObject
@@ -73,6 +74,7 @@ def test_folding_in_any_split_is_folding_at_once(
     assert split.to_bytes() == build_index(messages, vectors).to_bytes()
 
 
+@pytest.mark.slow
 @given(conversations(), st.randoms(use_true_random=False))
 def test_vectors_may_come_later_and_in_any_order(
     conversation: tuple[list[MessageRow], list[VectorRow]],
@@ -89,6 +91,7 @@ def test_vectors_may_come_later_and_in_any_order(
     assert late.to_bytes() == build_index(messages, vectors).to_bytes()
 
 
+@pytest.mark.slow
 @given(conversations())
 def test_folding_again_changes_nothing(conversation: tuple[list[MessageRow], list[VectorRow]]) -> None:
     index = build_index(*conversation)
@@ -126,6 +129,7 @@ def test_a_sealed_part_and_a_tail_answer_as_all_sealed(
     assert both == search(build_index(messages, vectors))
 
 
+@pytest.mark.slow
 @given(conversations())
 def test_a_reopened_index_grows_without_touching_its_bytes(
     conversation: tuple[list[MessageRow], list[VectorRow]],
@@ -228,6 +232,7 @@ def test_a_long_episode_is_cut() -> None:
     assert episode_sizes(range(EPISODE_ROWS_MAX * 2 + 1)) == [EPISODE_ROWS_MAX, EPISODE_ROWS_MAX, 1]
 
 
+@pytest.mark.slow
 def test_speakers_beyond_the_limit_stay_unnamed() -> None:
     index = build_index([make_message(ordinal, "hi", name=f"n{ordinal}") for ordinal in range(SPEAKERS_MAX + 5)])
 

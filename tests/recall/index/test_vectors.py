@@ -58,6 +58,7 @@ def test_quantized_cosines_are_within_a_percent_of_floats(rows: int, seed: int) 
     np.testing.assert_allclose(compared.cosines, floats @ query, atol=0.01)
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.lists(st.integers(0, 40), min_size=1, max_size=60), min_size=2, max_size=8), st.integers(0, 2**32 - 1)
 )

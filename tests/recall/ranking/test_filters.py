@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -117,6 +118,7 @@ def make_labels(rows: Sequence[MessageRow]) -> MessageLabels:
     )
 
 
+@pytest.mark.slow
 @given(messages(), conditions, st.none() | st.sampled_from(TEXTS))
 def test_a_session_ruled_out_by_its_fields_has_no_matching_message(
     rows: list[MessageRow], condition: Condition, user: str | None
@@ -141,6 +143,7 @@ def test_session_fields_decide_a_condition_without_messages() -> None:
     assert not may_match_session(Negation(AnyOf([hers, from_user])), session)
 
 
+@pytest.mark.slow
 @given(messages(), conditions, st.none() | st.sampled_from(TEXTS))
 def test_the_row_mask_equals_the_reference_implementation(
     rows: list[MessageRow], condition: Condition, user: str | None
@@ -236,6 +239,7 @@ async def test_labels_of_a_deleted_message_are_forgotten() -> None:
     assert [each["n"] for each in (await labels.get_labels(reads.row())).metadata] == [0, 2]
 
 
+@pytest.mark.slow
 async def test_labels_of_long_sessions_are_read_in_pages_and_the_cache_has_a_bound() -> None:
     class Endless(MemoryReads):
         async def message_labels(self, session_key: int, *, first: int, limit: int) -> list[LabelRow]:

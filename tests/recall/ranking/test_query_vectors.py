@@ -97,6 +97,7 @@ async def test_an_unreachable_server_is_waited_for_once(
     assert queries.outage() is not None
 
 
+@pytest.mark.slow
 async def test_a_server_that_does_not_answer_is_waited_for_once(
     server: FakeOpenAI, http_embedder: OpenAIEmbedder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -112,6 +113,7 @@ async def test_a_server_that_does_not_answer_is_waited_for_once(
     assert str(queries.outage()) == "the embedder did not answer within 0.2 s"
 
 
+@pytest.mark.slow
 async def test_a_server_that_is_back_is_asked_again(server: FakeOpenAI, http_embedder: OpenAIEmbedder) -> None:
     server.always = resets
     queries = QueryEmbedder([http_embedder])

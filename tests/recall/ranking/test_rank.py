@@ -160,6 +160,7 @@ scopes = st.integers(1, 3).flatmap(lambda count: st.tuples(*(sessions(key) for k
 queries = st.lists(st.sampled_from([*WORDS, "unheard"]), max_size=5).map(" ".join)
 
 
+@pytest.mark.slow
 @given(scopes, queries)
 def test_scores_equal_the_reference_implementation(scope: tuple[list[MessageRow], ...], query: str) -> None:
     expected = [1 / (1 + math.exp(-score)) for score in reference_scores(scope, query)]

@@ -52,6 +52,7 @@ def test_the_most_similar_messages_are_found_across_sessions_among_the_marked_on
     assert [row for row, _ in computed.find_most_similar(0, np.array([False, True, False, True, True]), 1)] == [4]
 
 
+@pytest.mark.slow
 def test_a_large_scope_gives_its_latest_rows_and_the_candidates() -> None:
     size = 2 * LATEST_ROWS + 10
 
@@ -74,6 +75,7 @@ def test_without_vectors_of_the_model_there_is_no_baseline() -> None:
     assert make_baseline(index_with([EAST]), model="another") is None
 
 
+@pytest.mark.slow
 def test_a_message_is_redundant_by_others_and_not_by_itself_also_if_it_is_older_than_the_baseline() -> None:
     index = index_with([EAST, (0.0, -1.0), *[EAST, NORTH] * LATEST_ROWS, (-1.0, 0.0)])
     rows = np.array([0, 1, len(index) - 1])

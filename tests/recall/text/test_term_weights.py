@@ -44,6 +44,7 @@ def test_prose_is_what_is_not_code_where_there_is_some(text: str, prose: str) ->
     assert strip_fenced_code(text) == prose
 
 
+@pytest.mark.slow
 def test_a_vector_is_of_prose() -> None:
     with_code, without = BuiltinEmbedder().embed(["We row.\n```\nx = 1\n```", "We row.\n\n"])
 

@@ -133,6 +133,7 @@ def test_any_text_has_terms_of_32_bits(text: str) -> None:
     assert all(0 <= each < 2**32 for each in hash_terms(split_words(text)))
 
 
+@pytest.mark.slow
 @given(st.text(alphabet=st.characters(categories=["Cs", "Ll", "Zs"]), max_size=WORD_CHARS_MAX * 2))
 def test_lone_surrogates_do_no_harm(text: str) -> None:
     assert len(hash_terms(split_words(text))) <= len(split_words(text))

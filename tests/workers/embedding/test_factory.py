@@ -63,6 +63,7 @@ async def test_unwritable_override_is_a_storage_error(tmp_path: Path) -> None:
         await source(tmp_path / "gone").save_override(MOVED)
 
 
+@pytest.mark.slow
 async def test_embedder_for_stored_vectors_uses_the_saved_base_url(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as theirs:
         note = EmbedderOverride(

@@ -160,6 +160,7 @@ def texts(count: int) -> list[str]:
     return [f"text {number}" for number in range(count)]
 
 
+@pytest.mark.slow
 async def test_old_embedder_is_released_only_after_all_is_reembedded(rig: Rig) -> None:
     await rig.write(texts(300), OLD)
     target = FakeRemoteEmbedder(NEW)
@@ -182,6 +183,7 @@ async def test_old_embedder_is_released_only_after_all_is_reembedded(rig: Rig) -
     )
 
 
+@pytest.mark.slow
 async def test_switch_is_refused_during_another_or_to_the_current_embedder(rig: Rig) -> None:
     await rig.write(texts(300), OLD)
     embedders = rig.embedders(Near(OLD))
@@ -221,6 +223,7 @@ async def test_failure_on_the_first_batch_keeps_the_old_embedder(rig: Rig) -> No
     assert embedders.status().state != "running"
 
 
+@pytest.mark.slow
 async def test_outage_during_a_switch_is_reported_and_waited_out(rig: Rig) -> None:
     await rig.write(texts(300), OLD)
     embedders = rig.embedders(Near(OLD))
@@ -317,6 +320,7 @@ async def test_leader_ignores_late_vectors_of_the_old_embedder(rig: Rig) -> None
     assert await rig.census() == {NEW: 301}
 
 
+@pytest.mark.slow
 async def test_next_leader_continues_the_switch(rig: Rig) -> None:
     await rig.write(texts(300), OLD)
     await rig.embedders(Near(OLD)).start_switch(FakeRemoteEmbedder(NEW))

@@ -31,6 +31,8 @@ from tests.fake_openai import (
 )
 from tests.workers.memory import AT_MS, Clock, Memory, Naps, Notes
 
+pytestmark = pytest.mark.slow
+
 DIMENSION = 8
 LONG_S = 10_000.0
 
