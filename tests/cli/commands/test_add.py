@@ -21,7 +21,7 @@ from tests.cli.conftest import Output, Run
 from tests.file_formats.samples import build_pdf
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.node, pytest.mark.usefixtures("folder")]
 
 PICTURE = b"\x89PNG\r\n\x1a\n" + bytes(64)
 DAMAGED = b"%PDF-1.4 and no more"

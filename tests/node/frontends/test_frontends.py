@@ -22,7 +22,7 @@ from tests.fake_openai import FakeOpenAI, resets
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
-pytestmark = pytest.mark.linux("frontends run only there")
+pytestmark = [pytest.mark.node, pytest.mark.linux("frontends run only there")]
 
 FRONTENDS = 2
 CONNECTIONS_MAX = 50
