@@ -89,7 +89,6 @@ class Router(Generic[PathRoute]):
 
     def __init__(self) -> None:
         self._root: PathNode[PathRoute] = PathNode("/")
-        self._methods: set[str] = set()
 
     def add(self, method: str, template: str, route: PathRoute) -> None:
         """Add a route for a path such as `/sessions/{session_id}/messages`."""
@@ -103,12 +102,11 @@ class Router(Generic[PathRoute]):
         node.template = template
         assert method not in node.methods, f"{method} {template} stands twice"
         node.methods[method] = route
-        self._methods.add(method)
 
     def resolve(self, method: str, path: str) -> tuple[PathNode[PathRoute], list[str]]:
         """Return the branch of a request, and the values of its placeholders.
 
-        If the path takes only other methods, the branch has those: the caller refuses the method after it has authenticated the request.
+        If no branch has the method, it is the most specific one: the caller refuses the method after it has authenticated the request.
 
         Raises:
             MalformedRequestError: The percent-encoding is wrong.
@@ -117,34 +115,19 @@ class Router(Generic[PathRoute]):
         if not path.startswith("/"):  # the `*` of OPTIONS
             raise UnknownPathError("no route has this path")
         segments = path[1:].split("/")
-        match = _match_segments(self._root, "GET" if method == "HEAD" else method, segments) or self._match_any_method(
-            segments
-        )
+        routed_method = "GET" if method == "HEAD" else method
+        match = _match_segments(self._root, routed_method, segments) or _match_segments(self._root, None, segments)
         if match is None:
             decode_percent("the path", path)  # a malformed path is refused as such
             raise UnknownPathError("no route has this path")
         node, values = match
         return node, [decode_percent("the path", value) for value in values]
 
-    def _match_any_method(self, segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
-        """Return a branch with the methods of all that fit `segments`, and the template and values of the most specific one."""
-        matches = {
-            method: match
-            for method in sorted(self._methods)
-            if (match := _match_segments(self._root, method, segments))
-        }
-        if not matches:
-            return None
-        specific, values = min(matches.values(), key=lambda match: len(match[1]))
-        merged: PathNode[PathRoute] = PathNode(specific.template)
-        merged.methods = {method: node.methods[method] for method, (node, _) in matches.items()}
-        return merged, values
-
 
 def _match_segments(
-    node: PathNode[PathRoute], method: str, segments: list[str]
+    node: PathNode[PathRoute], method: str | None, segments: list[str]
 ) -> tuple[PathNode[PathRoute], list[str]] | None:
-    """Return the branch with `method` at the end of `segments`, and those of them that are values of placeholders; None if there is none."""
+    """Return the branch at the end of `segments` that has `method`, or any if that is None, and the values of its placeholders."""
     values: list[str] = []
     for depth, segment in enumerate(segments):
         fixed, placeholder = node.fixed_children.get(segment), node.placeholder
@@ -157,4 +140,5 @@ def _match_segments(
             values.append(segment)
         else:
             return None
-    return (node, values) if method in node.methods else None
+    has_method = bool(node.methods) if method is None else method in node.methods
+    return (node, values) if has_method else None

@@ -64,9 +64,7 @@ def test_only_ids_may_be_spelt_in_more_than_one_way(paths: Router[str], path: st
         paths.resolve("POST", path)
 
 
-@pytest.mark.parametrize(
-    ("path", "allowed"), [("/sessions", ["GET", "HEAD", "POST"]), ("/files/search", ["DELETE", "GET", "HEAD", "POST"])]
-)
+@pytest.mark.parametrize(("path", "allowed"), [("/sessions", ["GET", "HEAD", "POST"]), ("/files/search", ["POST"])])
 def test_a_wrong_method_gets_the_allowed_methods(paths: Router[str], path: str, allowed: list[str]) -> None:
     branch, _ = paths.resolve("PUT", path)
 
