@@ -121,6 +121,15 @@ def test_a_merged_cell_is_in_every_row_and_column_that_it_covers() -> None:
     ]  # fmt: skip
 
 
+def test_a_row_with_a_merged_value_stays_under_its_header() -> None:
+    page = (
+        "<table><tr><th>Zone<th>Small<th>Large<tr><td>North<td>5<td>9<tr><td>South<td colspan=2>free"
+        "<tr><td>West<td>1<td>2</table>"
+    )
+
+    assert render(page).split("\n")[2:] == ["| North | 5 | 9 |", "| South | free | free |", "| West | 1 | 2 |"]
+
+
 def test_a_table_that_lays_out_a_page_keeps_its_headings() -> None:
     assert render("<table><tr><td>Menu<td><h2>Pets</h2>Cats<tr><td>End</table>") == "Menu\n\n## Pets\n\nCats\n\nEnd"
 

@@ -286,7 +286,8 @@ def _is_header(row: Row, below: Sequence[Row], previous: _Table, *, is_declared:
         has_numbers = all(map(is_value, cells[-2:])) and not _has_only_names(below[0]) and not cells[0].endswith(":")
         return (is_marked and has_numbers) or count > PAIR * max(1, sum(map(is_value, row)))
     if previous.header and named <= _find_columns(previous.header):  # so it may be one more row of that table
-        is_varied = 2 * len(set(cells)) > len(cells) + 1 and len(columns - named) <= 1
+        texts = cells if is_bold else list(filter(None, row))  # in a row of data, a merged cell is a value that repeats
+        is_varied = 2 * len(set(texts)) > len(texts) + 1 and len(columns - named) <= 1
         return is_varied and (is_bold or count > 1 or 2 * count >= len(cells))
     has_bold_labels = _is_bold(cells[:1]) and not _is_bold(row)
     if not is_wide and all(len(list_cells(each)) <= PAIR for each in below):
