@@ -29,6 +29,7 @@ def expand_rights(rights: Sequence[Right]) -> AbstractSet[Right]:
     """Return all rights that a key has with `rights`: `tenant` includes those of memory, `operator` includes all."""
     if "operator" in rights:
         return ALL_RIGHTS
+    # Never the `SERVICE_RIGHTS` beside `tenant`: any tenant's administrator can have made a key that lists them.
     return TENANT_RIGHTS if "tenant" in rights else frozenset(rights)
 
 
