@@ -112,11 +112,12 @@ class Database(aiosqlite.Connection):
             CorruptionError: It is not a SQLite file.
         """
         pragmas = tuple(settings)
+        opened: list[Connection] = []
 
         def connect() -> Connection:
             before()
             try:
-                return _connect(path, pragmas, busy_timeout_s, read_only=read_only)
+                opened.append(_connect(path, pragmas, busy_timeout_s, read_only=read_only))
             except sqlite3.Error as error:
                 translated = _translate_error(path, error)
                 if path.is_dir():
@@ -125,6 +126,7 @@ class Database(aiosqlite.Connection):
                     # SQLite reports "disk I/O error" for a read-only disk
                     translated = StorageError(f"{translated}: {path.parent} does not exist, or is not writable")
                 raise translated from error
+            return opened[0]
 
         database = cls(path, connect)
         try:
@@ -132,6 +134,8 @@ class Database(aiosqlite.Connection):
         except BaseException:
             if database._stopped is not None:  # the thread must be gone before its loop may close
                 await database._stopped
+            if opened:  # after a cancellation, aiosqlite drops it without closing it
+                await asyncio.to_thread(opened[0].close)
             raise
         return database
 

@@ -1,4 +1,5 @@
 import asyncio
+import gc
 import sqlite3
 import subprocess
 import sys
@@ -364,7 +365,7 @@ async def test_select_by_keys_returns_only_existing_rows(tmp_path: Path, count: 
         assert sorted(await database.run(find)) == [(number, number**2) for number in range(0, count, 2)]
 
 
-@pytest.mark.filterwarnings("ignore:.*was deleted before being closed:ResourceWarning")
+@pytest.mark.filterwarnings("ignore:(.*was deleted before being closed|unclosed database):ResourceWarning")
 def test_event_loop_may_close_before_a_database_call_ends(tmp_path: Path) -> None:
     """An exception in the thread would fail this test, and would leave a traceback in the log of a stopping node."""
     may_go, before = threading.Event(), set(threading.enumerate())
@@ -383,3 +384,5 @@ def test_event_loop_may_close_before_a_database_call_ends(tmp_path: Path) -> Non
 
     assert not thread.is_alive()
     assert database.path.exists()
+    del database
+    gc.collect()  # here, where its warnings are expected
