@@ -4,9 +4,8 @@ import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from functools import reduce
-from itertools import pairwise
-from operator import or_
-from os.path import commonprefix
+from itertools import pairwise, takewhile
+from operator import eq, or_
 from typing import Final, Literal, NamedTuple
 
 from engram.errors import InvalidError
@@ -263,7 +262,7 @@ class _WordFits:
 
 def _compare_forms(one: str, other: str, *, has_same_stem: bool, is_english: bool) -> Fit | None:
     """Compare two words that begin alike. Stems alone would join "universe" and "university", or "hermana" and "hermano"."""
-    root_length = len(commonprefix([one, other]))  # noqa: RUF071 - words, not paths
+    root_length = sum(takewhile(bool, map(eq, one, other)))
     endings = one[root_length:], other[root_length:]
     if {ending.removesuffix("s") for ending in endings} in ({"a", "o"}, {"", "o"}):
         return None

@@ -98,7 +98,7 @@ def test_a_list_in_a_list_is_a_conversation() -> None:
         (b'[{"a": 1} {"b": 2}]', "not valid JSON from character 11 on"),
         (b'[{"a": x' + b" " * 99, "not valid JSON from character 8 on"),
         (b'[{"a": 1},]', "not valid JSON from character 11 on: ']'"),
-        (b'[{"a": 1,}]', "not valid JSON from character 10 on: '}]'"),
+        (b'[{"a": 1,}]', "not valid JSON from character (10 on: '|9 on: ',)}]'"),  # the comma, from Python 3.13 on
         (b"hello", "not valid JSON from character 1 on: 'hello'"),
         ('[{"a": "Zoë"}]'.encode("cp1252"), "not all in utf-8: it was saved in an older encoding"),
         (b"[" * 100_000, "cannot be read"),

@@ -1,7 +1,9 @@
 """A cross-encoder reads query and text together. The tiny one has random weights; the real one's marks are those of its model card."""
 
 import asyncio
+import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -92,11 +94,12 @@ async def test_reranker_threads_share_the_texts_and_keep_their_order(tmp_path: P
 
 async def test_reranker_refuses_searches_over_its_limit_at_once(tmp_path: Path) -> None:
     model = await asyncio.to_thread(lambda: CrossEncoder.load(write_model(tmp_path, with_head())))
-    reranker = PretrainedReranker(model)
+    may_finish = threading.Event()  # a search that ended early would make room for another
+    reranker = PretrainedReranker(SimpleNamespace(logits=lambda *pair: may_finish.wait() and model.logits(*pair)))
 
-    outcomes = await asyncio.gather(
-        *(reranker.logits("lake", ["boat"]) for _ in range(SEARCHES_MAX + 2)), return_exceptions=True
-    )
+    searches = [asyncio.create_task(reranker.logits("lake", ["boat"])) for _ in range(SEARCHES_MAX + 2)]
+    asyncio.get_running_loop().call_soon(may_finish.set)
+    outcomes = await asyncio.gather(*searches, return_exceptions=True)
 
     assert sum(isinstance(each, UnavailableError) for each in outcomes) == 2
     assert await reranker.logits("lake", ["boat"]) == outcomes[0]
