@@ -97,9 +97,11 @@ async def test_reranker_refuses_searches_over_its_limit_at_once(tmp_path: Path) 
     may_finish = threading.Event()  # a search that ended early would make room for another
     reranker = PretrainedReranker(SimpleNamespace(logits=lambda *pair: may_finish.wait() and model.logits(*pair)))
 
-    searches = [asyncio.create_task(reranker.logits("lake", ["boat"])) for _ in range(SEARCHES_MAX + 2)]
+    searches = asyncio.gather(
+        *(reranker.logits("lake", ["boat"]) for _ in range(SEARCHES_MAX + 2)), return_exceptions=True
+    )
     asyncio.get_running_loop().call_soon(may_finish.set)
-    outcomes = await asyncio.gather(*searches, return_exceptions=True)
+    outcomes = await searches
 
     assert sum(isinstance(each, UnavailableError) for each in outcomes) == 2
     assert await reranker.logits("lake", ["boat"]) == outcomes[0]
