@@ -1,7 +1,6 @@
 """The searchable fields of documents in the long-term store: the same texts as in the local index, and one vector per document."""
 
 from collections.abc import Sequence
-from functools import cache
 
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.lance.document_rows import DocumentSearchData
@@ -21,8 +20,7 @@ def build_search_fields(records: Sequence[RecordRow]) -> DocumentSearchData:
     )
 
 
-@cache
 def _load_embedder() -> LocalEmbedder:
-    from engram.inference.builtin_embedder import BuiltinEmbedder  # noqa: PLC0415  see tests/test_style.py
+    from engram.inference.builtin_embedder import get_builtin_embedder  # noqa: PLC0415  see tests/test_style.py
 
-    return BuiltinEmbedder()
+    return get_builtin_embedder()
