@@ -1,4 +1,5 @@
 import json
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -9,6 +10,9 @@ from engram.errors import CorruptionError
 from engram.import_export.importers import json_stream
 from engram.import_export.importers.json_stream import iter_records
 from engram.import_export.importers.owners import find_owners
+
+TRAILING_COMMA = "9 on: ',}]'" if sys.version_info >= (3, 13) else "10 on: '}]'"
+"""Where the json module reports a comma before a closing brace."""
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
@@ -98,7 +102,7 @@ def test_a_list_in_a_list_is_a_conversation() -> None:
         (b'[{"a": 1} {"b": 2}]', "not valid JSON from character 11 on"),
         (b'[{"a": x' + b" " * 99, "not valid JSON from character 8 on"),
         (b'[{"a": 1},]', "not valid JSON from character 11 on: ']'"),
-        (b'[{"a": 1,}]', "not valid JSON from character (10 on: '|9 on: ',)}]'"),  # the comma, from Python 3.13 on
+        (b'[{"a": 1,}]', f"not valid JSON from character {TRAILING_COMMA}"),
         (b"hello", "not valid JSON from character 1 on: 'hello'"),
         ('[{"a": "Zoë"}]'.encode("cp1252"), "not all in utf-8: it was saved in an older encoding"),
         (b"[" * 100_000, "cannot be read"),
