@@ -921,7 +921,7 @@ export interface SessionContextBody {
   now?: string | null;
   /**
    * Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-   * `+00:00`.
+   * `+00:00`, or if it repeats a trace of this node that had the date.
    */
   today?: boolean | null;
   /** True: explains how the memories were chosen. */
@@ -960,7 +960,7 @@ export interface ContextBody {
   now?: string | null;
   /**
    * Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-   * `+00:00`.
+   * `+00:00`, or if it repeats a trace of this node that had the date.
    */
   today?: boolean | null;
   /** True: explains how the memories were chosen. */
@@ -2280,7 +2280,7 @@ export interface RecallView {
   index: number;
   /**
    * The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00`
-   * where a time in UTC added the date to a context.
+   * where a time with `Z` added the date to a context.
    */
   now: string;
   /** The length of the context; null for a search. */

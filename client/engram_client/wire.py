@@ -971,7 +971,7 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What `last week` in the query is relative to; default: the node's clock."""
     today: bool | None = None
     """Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-    `+00:00`."""
+    `+00:00`, or if it repeats a trace of this node that had the date."""
     explain: bool | None = None
     """True: explains how the memories were chosen."""
     format: Format | None = None
@@ -1009,7 +1009,7 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What `last week` in the query is relative to; default: the node's clock."""
     today: bool | None = None
     """Adds the weekday and date; default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-    `+00:00`."""
+    `+00:00`, or if it repeats a trace of this node that had the date."""
     explain: bool | None = None
     """True: explains how the memories were chosen."""
     format: Format | None = None
@@ -2439,7 +2439,7 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The log index that it read at: a value for `as_of`."""
     now: str
     """The time that the query was relative to: a value for `now`. It keeps the request's offset, but has `-00:00` where
-    a time in UTC added the date to a context."""
+    a time with `Z` added the date to a context."""
     tokens: int | None = None
     """The length of the context; null for a search."""
     results: int

@@ -81,7 +81,8 @@ async def test_a_traced_context_is_asked_again_with_its_index_and_now(
     first = await send("GET", path if now is None else f"{path}&now={quote(now)}")
     [trace] = (await send("GET", "/recalls?limit=1"))["recalls"]
     await send("POST", "/sessions", {"session_id": "later", "user_id": "ana"})
-    await say(send, "later", f"Guest {send.index} is allergic to nuts, too.")
+    # At this time Ana's date is not that of UTC, so the contexts of the next cases show in which time zone they are.
+    await say(send, "later", f"Guest {send.index} is allergic to nuts, too.", timestamp="2024-05-01T23:00:00Z")
 
     again = await send("GET", f"{path}&as_of={trace['index']}&now={quote(trace['now'])}")
 
