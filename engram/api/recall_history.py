@@ -13,6 +13,7 @@ from msgspec import Struct, structs
 from engram.events import Scalar
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
+from engram.session_ids import LEARNING_SESSION_ID
 
 QUERY_CHARACTERS_MAX: Final = 8_000
 """Length of a query that is kept; a search uses no more of it."""
@@ -90,6 +91,8 @@ class RecallHistory:
 
     def drop_after_deletions(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
         """Drop the recalls that can quote what was deleted. The store calls this as its `JoinListener`."""
+        # Learning replaces its own state after every call of the model, and no recall can quote that.
+        shrunk = [name for name in shrunk if name.session_id != LEARNING_SESSION_ID]
         if not shrunk:
             return
         for name in shrunk:
