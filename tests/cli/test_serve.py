@@ -69,7 +69,11 @@ def test_no_thread_sets_a_variable_that_c_code_of_another_may_be_reading(served:
     assert "a thread sets" not in served.server.log
 
 
-IN_A_TERMINAL = "import os, pty, sys; os._exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))"
+IN_A_TERMINAL = """
+import os, pty, signal, sys
+signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests themselves may run under nohup
+os._exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))
+"""
 
 
 @pytest.mark.node
