@@ -1,4 +1,4 @@
-"""The processor time of a server, how often its threads waited, and what it wrote."""
+"""The processor time of a server, and what it wrote."""
 
 import ctypes
 import os
@@ -33,13 +33,6 @@ def tree_cpu_time_s(pid: int) -> float:
             if int(entry.read_text().rpartition(")")[2].split()[1]) == pid:
                 total_s += tree_cpu_time_s(int(entry.parent.name))
     return total_s
-
-
-def count_context_switches(pid: int) -> int:
-    """Return how often the threads of a process have waited for something: the network, the disk, or one another."""
-    word = "voluntary_ctxt_switches:"
-    statuses = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/status")]
-    return sum(int(line.removeprefix(word)) for text in statuses for line in text.splitlines() if line.startswith(word))
 
 
 def wait_idle(server: ServerProcess, *, seconds_max: float = IDLE_S_MAX) -> None:
