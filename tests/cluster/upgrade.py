@@ -11,7 +11,7 @@ from tests.cluster.upgrade_learning import LearningClient, UpgradeNoteTaker
 from tests.cluster.workload import WorkloadOptions
 
 RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
-"""The commit that the nodes initially run: 95d9928, 81004bc, 8d94084, 0660b8c7 or 9d582502. Their data and their clients must stay supported forever."""
+"""The commit that the nodes initially run, one of `golden.releases.RELEASES`. Their data and their clients must stay supported forever."""
 REVISIONS_WITHOUT_DOCUMENTS = ("95d9928", "81004bc")
 REVISIONS_WITHOUT_LEARNING = (*REVISIONS_WITHOUT_DOCUMENTS, "8d94084")
 REVISIONS_WITHOUT_FILES = (*REVISIONS_WITHOUT_LEARNING, "0660b8c7")

@@ -26,6 +26,9 @@ SHORT: Final = {"CONSOLIDATION_TARGET_WINDOW": "2", "CONSOLIDATION_THRESHOLD": "
 
 PAST: Final = "2024-05-02T08:30:00+02:00"
 
+SHORT_ANSWER: Final = "Yes, I still do"
+"""Its note takes words from the question before it, and so comes from two messages."""
+
 Json = dict[str, Any]
 
 MESSAGES: Final[Sequence[Json]] = (
@@ -81,6 +84,9 @@ FILES: Final = (
     "/files/rules%2Fluggage.html?agent_id=planner",
 )
 """Reads of features that commit 0660b8c7 did not have."""
+
+CHAT: Final = ("/sessions/edited/messages", "/sessions/edited/history", "/users/dora/notes?history=true")
+"""Reads of a conversation that was rewound, which commit 9d582502 could not do."""
 
 READS: Final = (
     "/sessions",
@@ -248,9 +254,28 @@ async def write_files(client: StoryClient) -> None:
     await client("DELETE", "/files/draft.txt?user_id=ana")
 
 
+async def write_edited_chat(client: StoryClient) -> None:
+    """Write a chat whose note comes from two messages; then regenerate an answer, and edit a message that has a note."""
+    turns = (
+        ("system", "You advise gardeners."),
+        ("assistant", "Do you still keep bees in Narvik?"),
+        ("user", f"[likes] {SHORT_ANSWER}"),
+        ("assistant", "Then sow clover."),
+        ("user", "[diet] No honey for me"),
+        ("assistant", "Soon forgotten."),
+    )
+    messages = [{"id": f"e{number}", "role": role, "content": text} for number, (role, text) in enumerate(turns)]
+    await client("POST", "/sessions/edited/messages", {"messages": messages, "session": {"user_id": "dora"}})
+    await learn_all(client, "dora")
+    await client("POST", "/sessions/edited/rewind", {"to": "e4"})
+    replacement = [{"id": "e6", "role": "user", "content": "When does clover bloom?"}]
+    await client("POST", "/sessions/edited/rewind", {"to": "e4", "replacement": replacement})
+    await learn_all(client, "dora")
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    groups = (READS, LATER, NEWEST, NOTES, FILES)[: release + 1]
+    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT)[: release + 1]
     paths = [path.format(as_of=as_of) for reads in groups for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
@@ -290,6 +315,10 @@ def build_note_taker(release: int) -> FakeNoteTaker:
 
     def answer_with_cues(prompt: str) -> str:
         notes = json.loads(note_taker.answer(prompt))["notes"]
+        notes = [
+            note | {"text": "The user keeps bees in Narvik."} if note["quote"] == SHORT_ANSWER else note
+            for note in notes
+        ]
         return json.dumps({"notes": [note | {"cues": recall_story.CUES.get(note["quote"], [])} for note in notes]})
 
     note_taker.override = answer_with_cues if release > 3 else None
@@ -319,7 +348,8 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
     async def write_story(client: StoryClient) -> None:
         as_of = await write_trip_session(client)
         await write_other_sessions(client)
-        for addition in (write_tool_calls, write_records_and_users, write_notes, write_files)[:release]:
+        additions = (write_tool_calls, write_records_and_users, write_notes, write_files, write_edited_chat)
+        for addition in additions[:release]:
             await addition(client)
         responses.update(await collect_responses(client, as_of, release))
         (target / "node.backup").write_bytes(await client.download("/backup"))

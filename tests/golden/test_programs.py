@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
+from itertools import product
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -79,6 +80,24 @@ SNIPPETS: Final = (
     ),
     Snippets(
         "9d582502", "docs/recall.md", [0, 1], ["messages She lives in Porto.", "The image build"],
+        CONNECT + "user = engram.user('me')\n_ = user.add('She lives in Porto.'), user.add('The image build is slow.')\n",
+    ),
+    Snippets("815c0d2e", "client/README.md", [0], ["user: My sister Ana is allergic to nuts."]),
+    Snippets("815c0d2e", "docs/client.md", [0, 3, 4, 5], ["user: My sister Ana is allergic to nuts.", "We fly on the", "Lisbon"]),
+    Snippets("815c0d2e", "docs/chat.md", [0, 1, 2], ["erased=2", "Never give prices.\", 'Which of my orders were late?']"]),
+    Snippets("815c0d2e", "docs/users.md", [0, 1, 2], ["- Ann is allergic to peanuts.", "messages=1"]),
+    Snippets("815c0d2e", "docs/knowledge.md", [0, 1], ["['Porto']", "'Oslo'", "- lives in: Oslo (since", "jazz"]),
+    Snippets("815c0d2e", "docs/mem0.md", [0], ["'memory': 'I am a vegetarian.'", "'category': 'food'"]),
+    Snippets(
+        "815c0d2e", "docs/forgetting.md", [0, 1], ["My salary is 61 000.", "already_gone=1"],
+        CONNECT + "user = engram.user('ann')\n_ = user.add('My salary is 61 000.'), user.add('I row.')\n",
+    ),
+    Snippets(
+        "815c0d2e", "docs/learning.md", [2, 1, 3], ["I live in Oslo", "The user lives in Porto.", "0 {"],
+        CONNECT + "user = engram.user('ann')\n_ = user.add('[home] I live in Oslo'), user.learn()\n",
+    ),
+    Snippets(
+        "815c0d2e", "docs/recall.md", [0, 1], ["messages She lives in Porto.", "The image build"],
         CONNECT + "user = engram.user('me')\n_ = user.add('She lives in Porto.'), user.add('The image build is slow.')\n",
     ),
 )  # fmt: skip
@@ -167,7 +186,7 @@ def test_the_snippets_of_a_page_give_what_it_says(
     [
         ("8d94084", "README.md"),
         *(("0660b8c7", page) for page in ("README.md", "docs/tutorial.md")),
-        *(("9d582502", page) for page in ("README.md", "docs/tutorial.md", "docs/files.md")),
+        *product(list_releases_since("9d582502"), ("README.md", "docs/tutorial.md", "docs/files.md")),
     ],
 )
 def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
@@ -176,7 +195,9 @@ def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
     release = check_out(commit)
     shown = code_blocks(release / page, "text") or (release / page).read_text().split("```\n\n```\n")[1].split("```")[0]
 
-    output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), ENGRAM_RECALL_MODE="strict")
+    settings = {} if commit in list_releases_since("815c0d2e") else {"ENGRAM_RECALL_MODE": "strict"}  # no guesses then
+
+    output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), **settings)
 
     assert mask_variable_parts(output) == mask_variable_parts(shown)
 
