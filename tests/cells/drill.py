@@ -14,9 +14,9 @@ import sys
 import tempfile
 import threading
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
@@ -30,6 +30,8 @@ from tests.cells.users import read_user, write_user
 
 KILL_POINTS: Final = [(line, delay_s) for line in ("copying", "comparing", "deleting") for delay_s in (0.0, 0.03, 0.1)]
 """The line of progress after which a move is killed, and how much later."""
+
+MOVE_S_MAX: Final = 300.0
 
 LARGE_USER_MESSAGES: Final = 1200
 """One line of an export each: enough for several parts of an import, so that a kill leaves half a copy."""
@@ -187,18 +189,27 @@ class Drill:
     def _other_cell(self, user_id: str) -> str:
         return "b" if self.cell_by_user[user_id] == "a" else "a"
 
-    def _start_move(self, user_id: str) -> subprocess.Popen[str]:
+    @contextmanager
+    def _start_move(self, user_id: str) -> Iterator[subprocess.Popen[str]]:
+        """Run a move during the context. One that hangs is killed, which ends every wait for it."""
         command = [
             *ENGRAM, "user", "move", user_id, "--from", self.url, "--from-header", f"X-Cell: {self.cell_by_user[user_id]}",
             "--to", self.url, "--to-header", f"X-Cell: {self._other_cell(user_id)}",
         ]  # fmt: skip
         environ = {**base_environ(), "ENGRAM_KEY": self.token}
-        return subprocess.Popen(command, env=environ, cwd=self.folder, stderr=subprocess.PIPE, text=True)
+        process = subprocess.Popen(command, env=environ, cwd=self.folder, stderr=subprocess.PIPE, text=True)
+        watchdog = threading.Timer(MOVE_S_MAX, process.kill)
+        watchdog.start()
+        try:
+            with process:
+                yield process
+        finally:
+            watchdog.cancel()
 
     def _finish_move(self, user_id: str) -> str:
         """Run a move to its end, and return its last line."""
-        process = self._start_move(user_id)
-        _, output = process.communicate()
+        with self._start_move(user_id) as process:
+            _, output = process.communicate()
         assert process.returncode == 0, output
         self.cell_by_user[user_id] = self._other_cell(user_id)
         return output.splitlines()[-1]

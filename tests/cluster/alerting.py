@@ -182,7 +182,7 @@ class PrometheusServer:
             await wait_until(self._is_ready, "Prometheus answers", within_s=60.0, every_s=0.2)
             yield self
         finally:
-            process.terminate()
+            process.kill()  # its series are not needed
             await process.wait()
 
     async def query_range(self, query: str, span: TimeSpan) -> Sequence[Mapping[str, Any]]:

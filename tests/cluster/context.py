@@ -10,10 +10,11 @@ import msgspec
 
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.every_write import EveryWrite
-from tests.cluster.waiting import WaitTimeoutError, pause
+from tests.cluster.waiting import WaitTimeoutError, deadline, pause
 from tests.cluster.workload import Workload
 
 WRITTEN_S_MAX = 60.0
+ACTIVE_LEADER_S_MAX = 30.0
 LEADS_S_MAX = 2.0
 """A leader that accepts no write for this long is considered deposed."""
 CALM_S = (0.3, 0.8)
@@ -64,12 +65,13 @@ class DrillContext:
     async def find_active_leader(self) -> int:
         """Let the clients write for a while, then return the leader as soon as it has accepted another write."""
         await self.let_clients_write(*CALM_S)
-        while True:  # between the nodes' answers and ours there may have been an election
-            leader = await self.cluster.find_leader()
-            others = set(self.cluster.ports) - {leader}
-            with suppress(WaitTimeoutError):
-                await self.workload.wait_written(perf_counter(), excluded_ids=others, within_s=LEADS_S_MAX)
-                return leader
+        async with deadline("a leader stays long enough to accept a write", within_s=ACTIVE_LEADER_S_MAX):
+            while True:  # between the nodes' answers and ours there may have been an election
+                leader = await self.cluster.find_leader()
+                others = set(self.cluster.ports) - {leader}
+                with suppress(WaitTimeoutError):
+                    await self.workload.wait_written(perf_counter(), excluded_ids=others, within_s=LEADS_S_MAX)
+                    return leader
 
     async def pick_follower(self) -> int:
         """Let the clients write for a while, then return a random follower."""

@@ -20,6 +20,7 @@ import random
 import signal
 import sys
 import tempfile
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import nullcontext
@@ -39,6 +40,7 @@ from tests.cluster.cluster_process import DEFAULT_MODES, MODES, Cluster, Cluster
 from tests.cluster.context import DrillContext
 from tests.cluster.every_write import EveryWrite
 from tests.cluster.report import DrillResult
+from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import Workload, WorkloadOptions
 
 EXAMPLES_MAX = 5
@@ -58,6 +60,12 @@ LIGHT_WORKLOAD = WorkloadOptions(pause_s=0.05)
 FORWARDED_TIMEOUT_S = 2.0
 """The least timeout of clients with keys. On a busy machine a shorter one has them abandon handshakes and writes for good."""
 
+PATIENT_HEARTBEAT_MS, PATIENT_ELECTION_MS = 100, 1000
+PATIENT_OPTIONS = f"--gentle --heartbeat-ms {PATIENT_HEARTBEAT_MS} --election-ms {PATIENT_ELECTION_MS}"
+"""On a busy machine the nodes miss heartbeats of 15 ms, and then do nothing but elect leaders."""
+PROBE_S = 0.5
+FREE_SHARE_MIN = 0.6
+"""A machine is busy if a process that only computes gets less of a core: then more processes want to run than it has cores."""
 
 SMALL_DISK_BYTES = 96 * 1024 * 1024
 
@@ -142,6 +150,11 @@ class DrillOptions:
     keep: Path | None = None
     """Folder in which the nodes' logs are saved if a drill finds problems."""
 
+    @property
+    def is_patient(self) -> bool:
+        """Whether these options suit a busy machine."""
+        return self.gentle and self.election_ms >= PATIENT_ELECTION_MS
+
 
 def count_rounds(name: str, drill_options: DrillOptions) -> int:
     """Return how many rounds a drill goes through."""
@@ -213,6 +226,12 @@ async def _run_rounds(
                     tick()
             except (AssertionError, OSError) as error:
                 outcome.problems += _format_errors(error)
+                if (
+                    isinstance(error, WaitTimeoutError) and not drill_options.is_patient
+                ):  # now, as the checks can take minutes
+                    sys.stderr.write(
+                        f"{outcome.label}: {error}. If the machine is busy or slow, add {PATIENT_OPTIONS}\n"
+                    )
             await cluster.undo_faults()
         if every_write is not None:  # the faults may have refused all writes of a kind
             await every_write.take_every_kind(cluster.ports)
@@ -296,6 +315,37 @@ def _format_errors(error: BaseException) -> list[str]:
     return [f"{type(error).__name__}: {error}"]
 
 
+def measure_free_share() -> float:
+    """Return the share of a core that this process gets now, from 0 to 1."""
+    began_s, used_s = time.perf_counter(), time.process_time()
+    while time.perf_counter() - began_s < PROBE_S:
+        pass
+    return (time.process_time() - used_s) / (time.perf_counter() - began_s)
+
+
+def choose_options(arguments: argparse.Namespace, free_share: float) -> DrillOptions:
+    """Return the options of a command line. On a busy machine, say so, and use PATIENT_OPTIONS unless a timeout was given."""
+    timeouts = {
+        name: value for name in ("heartbeat_ms", "election_ms") if (value := getattr(arguments, name)) is not None
+    }
+    options = DrillOptions(
+        seed=arguments.seed,
+        rounds=arguments.rounds,
+        full=arguments.full,
+        gentle=arguments.gentle,
+        keep=arguments.out / "broken" if arguments.out else None,
+        **timeouts,
+    )
+    if free_share >= FREE_SHARE_MIN or options.is_patient:
+        return options
+    busy = f"the machine is busy: a process gets {free_share:.0%} of a core"
+    if timeouts:
+        sys.stderr.write(f"{busy}. If the drill times out, use {PATIENT_OPTIONS}\n")
+        return options
+    sys.stderr.write(f"{busy}. Running with {PATIENT_OPTIONS}, so a failover takes longer\n")
+    return replace(options, gentle=True, heartbeat_ms=PATIENT_HEARTBEAT_MS, election_ms=PATIENT_ELECTION_MS)
+
+
 def main(arguments: Sequence[str]) -> int:
     """Run drills, then print and save the results. The exit code is 1 if a guarantee was violated."""
     parser = argparse.ArgumentParser(prog="drill", description=(__doc__ or "").splitlines()[0])
@@ -305,24 +355,16 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--full", action="store_true", help="100 kills, 100 000 entries: an hour or two")
     parser.add_argument("--gentle", action="store_true", help="fewer and slower clients, for a busy machine")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
-    parser.add_argument("--heartbeat-ms", type=int, default=15)
-    parser.add_argument("--election-ms", type=int, default=100)
+    parser.add_argument("--heartbeat-ms", type=int, help=f"default: 15, or {PATIENT_HEARTBEAT_MS} on a busy machine")
+    parser.add_argument("--election-ms", type=int, help=f"default: 100, or {PATIENT_ELECTION_MS} on a busy machine")
     parser.add_argument("--folder", type=Path, help="where the nodes' data goes; default: a temporary folder")
     parser.add_argument("--out", type=Path, help="where drill.json, drill.png and logs of broken drills go")
     options = parser.parse_args(arguments)
-    drill_options = DrillOptions(
-        seed=options.seed,
-        rounds=options.rounds,
-        heartbeat_ms=options.heartbeat_ms,
-        election_ms=options.election_ms,
-        full=options.full,
-        gentle=options.gentle,
-        keep=options.out / "broken" if options.out else None,
-    )
     modes = options.mode or DEFAULT_MODES
     runs = [(name, mode) for name in options.only or DRILLS for mode in modes if mode in DRILLS[name].modes]
     if not runs:
         parser.error(f"none of these drills has the mode {' or '.join(modes)}")
+    drill_options = choose_options(options, measure_free_share())
     machine = describe_machine()
     outcomes = _run_drills(runs, drill_options, options.folder)
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
@@ -330,6 +372,8 @@ def main(arguments: Sequence[str]) -> int:
     for outcome in outcomes:
         for line in report.format_notes(outcome):
             console.print(line, markup=False, highlight=False)
+    if not drill_options.is_patient and any("not within" in problem for each in outcomes for problem in each.problems):
+        console.print(f"a wait timed out. If the machine is busy or slow, add {PATIENT_OPTIONS}", markup=False)
     console.print(f"replay: make drill ARGS='--seed {drill_options.seed} ...'", markup=False)
     if options.out is not None:
         merged = report.merge_results(options.out / "drill.json", outcomes)

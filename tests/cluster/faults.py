@@ -1,6 +1,5 @@
 """Drills with process and network faults. Each function runs one round and leaves the cluster healthy."""
 
-import asyncio
 import signal
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from time import perf_counter
@@ -9,7 +8,7 @@ from tests.cluster.cluster_process import Cluster
 from tests.cluster.context import CALM_S, DrillContext, InjectedFault
 from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.proxy import Direction
-from tests.cluster.waiting import wait_until
+from tests.cluster.waiting import deadline, wait_until
 
 CUT_S = (1.0, 2.0)
 STOPPED_S = (0.5, 1.5)
@@ -241,7 +240,7 @@ async def _has_stepped_down(context: DrillContext, node_id: int) -> bool:
 
 
 async def _fetch_term(context: DrillContext) -> int:
-    async with asyncio.timeout(60.0):
+    async with deadline("the leader reports its term", within_s=60.0):
         while (status := await context.cluster.status(await context.cluster.find_leader())) is None:
             await context.let_clients_write()
     term: int = status["term"]

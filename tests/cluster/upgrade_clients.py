@@ -16,11 +16,12 @@ from tests.cluster.checks import PAGE_S_MAX, fetch_page
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.connections import Access, MemberConnections
 from tests.cluster.http_requests import UnexpectedResponseError, format_response
-from tests.cluster.waiting import pause
-from tests.cluster.workload import FailoverClient, WorkloadOptions
+from tests.cluster.waiting import deadline, pause
+from tests.cluster.workload import FINISH_S_MAX, FailoverClient, WorkloadOptions
 
 LONG_TIMEOUT_OPTIONS = WorkloadOptions(timeout_s=20.0)
 """A deletion gets its response only after the text is erased from disk."""
+ACCEPTED_S_MAX = 180.0
 PAUSE_S = 0.05
 DELETED_EVERY = 8
 """One in this many sessions is deleted entirely."""
@@ -50,7 +51,8 @@ class DeletingClient:
         self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
     ) -> None:
         self._stopping.set()
-        await self._group.__aexit__(kind, error, at)
+        async with deadline("the deleting client's requests are accepted", within_s=FINISH_S_MAX):
+            await self._group.__aexit__(kind, error, at)
 
     async def _run(self) -> None:
         try:
@@ -136,21 +138,22 @@ async def send_to_new_leader(
 
     In a cluster with keys it goes through a running follower.
     """
-    while True:
-        leader = await cluster.find_leader()
-        if leader in cluster.old_version_ids:
-            newer = min(set(cluster.ports) - cluster.old_version_ids)
-            await cluster.post_to_leader("/cluster/transfer-leadership", {"node_id": newer})
-            continue
-        followers = [each for each in cluster.ports if each != leader and cluster.nodes[each].exit_code is None]
-        node_id = leader if cluster.access.key is None else followers[0]
-        response = await cluster.send(node_id, method, path, body, timeout_s=LONG_TIMEOUT_OPTIONS.timeout_s)
-        if response is not None and (
-            b"nodes_too_old" in response.body if is_too_new else response.status in {200, 204}
-        ):
-            return
-        if response is not None and response.status not in {307, 503, 504}:
-            raise UnexpectedResponseError(f"node {node_id} answered {format_response(response)}")
+    async with deadline(f"a leader of this version answers {method} {path}", within_s=ACCEPTED_S_MAX):
+        while True:
+            leader = await cluster.find_leader()
+            if leader in cluster.old_version_ids:
+                newer = min(set(cluster.ports) - cluster.old_version_ids)
+                await cluster.post_to_leader("/cluster/transfer-leadership", {"node_id": newer})
+                continue
+            followers = [each for each in cluster.ports if each != leader and cluster.nodes[each].exit_code is None]
+            node_id = leader if cluster.access.key is None else followers[0]
+            response = await cluster.send(node_id, method, path, body, timeout_s=LONG_TIMEOUT_OPTIONS.timeout_s)
+            if response is not None and (
+                b"nodes_too_old" in response.body if is_too_new else response.status in {200, 204}
+            ):
+                return
+            if response is not None and response.status not in {307, 503, 504}:
+                raise UnexpectedResponseError(f"node {node_id} answered {format_response(response)}")
 
 
 def _build_draft(session_id: str, number: int) -> dict[str, Any]:

@@ -32,11 +32,13 @@ from rich.table import Table
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
+from tests.cluster.waiting import WaitTimeoutError, deadline
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
 CLIENTS = 8
 BATCH_MESSAGES = 5
 BATCH_SHARE = 0.2
+STEP_S_MAX = 300.0
 SEARCHES_MAX = 25
 """Searches per session and round. They cover the newest messages, which a crash endangers most."""
 
@@ -138,7 +140,7 @@ class Drill:
     async def _write_until_killed(self) -> None:
         self._kill_after_s = self._random.uniform(*KILL_AFTER_S)
         try:
-            async with asyncio.TaskGroup() as group:
+            async with deadline("a write is acknowledged", within_s=STEP_S_MAX), asyncio.TaskGroup() as group:
                 for client in self._clients:
                     group.create_task(self._write(client))
         except* LostWriteError as broken:
@@ -172,7 +174,10 @@ class Drill:
 
     async def _check_all(self) -> int:
         survived = 0
-        async with HttpConnection.connect(self._server.port) as connection:
+        async with (
+            deadline("the messages are read back", within_s=STEP_S_MAX),
+            HttpConnection.connect(self._server.port) as connection,
+        ):
             for client in self._clients:
                 survived += await _check_outcome(connection, client)
                 await _check_context(connection, client)
@@ -271,7 +276,7 @@ def main(arguments: Sequence[str]) -> int:
 
         try:
             Drill(Path(folder), options.seed).run(options.rounds, note)
-        except (LostWriteError, ServerDiedError) as error:
+        except (LostWriteError, ServerDiedError, WaitTimeoutError) as error:
             verdict = f"BROKEN: {error}"
     console.print(table)
     console.print(verdict, markup=False)

@@ -11,6 +11,8 @@ import msgspec
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.cluster.http_requests import UnexpectedResponseError, format_response
+from tests.cluster.waiting import deadline
+from tests.deadlines import DEADLINE_S
 from tests.projection_drill.expectations import ExpectedSession, format_tail
 
 NOW = "2027-01-01T12:00:00Z"
@@ -107,7 +109,8 @@ async def _fetch_all_pages(connection: HttpConnection, path: str, key: str) -> l
 
 
 async def _fetch(connection: HttpConnection, method: str, path: str, body: object = None) -> HttpResponse:
-    response = await connection.send(build_request(method, path, body))
+    async with deadline(f"the node answers {method} {path}", within_s=DEADLINE_S):
+        response = await connection.send(build_request(method, path, body))
     if response.status not in STATUSES:
         raise UnexpectedResponseError(f"{method} {path}: {format_response(response)}")
     return response
