@@ -148,12 +148,19 @@ def build_lexicon_rows(vocab: Vocabulary, near: Rows) -> Rows:
     return rows
 
 
+def write_lexicon(words: Sequence[str], entries: NDArray[Any], english: Sequence[str]) -> None:
+    """Write the files: `entries` are those of `words`, without their keys. Of words with one hash the first is kept."""
+    entries["key"] = list(map(lexicon.hash_word, words))
+    np.save(lexicon.FILE, entries[np.unique(entries["key"], return_index=True)[1]])
+    lexicon.ENGLISH_FILE.write_text("".join(f"{word}\n" for word in english), "ascii")
+
+
 def main() -> int:
     """Write the file."""
     vocab = build_vocabulary()
     candidates = select_english_meanings(vocab)
     near = find_nearest_words(list(map(vocab.teacher_spelling, vocab.words)), candidates, lexicon.MEANINGS_PER_WORD)
-    lexicon.write_lexicon(vocab.words, build_lexicon_rows(vocab, near), candidates)
+    write_lexicon(vocab.words, build_lexicon_rows(vocab, near), candidates)
     sys.stdout.write(f"{len(vocab.words)} words in {lexicon.FILE}\n")
     return 0
 

@@ -29,7 +29,7 @@ from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextOwner, ContextRequest, RecallMode
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 METHODS: Final = ("newest", "top-k", *get_args(RecallMode))
@@ -58,7 +58,9 @@ async def _build_contexts(
     lines = [
         (each.message_id, tokens.count(f"- [{each.when:%Y-%m-%d}] {each.role}: {each.text}\n")) for each in messages
     ]
-    searcher = Searcher(store, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
+    searcher = Searcher(
+        store, embedder, dependencies=NO_DEPENDENCIES, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0")
+    )
     reader = ContextReader(store, searcher, tokens, short_term_count=SHORT_TERM_COUNT)
     try:
         for question in conversation.questions:

@@ -54,7 +54,7 @@ from engram.recall.context.layout.render import indent_continuation_lines
 from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
@@ -188,7 +188,9 @@ async def measure(
     marks: dict[int, list[QuestionCoverage]] = {budget: [] for budget in budgets}
     for conversation in conversations:
         store = InMemorySessionStore(conversation.messages, embedder, tokens)
-        searcher = Searcher(store, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
+        searcher = Searcher(
+            store, embedder, dependencies=NO_DEPENDENCIES, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0")
+        )
         reader = ContextReader(store, searcher, tokens, short_term_count=SHORT_TERM_COUNT)
         try:
             for question in conversation.questions:

@@ -35,7 +35,7 @@ from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index.persistence import IndexPersister
 from engram.recall.scope_pruning import SCOPE_ROWS_MAX
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import SystemClock
 
@@ -161,7 +161,9 @@ async def _fill_stores(folder: Path, size: ScopeSize) -> None:
         await store.apply(
             [Entry(term=1, index=first + position, data=encode(each)) for position, each in enumerate(events)]
         )
-    searcher = Searcher(store, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
+    searcher = Searcher(
+        store, embedder, dependencies=NO_DEPENDENCIES, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0")
+    )
     sealer = IndexPersister(store, searcher.indexes, SystemClock(), pause_factor=0)
     while await sealer.persist_due_sessions():
         pass
@@ -213,6 +215,7 @@ async def _measure_strategy(folder: Path, way: str, size: ScopeSize, searches: i
             store,
             embedder,
             feed if way == "nearest" else None,
+            dependencies=NO_DEPENDENCIES,
             cache_bytes_max=CACHE_BYTES,
             metrics=Metrics(version="0"),
             scope_rows_max=size.messages if way == "all" else size.bound,

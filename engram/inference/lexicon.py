@@ -13,11 +13,10 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, lru_cache
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 from zlib import crc32
 
 import numpy as np
-from numpy.typing import NDArray
 
 from engram.errors import ConfigError
 from engram.inference.clitics import dictionary_forms
@@ -182,7 +181,7 @@ class Lexicon:
         """Return the longest prefix of a word that the lexicon has, and its row."""
         shortest = min(len(word), max(STEM_LETTERS_MIN, len(word) - ending_max))
         for end in range(len(word), shortest - 1, -1):
-            key = _hash_word(word[:end])
+            key = hash_word(word[:end])
             row = bisect_left(self._keys, key)
             if row < len(self._keys) and self._keys[row] == key:
                 return word[:end], row
@@ -210,12 +209,6 @@ def get_lexicon() -> Lexicon:
     return Lexicon()
 
 
-def write_lexicon(words: Sequence[str], entries: NDArray[Any], english: Sequence[str]) -> None:
-    """Write the files: `entries` are those of `words`, without their keys. Of words with one hash the first is kept."""
-    entries["key"] = list(map(_hash_word, words))
-    np.save(FILE, entries[np.unique(entries["key"], return_index=True)[1]])
-    ENGLISH_FILE.write_text("".join(f"{word}\n" for word in english), "ascii")
-
-
-def _hash_word(word: str) -> int:
+def hash_word(word: str) -> int:
+    """Return the key under which the file has a word."""
     return crc32(word.encode())

@@ -1,5 +1,6 @@
 """The TLS certificates of a node, and how long they are valid."""
 
+import asyncio
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -30,8 +31,17 @@ def load_node_tls(config: Config) -> NodeTls | None:
 class NodeCertificates:
     """The certificates of one node; most nodes have none."""
 
-    def __init__(self, config: Config, nodes: NodeTls | None, cluster: "Cluster | None", clock: Clock) -> None:
+    def __init__(
+        self,
+        config: Config,
+        nodes: NodeTls | None,
+        cluster: "Cluster | None",
+        clock: Clock,
+        reload_requested: asyncio.Event,
+    ) -> None:
         """Load the certificate for HTTP; `nodes` has the one for connections between nodes. May block.
+
+        Setting `reload_requested` has all certificate files checked for changes at once.
 
         Raises:
             ConfigError: The certificate for HTTP cannot be used.
@@ -47,15 +57,12 @@ class NodeCertificates:
             self._certificates.append(nodes.certificate)
         self._accepts_plaintext = nodes is not None and nodes.accepts_plaintext
         self._cluster = cluster
+        self._reload_requested = reload_requested
         self._reloader = CertificateReloader(self._certificates, clock)
 
     def background_tasks(self) -> Sequence[Coroutine[Any, Any, None]]:
         """Return the background tasks, which run as long as the node."""
-        return [self._reloader.run()] if self._certificates else []
-
-    def request_reload(self) -> None:
-        """Check all certificate files for changes now, in the background."""
-        self._reloader.request_reload()
+        return [self._reloader.run(self._reload_requested)] if self._certificates else []
 
     def seconds_until_expiry(self) -> Mapping[str, float]:
         """Return for how many seconds each certificate is still valid, by listener."""

@@ -22,18 +22,16 @@ def handle_stop_signals(stop: Callable[[], object]) -> None:
             loop.add_signal_handler(number, stop)
 
 
-class SighupHandler:
-    """Handles SIGHUP, which tells a service to reload its files, and a program that its terminal was closed. Windows has none."""
+def handle_sighup(*, stop: Callable[[], None], reload: Callable[[], None]) -> None:
+    """Have the running event loop call `stop` if the terminal was closed in which this process was started, else `reload`.
 
-    def __init__(self, stop: Callable[[], None]) -> None:
-        """`stop` is called when the terminal was closed in which this process was started."""
-        self.on_reload: Callable[[], None] = lambda: None
-        """Called at each SIGHUP that does not stop the process."""
-        if sys.platform != "win32":
-            may_stop = has_terminal() and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN  # as `nohup` sets it
-            asyncio.get_running_loop().add_signal_handler(
-                signal.SIGHUP, lambda: stop() if may_stop and not has_terminal() else self.on_reload()
-            )
+    SIGHUP tells a service to reload its files, and a program that its terminal was closed. Windows has none.
+    """
+    if sys.platform != "win32":
+        may_stop = has_terminal() and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN  # as `nohup` sets it
+        asyncio.get_running_loop().add_signal_handler(
+            signal.SIGHUP, lambda: stop() if may_stop and not has_terminal() else reload()
+        )
 
 
 def has_terminal() -> bool:

@@ -107,23 +107,18 @@ class CertificateReloader:
     def __init__(self, certificates: Sequence[ReloadableCertificate[Any]], clock: Clock) -> None:
         self._certificates = certificates
         self._clock = clock
-        self._wake = asyncio.Event()
         self._warned_s: dict[str, float] = {}
 
-    async def run(self) -> None:
-        """Check the files every RELOAD_INTERVAL_S, and on request, until cancelled."""
+    async def run(self, reload_requested: asyncio.Event) -> None:
+        """Check the files every RELOAD_INTERVAL_S, and whenever `reload_requested` is set, until cancelled."""
         while True:
             self._warn_of_expiry()
             with suppress(TimeoutError):
                 async with asyncio.timeout(RELOAD_INTERVAL_S):
-                    await self._wake.wait()
-            self._wake.clear()
+                    await reload_requested.wait()
+            reload_requested.clear()
             for certificate in self._certificates:
                 await asyncio.to_thread(certificate.reload_if_changed)
-
-    def request_reload(self) -> None:
-        """Request a check of the files, without waiting for it."""
-        self._wake.set()
 
     def seconds_until_expiry(self) -> dict[str, float]:
         """Return for how long each certificate is still valid, by its listener; negative: it has expired."""

@@ -41,7 +41,7 @@ class LongTextRequest(NamedTuple):
     needs_vectors: bool
 
 
-PREPARE_TEXTS: Final = RpcMethod("prepare", LongTextRequest, PreparedTexts)
+PREPARE_TEXTS: Final = RpcMethod("prepare_texts", LongTextRequest, PreparedTexts)
 
 
 class _PendingRequest(NamedTuple):

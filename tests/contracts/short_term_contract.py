@@ -5,7 +5,6 @@ from typing import Protocol
 
 from engram.events import TENANT_DEFAULT, Event, VisibilityChanged, WorkAbandoned
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.rows import FactRow
 from tests.projections.histories import appended, created, deleted, embedded, pinned, session_deleted, unpinned
 
 
@@ -18,9 +17,6 @@ class ShortTerm(Protocol):
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages and its facts; None when it is unknown."""
 
-    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        """Return the pinned facts in order of pinning; None when the session is unknown."""
-
 
 class ShortTermContract:
     """Tests of a `ShortTerm`. Subclasses provide the implementation as the fixture `memory`."""
@@ -30,11 +26,12 @@ class ShortTermContract:
         return [] if conversation is None else [message.message_id for message in conversation.recent]
 
     async def facts(self, memory: ShortTerm, session_id: str = "s") -> list[str]:
-        return [fact.fact_id for fact in await memory.core_memory(session_id, TENANT_DEFAULT) or ()]
+        conversation = await memory.conversation(session_id, TENANT_DEFAULT, 0)
+        return [] if conversation is None else [fact.fact_id for fact in conversation.facts]
 
     async def test_unwritten_session_is_unknown(self, memory: ShortTerm) -> None:
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
-        assert await memory.core_memory("s", TENANT_DEFAULT) is None
+        assert await memory.conversation("s", TENANT_DEFAULT, 0) is None
 
     async def test_a_session_can_be_empty(self, memory: ShortTerm) -> None:
         await memory.write(created(agent_id="a", user_id="u"))
@@ -47,7 +44,7 @@ class ShortTermContract:
             1,
         )
         assert (list(conversation.recent), list(conversation.facts)) == ([], [])
-        assert await memory.core_memory("s", TENANT_DEFAULT) == []
+        assert (await memory.conversation("s", TENANT_DEFAULT, 0)).facts == []
 
     async def test_messages_come_oldest_first_and_the_latest_of_them(self, memory: ShortTerm) -> None:
         for number in range(7):
@@ -146,7 +143,7 @@ class ShortTermContract:
         await memory.write(session_deleted())
 
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
-        assert await memory.core_memory("s", TENANT_DEFAULT) is None
+        assert await memory.conversation("s", TENANT_DEFAULT, 0) is None
 
     async def test_recreated_session_starts_empty(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1"), pinned("f1"))

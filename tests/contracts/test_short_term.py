@@ -5,7 +5,6 @@ import pytest
 
 from engram.events import Event
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.rows import FactRow
 from engram.projections.primary.store import PrimaryStore
 from tests.contracts.short_term_contract import ShortTerm, ShortTermContract
 from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
@@ -26,9 +25,6 @@ class Embedded:
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         return await self._primary.conversation(session_id, tenant, limit)
 
-    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        return await self._primary.core_memory(session_id, tenant)
-
 
 class InRedis:
     """Redis alone: where it would not be asked, the test fails."""
@@ -46,19 +42,12 @@ class InRedis:
         assert not self._harness.failures.operations
         return conversation
 
-    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        assert self._harness.is_trusted(session_id)
-        return await self._harness.memory.core_memory(session_id, tenant)
-
 
 class WhileRedisIsAway(Embedded):
     """What readers are told when there is no server."""
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         return await self._harness.memory.conversation(session_id, tenant, limit)
-
-    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        return await self._harness.memory.core_memory(session_id, tenant)
 
 
 class TestEmbedded(ShortTermContract):

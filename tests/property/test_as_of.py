@@ -30,7 +30,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.as_of import AsOfReader
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest
 from tests.api.node import Letters, Words
 from tests.projections.histories import (
@@ -157,7 +157,9 @@ class Present:
 
     def __init__(self, store: PrimaryStore) -> None:
         self.store = store
-        self.searcher = Searcher(store, Letters(), cache_bytes_max=1_000_000, metrics=Metrics(version="0"))
+        self.searcher = Searcher(
+            store, Letters(), dependencies=NO_DEPENDENCIES, cache_bytes_max=1_000_000, metrics=Metrics(version="0")
+        )
         self.contexts = ContextReader(store, self.searcher, Words(), short_term_count=RECENT)
 
     async def seen(self, session_id: str) -> SessionReads | None:

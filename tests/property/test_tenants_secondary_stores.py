@@ -15,7 +15,7 @@ from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.queries import NO_LIMIT
 from engram.recall.context.reader import ContextReader
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
@@ -38,9 +38,9 @@ class WithRedis(NodeHost):
     async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
         self._harness = RedisHarness(node.store, self._url, node_id=self._node_id)
         await opened.enter_async_context(self._harness.running())
-        memory = self._harness.memory
-        contexts = ContextReader(memory, node.searcher, Words(), short_term_count=20)
-        return replace(node.services(), core_memory=memory, context_reader=contexts)
+        read = self._harness.memory.conversation
+        contexts = ContextReader(node.store, node.searcher, Words(), short_term_count=20, read_conversation=read)
+        return replace(node.services(), read_conversation=read, context_reader=contexts)
 
     async def settle(self) -> None:
         await self._harness.settle()
@@ -78,7 +78,13 @@ class WithLance(NodeHost):
         opened.callback(tasks.create_task(self._feed.run()).cancel)
         metrics = Metrics(version="0")
         searcher = Searcher(
-            node.store, Letters(), self._feed, cache_bytes_max=1_000_000, metrics=metrics, scope_rows_max=8
+            node.store,
+            Letters(),
+            self._feed,
+            dependencies=NO_DEPENDENCIES,
+            cache_bytes_max=1_000_000,
+            metrics=metrics,
+            scope_rows_max=8,
         )
         opened.callback(searcher.close)
         return replace(node.services(), searcher=searcher)

@@ -120,7 +120,7 @@ async def test_no_index_of_a_deleted_file_stays_on_disk_or_gets_there(node, even
     await load(node, await store(node, "other", "a.md", LEASE))
     late = []
     if is_saved_late:
-        node.searcher.files.builder.save = partial(asyncio.to_thread, late.extend)
+        node.save_file_indexes = partial(asyncio.to_thread, late.extend)
     await load(node, await store(node, "s", "a.md", SECRET))
 
     await delete(node, events)
@@ -141,7 +141,7 @@ async def test_the_index_of_a_replaced_version_goes_at_once(node) -> None:
 
 async def test_an_index_of_another_log_is_not_saved_for_the_file_in_its_place(node, tmp_path) -> None:
     blobs = []
-    node.searcher.files.builder.save = partial(asyncio.to_thread, blobs.extend)
+    node.save_file_indexes = partial(asyncio.to_thread, blobs.extend)
     await load(node, await store(node, "s", "a.md", SECRET))
     (tmp_path / "other").mkdir()
 
@@ -156,7 +156,7 @@ async def test_files_are_shown_although_their_index_cannot_be_saved(node) -> Non
     async def refuse(_blobs) -> None:
         raise DiskFullError("the disk is full")
 
-    node.searcher.files.builder.save = refuse
+    node.save_file_indexes = refuse
 
     assert await load_texts(node, await store(node, "s", "a.md", SECRET)) == [SECRET]
 

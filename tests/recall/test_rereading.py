@@ -45,8 +45,7 @@ async def search_with_reranker(
         ordinal = reads.add_message(text)
         messages = reads.held[1].messages
         messages[ordinal] = messages[ordinal]._replace(name=name)
-    async with open_searcher(reads, stages=StageRecorder()) as searcher:
-        searcher.reranker = reranker
+    async with open_searcher(reads, stages=StageRecorder(), reranker=reranker) as searcher:
         return await searcher.search([reads.row()], request)
 
 

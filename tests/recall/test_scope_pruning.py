@@ -26,7 +26,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSIONS_MAX
 from engram.recall.ranking.filters import Comparison
 from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
-from engram.recall.search import NO_CUTS, Searcher
+from engram.recall.search import NO_CUTS, NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import SystemClock
 from tests.projections.embedded import Rows
@@ -86,6 +86,7 @@ class WideScope:
             self.store,
             self.embedder,
             neighbours,
+            dependencies=NO_DEPENDENCIES,
             cache_bytes_max=1 << 20,
             metrics=Metrics(version="0"),
             scope_rows_max=rows_max,

@@ -11,7 +11,7 @@ import pytest
 from engram.inference.embedder import EmbedderError, LocalEmbedder, RemoteEmbedder
 from engram.observability.metrics import Metrics
 from engram.recall.ranking import query_vectors as searching
-from engram.recall.search import SMALL_QUERY_CHARACTERS, Searcher
+from engram.recall.search import NO_DEPENDENCIES, SMALL_QUERY_CHARACTERS, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from tests.recall.conversation import DAY_MS, START_MS, MemoryReads
 
@@ -67,9 +67,15 @@ class StageRecorder(Metrics):
 
 @asynccontextmanager
 async def open_searcher(
-    reads: MemoryReads, embedder: LocalEmbedder | RemoteEmbedder | None = None, stages: StageRecorder | None = None
+    reads: MemoryReads,
+    embedder: LocalEmbedder | RemoteEmbedder | None = None,
+    stages: StageRecorder | None = None,
+    reranker=None,
 ) -> AsyncIterator[Searcher]:
-    searcher = Searcher(reads, embedder, cache_bytes_max=10**8, metrics=stages or StageRecorder())
+    dependencies = NO_DEPENDENCIES._replace(reranker=reranker)
+    searcher = Searcher(
+        reads, embedder, dependencies=dependencies, cache_bytes_max=10**8, metrics=stages or StageRecorder()
+    )
     try:
         yield searcher
     finally:

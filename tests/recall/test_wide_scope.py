@@ -19,7 +19,7 @@ from engram.projections.lance.store import LanceStore
 from engram.projections.primary import wide_scope
 from engram.recall import scope_pruning
 from engram.recall.context.reader import ContextReader
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Letters, Node, Words, running_node
@@ -91,7 +91,9 @@ async def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
             store, node.store, clock=SystemClock(), observer=metrics, log_last_index=0, options=FeedOptions(0.05)
         )
         feeding = tasks.create_task(feed.run())
-        searcher = Searcher(node.store, Letters(), feed, cache_bytes_max=1 << 20, metrics=metrics)
+        searcher = Searcher(
+            node.store, Letters(), feed, dependencies=NO_DEPENDENCIES, cache_bytes_max=1 << 20, metrics=metrics
+        )
         reader = ContextReader(node.store, searcher, Words(), short_term_count=20)
         application = build_application(replace(node.services(), searcher=searcher, context_reader=reader))
         server = HttpServer(application, host="127.0.0.1", port=0, stop_s=1)

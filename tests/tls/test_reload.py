@@ -91,13 +91,13 @@ def test_certificate_is_loaded_once_both_files_are_updated(tls: HttpTls, pair: C
 
 async def test_files_are_checked_when_a_reload_is_requested(tls: HttpTls, pair: CertificateFiles) -> None:
     before = tls.certificate.value
-    renewal = CertificateReloader([tls.certificate], SystemClock())
+    renewal, reload_requested = CertificateReloader([tls.certificate], SystemClock()), asyncio.Event()
     async with asyncio.TaskGroup() as group:
-        running = group.create_task(renewal.run())
+        running = group.create_task(renewal.run(reload_requested))
         await asyncio.sleep(0)
         await asyncio.to_thread(pair.write, SECOND)
 
-        renewal.request_reload()
+        reload_requested.set()
 
         await until(lambda: tls.certificate.value is not before)
         running.cancel()
@@ -123,7 +123,7 @@ async def test_expiry_warning_starts_two_weeks_before(
     clock.offset_days = offset_days
     renewal = CertificateReloader([tls.certificate], clock)
     async with asyncio.TaskGroup() as group:
-        running = group.create_task(renewal.run())
+        running = group.create_task(renewal.run(asyncio.Event()))
         await asyncio.sleep(0)
         await asyncio.sleep(0)
         running.cancel()

@@ -15,7 +15,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.packing.response import Context
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.request import ContextRequest
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.workers.embedding.reembedding import ReembedResult, reembed
 from engram.workers.embedding.worker import EmbeddingWorker
 from tests.fake_openai import FakeOpenAI
@@ -38,7 +38,12 @@ class Node:
         self.clock = Clock()
         self.embedder = self.connect("fake-model")
         self.searcher = Searcher(
-            store, self.embedder, cache_bytes_max=1 << 20, metrics=Metrics(version="0"), clock=self.clock
+            store,
+            self.embedder,
+            dependencies=NO_DEPENDENCIES,
+            cache_bytes_max=1 << 20,
+            metrics=Metrics(version="0"),
+            clock=self.clock,
         )
         self.worker = EmbeddingWorker(
             store,

@@ -73,7 +73,7 @@ class OidcIssuer:
     def __init__(self, policy: IssuerPolicy, source: Path | str | None, clock: Clock) -> None:
         """`source` is the file of the keys, or their https address; None: they come from `adopt_keys`."""
         self.policy = policy
-        self.on_keys_loaded: Callable[[], None] = lambda: None
+        self._keys_listeners: list[Callable[[], None]] = []
         self._version = 0
         self._source = source
         self._clock = clock
@@ -85,6 +85,10 @@ class OidcIssuer:
         self.last_error = ""
         """Error of the last attempt to read the keys; empty: there was none."""
         self._grant_cache: LRU[bytes, TokenGrant] = LRU(TOKEN_CACHE_SIZE)
+
+    def add_keys_listener(self, listener: Callable[[], None]) -> None:
+        """Call `listener` whenever keys were loaded."""
+        self._keys_listeners.append(listener)
 
     def load_key_file(self) -> None:
         """Read the keys if their source is a file. Blocks on the disk.
@@ -190,7 +194,8 @@ class OidcIssuer:
             self._grant_cache.clear()
         self._read_at_s = self._clock.monotonic_s()
         self._version += 1
-        self.on_keys_loaded()
+        for listener in self._keys_listeners:
+            listener()
 
     def _describe_unknown_key(self) -> str:
         """Return the error message for a token with an unknown key."""

@@ -150,11 +150,6 @@ class RerankerStub:
         """Do nothing: the main process closes it."""
 
 
-def create_model_stubs(channel: RpcChannel, *, has_reranker: bool) -> tuple[QueryVectorsStub, RerankerStub | None]:
-    """Return what a frontend searches with; `has_reranker`: the main process has a reranker."""
-    return QueryVectorsStub(channel), RerankerStub(channel) if has_reranker else None
-
-
 class MainOnlyStub:
     """Placeholder for parts that exist only in the main process. Requests that need them are proxied, so a call is a bug."""
 

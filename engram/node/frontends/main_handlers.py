@@ -78,12 +78,12 @@ class MainHandlers:
         return list(await reranker.logits(*request))
 
     async def _save_index(self, request: tuple[int, RecallBlob]) -> None:
-        save = self._services.searcher.indexes.persist
+        save = self._services.searcher.dependencies.save_index
         if save is not None:
             await save(*request)
 
     async def _save_file_indexes(self, blobs: Sequence[FileIndexBlob]) -> None:
-        save = self._services.searcher.files.builder.save
+        save = self._services.searcher.dependencies.save_file_indexes
         if save is not None:
             await save(blobs)
 

@@ -61,14 +61,14 @@ NEAREST: Final = RpcMethod(
     "nearest", tuple[npt.NDArray[np.float32], SearchScope, int, str], optional_type(NearestChunks)
 )
 """The arguments and result of `LongTermStore.search_nearest`. Frontend processes send the same request to the main process."""
-SWITCH_SPACE: Final = RpcMethod("become", EmbeddingSpace, NoneType)
+SWITCH_SPACE: Final = RpcMethod("switch_space", EmbeddingSpace, NoneType)
 REFILL: Final = RpcMethod("refill", int, NoneType)
 """Sequence number of the refill; `FeedsStatus.refilled` reports it on completion."""
 VERIFY: Final = RpcMethod("verify", MaintenanceJob, MaintenanceJob)
 """Answered when the job has ended."""
-SET_SCRUBBING: Final = RpcMethod("make way", bool, NoneType)
+SET_SCRUBBING: Final = RpcMethod("set_scrubbing", bool, NoneType)
 """Whether the node waits for readers, to scrub or replace the file of the read models: long reads should stop then."""
-LOCK_FILE: Final = RpcMethod("hold", NoneType, bool)
+LOCK_FILE: Final = RpcMethod("lock_file", NoneType, bool)
 """The file is about to be replaced: answered when nothing in the process is opening it, and nothing will until REOPEN."""
 REOPEN: Final = RpcMethod("reopen", NoneType, NoneType)
 """The file was replaced."""
@@ -76,7 +76,7 @@ STATUS: Final = RpcMethod("status", FeedsStatus, NoneType)
 DIGESTS: Final = RpcMethod("digests", Digests, NoneType)
 PROGRESS: Final = RpcMethod("progress", MaintenanceJob, NoneType)
 """The job as it is now."""
-MEASUREMENT: Final = RpcMethod("measured", tuple[str, list[float | str]], NoneType)
+MEASUREMENT: Final = RpcMethod("measurement", tuple[str, list[float | str]], NoneType)
 """Name of a method of `FeedObserver`, and its arguments."""
 READ: Final = RpcMethod("read", tuple[int, int], list[FeedEntry])
 """The log index after which to read, and the maximum number of entries."""

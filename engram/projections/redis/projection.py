@@ -4,14 +4,12 @@ A reader waits for Redis once, for DEADLINE_S at most. After a failure it is not
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from engram.events import SessionRestriction
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
-from engram.projections.primary.note_queries import NoteOwner
-from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionName, SessionRow, SummaryRow
+from engram.projections.primary.rows import SessionName, SessionRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
@@ -32,8 +30,6 @@ from engram.util.clock import Clock
 if TYPE_CHECKING:
     from engram.observability.metrics import Metrics
 
-ResultT = TypeVar("ResultT")
-
 DEADLINE_S: Final = 0.05
 """A hundred times a normal response time, and an acceptable delay for one read."""
 
@@ -49,7 +45,7 @@ class _IncompleteSession(NamedTuple):
 
 
 class ShortTermMemory:
-    """Serves reads from Redis where possible, with the same results as the primary store."""
+    """Reads conversations from Redis where possible, with the same results as the primary store."""
 
     def __init__(
         self, redis: RedisStore, feed: RedisFeed, primary: PrimaryStore, *, deadline_s: float = DEADLINE_S
@@ -58,69 +54,6 @@ class ShortTermMemory:
         self._feed = feed
         self._primary = primary
         self._deadline_s = deadline_s
-
-    @property
-    def applied_index(self) -> int:
-        """Index of the last log entry that reads see."""
-        return self._primary.applied_index
-
-    async def owner_sessions(
-        self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None
-    ) -> list[SessionRow]:
-        """Return every session of an agent or user."""
-        return await self._primary.owner_sessions(tenant, agent_id=agent_id, user_id=user_id)
-
-    async def scope_sessions(self, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
-        """Return the sessions within `reach`, or a WideScope if they are many."""
-        return await self._primary.scope_sessions(tenant, reach)
-
-    async def session(self, session_id: str, tenant: str) -> SessionRow | None:
-        """Return a session; None when it is unknown."""
-        return await self._primary.session(session_id, tenant)
-
-    async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
-        """Return `Conversation.messages` of a session that was just read from the primary store, which mostly has them cached."""
-        return await self._primary.latest_messages(session, limit)
-
-    async def messages(
-        self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
-    ) -> list[MessageRow]:
-        """Return messages by ordinal, after the ordinal `after`; Redis has only the latest."""
-        return await self._primary.messages(session_key, after=after, limit=limit, descending=descending)
-
-    async def opening_messages(self, session_key: int, end: int) -> list[MessageRow]:
-        """Return the system messages that a session begins with, among those before the ordinal `end`."""
-        return await self._primary.opening_messages(session_key, end)
-
-    async def derive_from_records(
-        self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], ResultT]
-    ) -> ResultT:
-        """Return the result of `derive` for a session's records of one collection; Redis does not store records."""
-        return await self._primary.derive_from_records(session, collection, derive)
-
-    async def derive_from_notes(
-        self, owner: NoteOwner, derive: Callable[[Sequence[NoteRow]], ResultT]
-    ) -> ResultT | None:
-        """Return the result of `derive` for the notes of an owner; None if there are none."""
-        return await self._primary.derive_from_notes(owner, derive)
-
-    async def facts_by_session(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
-        """Return the pinned facts of each session by its key: many at a time, which Redis is not asked for."""
-        return await self._primary.facts_by_session(session_keys)
-
-    async def summaries(
-        self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
-    ) -> list[SummaryRow]:
-        """Return summaries in the order of what they summarize; Redis has none of them.
-
-        With a `conversation`, ignore those that have a later `log_index` than the last change of its session.
-        """
-        return await self._primary.summaries(session_key, after=after, limit=limit, descending=descending)
-
-    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        """Return the pinned facts in order of pinning; None when the session is unknown."""
-        conversation = await self.conversation(session_id, tenant, 0)
-        return None if conversation is None else conversation.facts
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages and its facts; None when it is unknown."""

@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
 from engram.files.records import FileOwner, list_readable_owners
-from engram.projections.primary.conversation import Conversation
+from engram.projections.primary.conversation import Conversation, ReadConversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.wide_scope import WideScope
@@ -118,6 +118,7 @@ class SourceLoader(NamedTuple):
     """Looks up the sessions of one context. Sessions outside `reach` are treated as nonexistent."""
 
     reads: ContextReads
+    read_conversation: ReadConversation
     tenant: str
     reach: SessionRestriction
     short_term_count: int
@@ -134,7 +135,7 @@ class SourceLoader(NamedTuple):
 
     async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
         limit = self.short_term_count + LOOK_BACK_MESSAGES
-        conversation = await self.reads.conversation(session_id, self.tenant, limit)
+        conversation = await self.read_conversation(session_id, self.tenant, limit)
         if conversation is None or not conversation.session.is_within(self.reach):
             raise NotFoundError("session", session_id)
         session = conversation.session

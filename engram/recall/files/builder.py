@@ -52,13 +52,17 @@ _log = logging.getLogger(__name__)
 class FileIndexBuilder:
     """Builds the indexes of any number of owners at a time. Only the event loop may use it."""
 
-    def __init__(self, reads: PrimaryReads, embedder: LazyBuiltinEmbedder, tokens: TokenCounter | None) -> None:
-        """`tokens`: the counter of contexts, which then knows the passages already. None: one of its own."""
+    def __init__(
+        self, reads: PrimaryReads, embedder: LazyBuiltinEmbedder, tokens: TokenCounter | None, save: SaveCallback | None
+    ) -> None:
+        """`tokens`: the counter of contexts, which then knows the passages already. None: one of its own.
+
+        `save` stores the indexes that had to be built. No request waits for it.
+        """
         self._reads = reads
         self._embedder = embedder
         self._tokens = tokens
-        self.save: SaveCallback | None = None
-        """Stores the indexes that had to be built. No request waits for it."""
+        self._save = save
         self._saves: set[asyncio.Task[None]] = set()
         self._small_thread = RoundRobinThread("engram-small-files")
         self._large_thread = RoundRobinThread("engram-files")
@@ -122,8 +126,8 @@ class FileIndexBuilder:
         return await thread.run(index_files(heads, parts, await self._load_tools()))
 
     def _start_saving(self, files: Sequence[tuple[RecordRow, PassageBlock]], thread: RoundRobinThread) -> None:
-        if files and self.save is not None and len(self._saves) < SAVES_MAX:
-            task = asyncio.get_running_loop().create_task(_save_files(files, thread, self.save))
+        if files and self._save is not None and len(self._saves) < SAVES_MAX:
+            task = asyncio.get_running_loop().create_task(_save_files(files, thread, self._save))
             self._saves.add(task)
             task.add_done_callback(self._saves.discard)
 

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from engram.events import FILES_COLLECTION
 from engram.files.names import normalize_name
-from engram.inference.tokens import TokenCounter
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary import record_queries
 from engram.projections.primary.reads import PrimaryReads
@@ -18,7 +17,6 @@ from engram.recall.files.builder import FileIndexBuilder
 from engram.recall.files.index import FileIndex, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.files.turns import finish_steps
-from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
 """Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""
@@ -43,14 +41,11 @@ class _Update(NamedTuple):
 class FileIndexCache(SessionCache[FileIndex]):
     """The indexes of the owners whose files were written or searched lately."""
 
-    def __init__(
-        self, reads: PrimaryReads, embedder: LazyBuiltinEmbedder, tokens: TokenCounter | None, cache_bytes_max: int
-    ) -> None:
-        """`tokens`: the counter of contexts, which then knows the passages already. None: one of its own."""
+    def __init__(self, reads: PrimaryReads, builder: FileIndexBuilder, cache_bytes_max: int) -> None:
         self._reads = reads
         super().__init__(cache_bytes_max)
-        self.builder = FileIndexBuilder(reads, embedder, tokens)
-        """Public for the node, which saves what it builds."""
+        self.builder: Final = builder
+        """Public for the node, which waits for its saves before it stops."""
         self._updates: dict[int, _Update] = {}
         """By session key."""
 

@@ -121,17 +121,23 @@ class _IndexLoad:
 class IndexCache(SessionCache[CachedIndex], IndexThread):
     """The recall indexes of all sessions. One that is dropped is opened again from its blob, or built from its messages."""
 
-    def __init__(self, reads: PrimaryReads, *, cache_bytes_max: int) -> None:
+    def __init__(
+        self,
+        reads: PrimaryReads,
+        *,
+        cache_bytes_max: int,
+        persist: PersistCallback | None,
+        count_requests: Callable[[], int],
+    ) -> None:
+        """`persist` stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than the cache holds.
+
+        `count_requests` returns the number of requests so far: building pauses between two slices if one arrived meanwhile.
+        """
         SessionCache.__init__(self, cache_bytes_max)
         IndexThread.__init__(self)
         self._reads = reads
         self._loading: WeakValueDictionary[int, _IndexLoad] = WeakValueDictionary()
-        self.persist: PersistCallback | None = None
-        """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than the cache holds."""
-        self._count_requests: Callable[[], int] = lambda: 0
-
-    def yield_to_requests(self, count_requests: Callable[[], int]) -> None:
-        """Pause between two slices of an index if a request arrived meanwhile; `count_requests` returns the number of requests so far."""
+        self._persist = persist
         self._count_requests = count_requests
 
     async def get_current(self, session: SessionRow, pause_policy: PausePolicy | None = None) -> CachedIndex:
@@ -192,10 +198,10 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
 
     async def _queue_for_persistence(self, session_key: int, cached: CachedIndex, loading: _IndexLoad) -> None:
         """Queue an index that a search waited for to be stored; one that was loaded in the background is stored by the caller."""
-        if self.persist is not None and not loading.is_background:
+        if self._persist is not None and not loading.is_background:
             cursors = cached.cursors
             data = await self.run([session_key], cached.index.to_bytes)
-            await self.persist(session_key, RecallBlob(*cursors, data))
+            await self._persist(session_key, RecallBlob(*cursors, data))
 
     async def _open_stored_index(self, session: SessionRow) -> CachedIndex:
         """Return the index in the session's blob, or an empty one if there is no usable blob."""

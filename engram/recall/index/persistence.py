@@ -6,7 +6,6 @@ Searches never write. This runs in the background; what it writes is derived, an
 import asyncio
 import logging
 from collections import deque
-from contextlib import suppress
 
 from engram.projections.primary.rows import RecallBlob, SessionRow
 from engram.projections.primary.store import PrimaryStore
@@ -37,6 +36,37 @@ QUEUE_BYTES_MAX = 64 * 1024 * 1024
 _log = logging.getLogger(__name__)
 
 
+class IndexSaveQueue:
+    """Stores the indexes that searches had to build."""
+
+    def __init__(self, blobs: PrimaryStore) -> None:
+        self._blobs = blobs
+        self._queue: deque[tuple[int, RecallBlob]] = deque()
+        self._queue_bytes = 0
+        self._has_queued = asyncio.Event()
+
+    async def run(self) -> None:
+        """Store indexes as they are queued, until cancelled."""
+        while True:
+            await self._has_queued.wait()
+            await self.flush()
+
+    async def enqueue(self, session_key: int, blob: RecallBlob) -> None:
+        """Queue an index to be stored soon; drop it if the queue is full."""
+        if self._queue_bytes + len(blob.data) <= QUEUE_BYTES_MAX:
+            self._queue.append((session_key, blob))
+            self._queue_bytes += len(blob.data)
+            self._has_queued.set()
+
+    async def flush(self) -> None:
+        """Store the queued indexes."""
+        self._has_queued.clear()
+        while self._queue:
+            session_key, blob = self._queue.popleft()
+            self._queue_bytes -= len(blob.data)
+            await self._blobs.save_recall_blob(session_key, blob)
+
+
 class IndexPersister:
     """Stores the indexes of sessions that grew."""
 
@@ -59,38 +89,12 @@ class IndexPersister:
         self._clear_count = indexes.clear_count
         self._last_write = blobs.applied_index, clock.monotonic_s()
         """The last entry that was seen, and when it was new."""
-        self._queue: deque[tuple[int, RecallBlob]] = deque()
-        self._queue_bytes = 0
-        self._has_queued = asyncio.Event()
-        indexes.persist = self.enqueue
 
     async def run(self) -> None:
-        """Until cancelled, store due indexes in rounds, and those that searches had to build at once."""
+        """Store due indexes in rounds, until cancelled."""
         while True:
             await self.persist_due_sessions()
-            until_s = self._clock.monotonic_s() + self._interval_s
-            is_due = False
-            while not is_due:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(max(until_s - self._clock.monotonic_s(), 0)):
-                        await self._has_queued.wait()
-                await self.flush_queue()
-                is_due = self._clock.monotonic_s() >= until_s
-
-    async def enqueue(self, session_key: int, blob: RecallBlob) -> None:
-        """Queue an index that a search had to build, to be stored soon; drop it if the queue is full."""
-        if self._queue_bytes + len(blob.data) <= QUEUE_BYTES_MAX:
-            self._queue.append((session_key, blob))
-            self._queue_bytes += len(blob.data)
-            self._has_queued.set()
-
-    async def flush_queue(self) -> None:
-        """Store the queued indexes."""
-        self._has_queued.clear()
-        while self._queue:
-            session_key, blob = self._queue.popleft()
-            self._queue_bytes -= len(blob.data)
-            await self._blobs.save_recall_blob(session_key, blob)
+            await asyncio.sleep(self._interval_s)
 
     async def persist_due_sessions(self) -> int:
         """Store the index of every session that is due now; return how many."""

@@ -85,10 +85,8 @@ async def test_frontend_queries_wait_in_the_fair_queue_and_degrade_on_timeout(
     assert embedder.embedded_texts == ["to the east"]
 
 
-async def test_main_process_reranks_for_a_frontend(main_node: Node) -> None:
-    main_node.searcher.reranker = KeywordReranker("lake")
-
-    async with query_vectors_stub(main_node) as vectors:
+async def test_main_process_reranks_for_a_frontend(tmp_path: Path) -> None:
+    async with running_node(tmp_path, reranker=KeywordReranker("lake")) as node, query_vectors_stub(node) as vectors:
         marks = await RerankerStub(vectors.channel).logits("boats", ["a lake", "tea"])
 
     assert marks == [8.0, -8.0]

@@ -87,7 +87,7 @@ async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterat
     await apply(store, log.committed)
     feeds = FeedsClient(
         FeedsConfig(str(store.path), str(folder / "lancedb"), str(folder), "a-store", SPACE), store, log.read, last_index,
-        observer=metrics, clock=SystemClock(), rng=random.Random(1),
+        observer=metrics, clock=SystemClock(), rng=random.Random(1), on_space_changed=lambda: None,
     )  # fmt: skip
     running = asyncio.get_running_loop().create_task(feeds.run())
     try:

@@ -60,8 +60,10 @@ async def test_core_memory_is_read_from_redis(server: RedisServer, primary: Prim
     harness = RedisHarness(primary, server.url)
     await harness.write(pinned("f2", "second"), pinned("f1", "first"))
     async with harness.fed():
-        assert await harness.memory.core_memory("s", TENANT_DEFAULT) == await primary.core_memory("s", TENANT_DEFAULT)
-        assert await harness.memory.core_memory("unknown", TENANT_DEFAULT) is None
+        assert await harness.memory.conversation("s", TENANT_DEFAULT, 0) == await primary.conversation(
+            "s", TENANT_DEFAULT, 0
+        )
+        assert await harness.memory.conversation("unknown", TENANT_DEFAULT, 0) is None
         assert commands(server, "hgetall") > 0
 
 

@@ -50,8 +50,7 @@ async def search_turns(
         reads.add_message(answer, "assistant")
     selector, reranking = TurnSelector(options, len(answers), 0), TurnReranking(query, options, without)
     request = SearchRequest(query, 60, None, selector=selector.select, rerank_hits=reranking.rerank)
-    async with open_searcher(reads) as searcher:
-        searcher.reranker = reranker
+    async with open_searcher(reads, reranker=reranker) as searcher:
         return (await searcher.search([reads.row()], request)).hits
 
 

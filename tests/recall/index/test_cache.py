@@ -25,8 +25,10 @@ from tests.recall.conversation import MemoryReads, T, build_index, make_message,
 
 
 @asynccontextmanager
-async def open_index_cache(reads: MemoryReads, *, cache_bytes_max: int = 10**8) -> AsyncIterator[IndexCache]:
-    indexes = IndexCache(reads, cache_bytes_max=cache_bytes_max)
+async def open_index_cache(
+    reads: MemoryReads, *, cache_bytes_max: int = 10**8, count_requests=lambda: 0
+) -> AsyncIterator[IndexCache]:
+    indexes = IndexCache(reads, cache_bytes_max=cache_bytes_max, persist=None, count_requests=count_requests)
     try:
         yield indexes
     finally:
@@ -461,8 +463,7 @@ async def test_a_long_load_yields_to_incoming_requests(monkeypatch: pytest.Monke
         rests.append(seconds)
         await sleep(0)
 
-    async with open_index_cache(reads) as indexes:
-        indexes.yield_to_requests(itertools.count().__next__ if come else lambda: 7)
+    async with open_index_cache(reads, count_requests=itertools.count().__next__ if come else lambda: 7) as indexes:
         monkeypatch.setattr(asyncio, "sleep", rest)
         await indexes.get_current(reads.row())
 

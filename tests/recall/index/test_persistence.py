@@ -6,7 +6,7 @@ import pytest
 
 from engram.projections.primary.rows import RecallBlob, RecallDelta
 from engram.recall.index.cache import PERSIST_ROWS_MIN, IndexCache
-from engram.recall.index.persistence import GROWTH_DIVISOR, ROWS_MIN, IndexPersister
+from engram.recall.index.persistence import GROWTH_DIVISOR, ROWS_MIN, IndexPersister, IndexSaveQueue
 from engram.recall.index.session import SessionIndex
 from engram.util.clock import SystemClock
 from tests.recall.conversation import MemoryReads
@@ -17,10 +17,14 @@ def add_messages(reads: MemoryReads, messages: int, session_key: int = 1) -> Non
         reads.add_message("the lake", session_key=session_key, numbers=[1, 0])
 
 
+def make_cache(reads: MemoryReads) -> IndexCache:
+    return IndexCache(reads, cache_bytes_max=10**8, persist=None, count_requests=lambda: 0)
+
+
 async def test_a_session_that_grew_is_sealed() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
 
     sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
@@ -35,7 +39,7 @@ async def test_a_session_that_grew_is_sealed() -> None:
 async def test_a_session_that_grew_a_little_is_left_alone() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN - 1)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
 
     sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
@@ -46,7 +50,7 @@ async def test_a_session_that_grew_a_little_is_left_alone() -> None:
 async def test_a_sealed_session_is_not_sealed_again() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
     sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
     await sealer.persist_due_sessions()
 
@@ -58,12 +62,12 @@ async def test_an_index_built_by_a_search_is_stored_however_short() -> None:
     reads = MemoryReads()
     add_messages(reads, PERSIST_ROWS_MIN)
     add_messages(reads, PERSIST_ROWS_MIN - 1, 2)
-    indexes = IndexCache(reads, cache_bytes_max=0)
-    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
+    saves = IndexSaveQueue(reads)
+    indexes = IndexCache(reads, cache_bytes_max=0, persist=saves.enqueue, count_requests=lambda: 0)
 
     for key in (1, 2):
         await indexes.get_current(reads.row(key))
-    await sealer.flush_queue()
+    await saves.flush()
 
     blob = reads.held[1].blob
     assert blob is not None
@@ -76,7 +80,7 @@ async def test_an_index_built_by_a_search_is_stored_however_short() -> None:
 async def test_a_long_session_is_stored_only_after_growing_by_its_share() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
     sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
     assert await sealer.persist_due_sessions() == 1
 
@@ -99,7 +103,7 @@ async def test_sealing_goes_on_until_it_is_cancelled() -> None:
             return await super().save_recall_blob(session_key, blob)
 
     reads = Counting()
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
     async with asyncio.TaskGroup() as group:
         task = group.create_task(IndexPersister(reads, indexes, SystemClock(), interval_s=0, pause_factor=0).run())
         for key in (1, 2):
@@ -121,7 +125,7 @@ async def test_a_session_that_lost_a_message_meanwhile_is_not_sealed() -> None:
 
     reads = Forgetting()
     add_messages(reads, ROWS_MIN)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
 
     await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
@@ -133,7 +137,7 @@ async def test_a_session_that_lost_a_message_meanwhile_is_not_sealed() -> None:
 async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
     sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
     await sealer.persist_due_sessions()
     add_messages(reads, ROWS_MIN)
@@ -151,7 +155,7 @@ async def test_the_persister_pauses_only_while_the_log_is_written() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN, 1)
     add_messages(reads, ROWS_MIN, 2)
-    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    indexes = make_cache(reads)
 
     async with asyncio.timeout(60):
         assert await IndexPersister(reads, indexes, SystemClock(), pause_factor=1e9).persist_due_sessions() == 2

@@ -15,7 +15,7 @@ from engram.inference.remote.limit_probing import Vector
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.ranking import query_vectors
 from engram.recall.ranking.query_vectors import QueryEmbedder, embedder_space
-from engram.recall.search import Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest
 from tests.fake_openai import FakeOpenAI, Fault, hangs, refuses, resets
 from tests.inference.pretrained.hub import minilm
@@ -206,7 +206,9 @@ async def test_a_search_uses_both_embedders_and_is_degraded_when_one_fails() -> 
     reads.add_message("beta", numbers=[1, 0])
     reads.embed(2, [1, 0, 0], model="wide")
     away = WideEmbedder(fails=True)
-    searcher = Searcher(reads, CompassEmbedder(), cache_bytes_max=1_000_000, metrics=StageRecorder())
+    searcher = Searcher(
+        reads, CompassEmbedder(), dependencies=NO_DEPENDENCIES, cache_bytes_max=1_000_000, metrics=StageRecorder()
+    )
     searcher.set_embedders([WideEmbedder(), CompassEmbedder()])
 
     both = await searcher.search([reads.row()], SearchRequest("eastwards", top_k=2, now_ms=None))
@@ -249,7 +251,9 @@ async def test_a_searcher_finds_by_minilm_and_the_builtin_one_at_once(minilm_emb
     reads.embed(0, rows[0].tolist(), model=builtin.model)
     for ordinal in (1, 2):
         reads.embed(ordinal, rows[ordinal].tolist(), model=minilm_embedder.model)
-    searcher = Searcher(reads, builtin, cache_bytes_max=1_000_000, metrics=StageRecorder())
+    searcher = Searcher(
+        reads, builtin, dependencies=NO_DEPENDENCIES, cache_bytes_max=1_000_000, metrics=StageRecorder()
+    )
     searcher.set_embedders([minilm_embedder, builtin])
 
     doctor = await searcher.search([reads.row()], SearchRequest("a doctor prescribing pills", top_k=1, now_ms=None))
