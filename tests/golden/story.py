@@ -469,7 +469,8 @@ async def write_recall_files(folder: Path, target: Path, release: int) -> None:
                 keys[name] = (await client("POST", "/keys", {"name": name, "rights": ["read"], **limits}))["key"]
         await asyncio.to_thread(server.stop)
     pack(folder / "data", target / "recall.tar.xz")
-    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
+    mode = {"ENGRAM_RECALL_MODE": "strict"} if release > 4 else {}  # guesses are meant to improve
+    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off", **mode}) as server:
         async with aiohttp.ClientSession(server.url) as http:
             await forget_notes(http, keys)
             reads = [
