@@ -1,7 +1,7 @@
 """Start servers by forking a process that has already imported engram.
 
-Imports account for most of the CPU time of a start, and the tests start hundreds of servers. Everything else, beginning with
-reading the settings, happens in the fork. All forks of one run share a hash seed, so tests that check independence from the
+Imports, the vocabulary of tokens and their vectors account for most of the CPU time of a start, and the tests start hundreds of servers.
+Everything else, beginning with reading the settings, happens in the fork. All forks of one run share a hash seed, so tests that check independence from the
 seed start their own interpreters.
 
     python -m tests.forked FD       the process that forks; `ForkServer` starts it
@@ -156,6 +156,8 @@ def _serve(start: StartRequest) -> None:
 def _main(descriptor: int) -> None:
     for name in IMPORTED:
         import_module(name)
+    import_module("engram.inference.tokens").load_encoding()
+    import_module("engram.inference.builtin_embedder").get_token_matrix()
     with socket.socket(fileno=descriptor) as channel:
         while payload := channel.recv(MESSAGE_BYTES_MAX):
             request = _question.decode(payload)

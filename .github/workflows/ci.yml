@@ -14,6 +14,10 @@ concurrency:
 
 jobs:
   verify:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [checks, long-checks]
     runs-on: ubuntu-24.04 # has Docker, Compose and Chromium
     timeout-minutes: 90
     steps:
@@ -27,7 +31,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # As root, because tests mount file systems and create network namespaces.
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo env "PATH=$PATH" .ci/run ${{ matrix.part }}
 
   newest-python:
     runs-on: ubuntu-24.04

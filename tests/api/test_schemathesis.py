@@ -15,7 +15,6 @@ CONFIG = Path(__file__).with_name("schemathesis.toml")
 ARGUMENTS = [
     "--seed=1",
     "--generation-deterministic",
-    "--max-examples=10",
     "--no-color",
     "--workers=1",
 ]
@@ -23,7 +22,19 @@ ARGUMENTS = [
 
 
 @pytest.mark.timeout(600)
+async def test_a_few_generated_requests_to_each_route_get_the_documented_responses(
+    tmp_path: Path, free_port: int
+) -> None:
+    await check_responses(tmp_path, free_port, "--phases=examples,fuzzing", "--max-examples=3")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
 async def test_generated_requests_get_the_documented_responses(tmp_path: Path, free_port: int) -> None:
+    await check_responses(tmp_path, free_port, "--max-examples=10")
+
+
+async def check_responses(tmp_path: Path, free_port: int, *options: str) -> None:
     command = [str(Path(sys.executable).with_name("schemathesis")), f"--config-file={CONFIG}", "run"]
     server = ServerProcess(tmp_path / "node", free_port)
     await asyncio.to_thread(server.start)
@@ -32,6 +43,7 @@ async def test_generated_requests_get_the_documented_responses(tmp_path: Path, f
             *command,
             f"{server.url}/api-docs/openapi.json",
             *ARGUMENTS,
+            *options,
             cwd=tmp_path,
             env={**os.environ, "PYTHONPATH": str(PROJECT)},
             stdout=asyncio.subprocess.PIPE,

@@ -26,7 +26,7 @@ from tests.benchmarks.quality_sets import write_json
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import PROJECT, find_free_port
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.long]
 
 DEADLINE_S = 60
 

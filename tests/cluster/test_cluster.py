@@ -21,7 +21,7 @@ RUNS = [
     ("majority-restart", "keys", 1),
     ("rolling-restart", "plain", 1),
     ("wiped-disk", "plain", 1),
-    ("plain-to-tls", "plain", 1),
+    pytest.param("plain-to-tls", "plain", 1, marks=pytest.mark.long),
 ]
 HAS_RELEASE = (
     shutil.which("git") is not None

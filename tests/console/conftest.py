@@ -22,7 +22,8 @@ def browser() -> Iterator["Browser"]:
     playing = pytest.importorskip(
         "playwright.sync_api", reason="NOT CHECKED: the console in a browser; `make console` does"
     )
-    path = shutil.which("chromium") or shutil.which("google-chrome")
+    # The headless shell needs half the processor time, as it has no windows and tabs to set up for each test.
+    path = shutil.which("chromium-headless-shell") or shutil.which("chromium") or shutil.which("google-chrome")
     if path is None:
         pytest.skip("NOT CHECKED: the console in a browser; needs chromium (Debian: apt-get install chromium)")
     playing.expect.set_options(timeout=LOOK_MS)

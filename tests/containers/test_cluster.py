@@ -70,6 +70,7 @@ def cluster_run() -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(TRY_S_MAX)
 def test_three_nodes_in_containers_pass_every_criterion(cluster_run: subprocess.CompletedProcess[str]) -> None:
     if cluster_run.returncode != 0 or "PASS: all" not in cluster_run.stdout:
@@ -77,6 +78,7 @@ def test_three_nodes_in_containers_pass_every_criterion(cluster_run: subprocess.
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(TRY_S_MAX)
 @pytest.mark.usefixtures("cluster_run")
 def test_commands_run_as_a_user_that_can_write_only_to_the_data_folder_and_tmp() -> None:
@@ -89,6 +91,7 @@ def test_commands_run_as_a_user_that_can_write_only_to_the_data_folder_and_tmp()
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(TRY_S_MAX)
 @pytest.mark.usefixtures("cluster_run")
 def test_the_image_reads_a_pdf_without_privileges_or_a_network() -> None:

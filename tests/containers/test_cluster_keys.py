@@ -29,6 +29,7 @@ def run(cluster: Cluster, script: str, **environ: str) -> subprocess.CompletedPr
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_a_cluster_with_a_key_is_formed_and_verified(tmp_path: Path) -> None:
     plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ={"ENGRAM_OPERATOR_KEY": KEY})

@@ -12,6 +12,7 @@ CLIENTS = 4
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(600)
 async def test_an_update_loses_no_write_and_refuses_none(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path)

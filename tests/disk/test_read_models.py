@@ -19,7 +19,11 @@ from tests.projections.histories import MemoryLog, appended, apply, deleted, to_
 
 pytestmark = pytest.mark.linux("the simulated disk has POSIX paths")
 
-SEEDS = range(300 if os.environ.get("THOROUGH") else 8)
+SEEDS = (
+    [*range(60), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(60, 300))]
+    if os.environ.get("THOROUGH")
+    else range(8)
+)
 RUNS = 6
 
 LOST_ENTRIES_MAX = 40

@@ -105,6 +105,7 @@ def test_few_prompts_get_turns_that_they_do_not_need(node: NodeClient, *, strict
     assert len(noisy) <= noisy_max
 
 
+@pytest.mark.long
 def test_a_reranker_finds_more_with_as_little_noise_unless_it_is_declined(node: NodeClient, tmp_path: Path) -> None:
     require_model(MINILM)
     prompts, answers = zip(*((prompt, f"answer {number}") for prompt, number in LINES["needs"]), strict=True)

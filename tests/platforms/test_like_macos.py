@@ -32,7 +32,7 @@ def build_hiding_command() -> list[str]:
         command = ["unshare", options, "sh", "-c", HIDE_FOLDERS, "sh"]
         if subprocess.run([*command, "true"], capture_output=True, check=False).returncode == 0:
             return command
-    pytest.skip("NOT CHECKED: `unshare -m` cannot hide /proc; on Linux: sudo make verify")
+    pytest.skip("NOT CHECKED: `unshare -m` cannot hide /proc; on Linux: sudo make checks")
 
 
 def run(folder: Path, *command: str, **environ: str) -> subprocess.CompletedProcess[str]:

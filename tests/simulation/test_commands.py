@@ -4,20 +4,16 @@ See `commands/judge.py` for the guarantees and `commands/operator.py` for the co
 A failure prints the steps taken and the command that reproduces it. Seeds that found a bug are kept in `kept_seeds.txt`.
 """
 
-import subprocess
-import sys
 from collections.abc import Iterator
 
 import pytest
 from blockbuster import BlockBuster
 
 from tests.simulation.run import run_commands
-from tests.simulation.test_simulation import PROJECT, check, fresh_seed, load_regression_seeds
+from tests.simulation.test_simulation import HUNG_S, check, check_fresh_seeds, fresh_seed, load_regression_seeds
 
-FRESH = 10
+FRESH = 40
 FRESH_THOROUGH = 250
-HUNG_S = 600
-"""The timeout for the fresh seeds, which take about 30 s on one core."""
 
 
 @pytest.fixture(autouse=True)
@@ -42,21 +38,10 @@ def test_random_operator_commands_lose_no_acknowledged_write() -> None:
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(HUNG_S + 10)
 def test_many_random_command_orders_lose_no_acknowledged_write() -> None:
-    options = ["--commands", "--seed", str(fresh_seed()), "--count", str(FRESH_THOROUGH), "--jobs", "2"]
-
-    run = subprocess.run(
-        [sys.executable, "-m", "tests.simulation.run", *options],
-        cwd=PROJECT,
-        stdout=subprocess.PIPE,
-        text=True,
-        timeout=HUNG_S,
-        check=False,
-    )
-
-    assert run.returncode == 0, run.stdout
-    assert f"{FRESH_THOROUGH} seeds, 0 failed" in run.stdout
+    check_fresh_seeds(FRESH_THOROUGH, "--commands")
 
 
 @pytest.mark.slow

@@ -25,6 +25,7 @@ PROJECT = Path(__file__).parents[2]
 REGRESSION_SEEDS_FILE = Path(__file__).with_name("kept_seeds.txt")
 
 FRESH = 2000
+FRESH_SHORT = 300
 HUNG_S = 600
 """The timeout for the fresh seeds, which take about 40 s on two cores, and 100 s on slow ones."""
 FRESH_WITH_PROJECTIONS = 100
@@ -64,14 +65,12 @@ def test_regression_seeds_with_projections_pass(seed: int) -> None:
     check(run_seed(seed, projections=True))
 
 
-@pytest.mark.drill
-@pytest.mark.timeout(HUNG_S + 10)
-def test_invariants_hold_under_random_faults() -> None:
-    """Run the seeds in subprocesses: CI measures coverage in this process, which makes them five times as slow."""
-    options = ["--seed", str(fresh_seed()), "--count", str(FRESH), "--jobs", "2"]
+def check_fresh_seeds(count: int, *options: str) -> None:
+    """Run the seeds in subprocesses: measuring coverage in this process makes them five times as slow."""
+    seeds = ["--seed", str(fresh_seed()), "--count", str(count), "--jobs", "2"]
 
     run = subprocess.run(
-        [sys.executable, "-m", "tests.simulation.run", *options],
+        [sys.executable, "-m", "tests.simulation.run", *options, *seeds],
         cwd=PROJECT,
         stdout=subprocess.PIPE,
         text=True,
@@ -80,7 +79,19 @@ def test_invariants_hold_under_random_faults() -> None:
     )
 
     assert run.returncode == 0, run.stdout
-    assert f"{FRESH} seeds, 0 failed" in run.stdout
+    assert f"{count} seeds, 0 failed" in run.stdout
+
+
+@pytest.mark.drill
+def test_invariants_hold_for_a_few_hundred_fresh_seeds() -> None:
+    check_fresh_seeds(FRESH_SHORT)
+
+
+@pytest.mark.drill
+@pytest.mark.long
+@pytest.mark.timeout(HUNG_S + 10)
+def test_invariants_hold_under_random_faults() -> None:
+    check_fresh_seeds(FRESH)
 
 
 @pytest.mark.drill

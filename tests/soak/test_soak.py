@@ -8,6 +8,7 @@ from tests.soak.run import SoakOptions, run
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(300)
 async def test_a_node_keeps_its_promises_for_half_a_minute(tmp_path: Path) -> None:
     log_lines: list[str] = []

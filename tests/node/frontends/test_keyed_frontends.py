@@ -120,6 +120,7 @@ def test_main_process_serves_rate_limited_tenants(node: Node, clients: Sequence[
 
 @pytest.mark.node
 @pytest.mark.timeout(300)
+@pytest.mark.long  # uses are recorded once a minute
 def test_key_use_on_a_frontend_is_recorded(node: Node, clients: Sequence[Client]) -> None:
     key_id, key = node.make_key(["read"])
     request_each(clients, "GET", "/sessions", X_API_Key=key)

@@ -263,6 +263,7 @@ async def check_failed_start_is_repeated(node: FeedsHarness) -> None:
 
 
 @pytest.mark.drill
+@pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_an_idle_process_ends_and_each_kind_of_work_starts_it_again(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
