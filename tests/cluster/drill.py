@@ -63,6 +63,7 @@ FORWARDED_TIMEOUT_S = 2.0
 PATIENT_HEARTBEAT_MS, PATIENT_ELECTION_MS = 100, 1000
 PATIENT_OPTIONS = f"--gentle --heartbeat-ms {PATIENT_HEARTBEAT_MS} --election-ms {PATIENT_ELECTION_MS}"
 """On a busy machine the nodes miss heartbeats of 15 ms, and then do nothing but elect leaders."""
+ADVICE = f"If the machine is busy or slow, add {PATIENT_OPTIONS}"
 PROBE_S = 0.5
 FREE_SHARE_MIN = 0.6
 """A machine is busy if a process that only computes gets less of a core: then more processes want to run than it has cores."""
@@ -226,12 +227,8 @@ async def _run_rounds(
                     tick()
             except (AssertionError, OSError) as error:
                 outcome.problems += _format_errors(error)
-                if (
-                    isinstance(error, WaitTimeoutError) and not drill_options.is_patient
-                ):  # now, as the checks can take minutes
-                    sys.stderr.write(
-                        f"{outcome.label}: {error}. If the machine is busy or slow, add {PATIENT_OPTIONS}\n"
-                    )
+                if isinstance(error, WaitTimeoutError) and not drill_options.is_patient:
+                    sys.stderr.write(f"{outcome.label}: {error}. {ADVICE}\n")  # now: the checks can take minutes
             await cluster.undo_faults()
         if every_write is not None:  # the faults may have refused all writes of a kind
             await every_write.take_every_kind(cluster.ports)
@@ -373,7 +370,7 @@ def main(arguments: Sequence[str]) -> int:
         for line in report.format_notes(outcome):
             console.print(line, markup=False, highlight=False)
     if not drill_options.is_patient and any("not within" in problem for each in outcomes for problem in each.problems):
-        console.print(f"a wait timed out. If the machine is busy or slow, add {PATIENT_OPTIONS}", markup=False)
+        console.print(f"a wait timed out. {ADVICE}", markup=False)
     console.print(f"replay: make drill ARGS='--seed {drill_options.seed} ...'", markup=False)
     if options.out is not None:
         merged = report.merge_results(options.out / "drill.json", outcomes)
