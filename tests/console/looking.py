@@ -43,7 +43,7 @@ def wait_until_idle(page: Page) -> None:
 def check_looks(page: Page, name: str) -> None:
     """Fail on an accessibility violation or sideways scrolling, on a phone or a desktop. With STEPS=FOLDER, take pictures."""
     for scheme, width in LOOKS:
-        page.emulate_media(color_scheme=scheme)
+        page.emulate_media(color_scheme=scheme, reduced_motion="reduce")  # a toast that is fading lacks contrast
         page.set_viewport_size({"width": width, "height": 900})
         report = Axe().run(page)
         if folder := os.environ.get("STEPS"):
