@@ -113,6 +113,7 @@ def _report_times(what: str, times_ms: list[float]) -> None:
 
 @pytest.mark.node
 @pytest.mark.timeout(1200)
+@pytest.mark.long
 def test_any_moment_of_a_long_session_takes_one_round_of_requests(
     browser: Browser, node: ServerProcess, page: Page
 ) -> None:
