@@ -751,9 +751,9 @@ export interface LeftOut {
   /**
    * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
    * `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system
-   * prompt, and this one has its own.
+   * prompt, and this one has its own; `private`: it has a secret, or a subject that the user asked not to bring up.
    */
-  reason: "budget" | "duplicate" | "other_prompt" | "threshold" | "unpaired";
+  reason: "budget" | "duplicate" | "other_prompt" | "private" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
   index?: number | null;
   /** With `explain`: its first 300 characters. */
@@ -816,17 +816,18 @@ export interface CandidateExplained {
    * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
    * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
-   * another session's system prompt, and this one has its own.
+   * another session's system prompt, and this one has its own; `private`: it has a secret, or a subject that the
+   * user asked not to bring up.
    */
-  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "repeats" | "threshold" | "top_k" | "unrelated";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
   /**
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
    * user said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
    * `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget
-   * had room.
+   * had room; `private`: see `outcome`.
    */
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "private" | "request" | "time";
   /** The message that brings it along. */
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
@@ -1074,6 +1075,8 @@ export interface ContextBody {
   agent_id?: string | null;
   /** Only sessions of this user. */
   user_id?: string | null;
+  /** The session of `query`: a short reply is searched with its end. */
+  conversation?: string | null;
   /** With `user_id` and `agent_id`: also the sessions with these agents. */
   other_agent_ids?: Array<string> | null;
   /** What the caller has already. */

@@ -8,6 +8,6 @@ model name of stored vectors. Vectors of different models are never compared.
 * `pretrained` runs BERT-family embedders and cross-encoders in numpy. They are too slow to run during a write, so a worker calls them.
 * `remote` calls OpenAI-compatible servers for embeddings and summaries, and learns each server's limits from its responses.
 * `extractive` summarizes without a model, by selecting sentences. `sentence_scoring`, `word_classes` and `tool_steps` score them.
-* `instruction_scope` finds the sentences that a user means for one conversation only, for both recall and learning.
+* `instruction_scope` finds sentences meant for one conversation only, and `secret_detection` passwords, for both recall and learning.
 * `tokens` counts cl100k_base tokens for budgets, and `chunking` splits long texts.
 """

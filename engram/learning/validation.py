@@ -1,13 +1,12 @@
 """Turns a model's answer into notes. The answer is untrusted: a note is kept only as far as its message supports it. Pure."""
 
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
 from engram.inference.json_answers import decode_json_list
-from engram.inference.lexicon import get_lexicon
+from engram.inference.secret_detection import find_secrets, has_secret
 from engram.learning.evidence import Evidence, Source, shares_words
 from engram.learning.exchanges import find_question, format_exchange
 from engram.learning.notes import CRITICAL_KINDS, CUE_CHARACTERS_MAX, CUES_MAX, TEXT_CHARACTERS_MAX, Note, NoteKind
@@ -19,7 +18,6 @@ DropReason = Literal["form", "quote", "secret", "duplicate", "kind", "excess", "
 """`excess`: beyond NOTES_MAX. `cue`: only a cue, not its note. `group`: a message or a note of a guest, or of a session with several named speakers."""
 
 QUOTE_CHARACTERS_MAX: Final = 1000
-KEY_CHARACTERS_MIN: Final = 20
 
 _STORED_KINDS: Final[Mapping[str, NoteKind]] = {
     **{kind: kind for kind in get_args(NoteKind)},
@@ -29,12 +27,6 @@ _STORED_KINDS: Final[Mapping[str, NoteKind]] = {
 
 _UNNAMED_RELATIONS: Final = frozenset({"", "age", "birthday", "works_as", "allergic_to", "likes"})
 """The objects of all other relations are names."""
-
-_secret_word: Final = re.compile(r"passw|contraseña|api.?key|\d(?:[ -]?\d){14}", re.IGNORECASE)
-"""The digits are those of a payment card."""
-_brand: Final = re.compile(r"\b(?:\d|[A-Z][a-z]{1,20})[A-Z][a-z]{1,20}\b")
-"""A name with a capital inside, as "1Password"."""
-_ascii_token: Final = re.compile(r"[\w-]+", re.ASCII)
 
 
 class ValidNote(NamedTuple):
@@ -139,7 +131,7 @@ class _Validator:
             valid = valid._replace(known_indexes=kept)
         if valid.note.kind in self._excluded_kinds:
             self.dropped.append("kind")
-        elif _has_secret(f"{valid.note.text} {valid.note.question}"):
+        elif has_secret(f"{valid.note.text} {valid.note.question}", in_doubt=True):
             self.dropped.append("secret")
         elif (kept_key := fold_text(valid.note.text)) != key and kept_key in self._added_keys:
             self.dropped.append("duplicate")
@@ -175,7 +167,8 @@ class _Validator:
         if source is None:
             return self._keep_unquoted(proposal, kind) or "quote"
         turn_index, quote = source
-        if _has_secret(f"{quote} {proposal.text}"):
+        noted, secrets = f"{quote} {proposal.text}", find_secrets(self._batch.turns[turn_index].user_text)
+        if has_secret(noted, in_doubt=True) or any(secret in noted for secret in secrets):
             return "secret"
         related = find_quote(proposal.object[:TEXT_CHARACTERS_MAX], quote) if proposal.relation in RELATIONS else None
         note = Note(text=proposal.text, kind=kind, quote=quote, core=proposal.core, ends=ends)
@@ -225,7 +218,7 @@ class _Validator:
             cue
             for cue in proposal.cues[: 2 * CUES_MAX]
             if len(cue) <= CUE_CHARACTERS_MAX
-            and not _has_secret(cue)
+            and not has_secret(cue, in_doubt=True)
             and self._evidence.allows_cue(cue, valid.note.text, valid.turn_index)
         )[:CUES_MAX]
         self.dropped += ["cue"] * (len(proposal.cues) - len(cues))
@@ -241,13 +234,3 @@ def _find_source(proposal: Proposal, turns: Sequence[Turn]) -> tuple[int, str] |
             if quote is not None and len(quote) <= QUOTE_CHARACTERS_MAX:
                 return index, quote
     return None
-
-
-def _has_secret(text: str) -> bool:
-    long_tokens = (token for token in _ascii_token.findall(text) if len(token) >= KEY_CHARACTERS_MIN)
-    plain = _brand.sub("", text)
-    return (
-        _secret_word.search(plain) is not None
-        or any(any(map(str.isdigit, token)) and any(map(str.isalpha, token)) for token in long_tokens)
-        or any(word.meanings[0] == "password" for word in get_lexicon().find_words(plain))
-    )

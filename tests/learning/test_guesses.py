@@ -48,3 +48,13 @@ async def test_a_key_gets_no_guess_from_sessions_that_it_may_not_read(api):
 
     assert "size 41" in context
     assert "9000" not in context
+
+
+async def test_a_noted_wish_hides_only_its_own_words(api):
+    await api.say("a", "I own a tandem. [wish] less waffle")
+    await api.say("b", "my quokka xylophone is pink", day=3)
+    await api.learn()
+
+    context = await api.call("GET", "/context?user_id=ann&query=quokka xylophone&max_matches=1&profile=false")
+
+    assert ("I own a tandem." in context["context"], "waffle" in context["context"]) == (True, False)

@@ -5,8 +5,8 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, get_args
 
+from engram.inference.secret_detection import has_secret
 from engram.learning.notes import NoteKind
-from engram.learning.validation import KEY_CHARACTERS_MIN
 from tests.projection_drill.expectations import format_tail
 from tests.soak.sessions import Session
 
@@ -17,7 +17,7 @@ NOTED_SHARE = 0.5
 def plan_note(session: Session, message_id: str, rng: random.Random) -> str:
     """Decide whether a message gets a note; return the end of its text, which has its unique word."""
     word = session.unique_word(message_id)
-    if rng.random() >= NOTED_SHARE or len(word) >= KEY_CHARACTERS_MIN:  # a longer word is taken for a secret
+    if rng.random() >= NOTED_SHARE or has_secret(f"fond of {word}", in_doubt=True):
         return word
     session.notes[message_id] = f"Noted: fond of {word}"
     # The message has every word of its note. Or the note would be erased with an earlier message that happens to have "notes".

@@ -9,6 +9,7 @@ from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
+from engram.chat_formats.reasoning import strip_reasoning
 from engram.inference.chat import ChatError, ChatMessage, ChatRequest, TokenUsage
 from engram.inference.remote.lazy_client import LazyOpenAIClient
 
@@ -63,10 +64,6 @@ UNCHECKED_PROMPT_TOKENS_MAX: Final = 1000
 READ_SHARE_MIN: Final = 0.75
 """A server that counts fewer tokens than this part of the fewest that a text can have has not read it whole."""
 
-_reasoning_block = re.compile(r"\A.*(?:</(?:think|thinking|thought)>|\[/THINK\])", re.DOTALL)
-"""Some servers send the model's reasoning before its answer, often without the opening tag."""
-
-_reasoning_start = re.compile(r"\s*(?:<(?:think|thinking|thought)>|\[THINK\])")
 _LETTER: Final = r"[^\s\x00-@\[-`{-\x7f]"
 """Everything outside ASCII counts as a letter: `\\w` lacks the combining marks and joiners inside the words of many scripts."""
 _token = re.compile(rf"[!-/:-@\[-`{{-~]?{_LETTER}++(?:'{_LETTER}++)?|[0-9]{{1,3}}|[!-/:-@\[-`{{-~]++")
@@ -366,8 +363,8 @@ def _extract_answer(response: _ChatResponse, messages: Sequence[ChatMessage], se
     prompt_tokens = estimate_min_tokens("".join(message["content"] for message in messages))
     _check_prompt_not_truncated(response.usage, prompt_tokens, service_name)
     _check_finish_reason((response.choices[0].finish_reason or "").lower(), service_name)
-    answer = _reasoning_block.sub("", response.text, count=1).strip()
-    if not answer or _reasoning_start.match(answer):
+    answer = strip_reasoning(response.text).strip()
+    if not answer:
         raise ChatError(f"{service_name} answered without a text", permanent=False, kind="useless")
     return answer
 

@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 
 from engram.chat_formats.parse import is_part_with_text
+from engram.chat_formats.reasoning import strip_reasoning
 from engram.chat_formats.render import restore_original
 from engram.chat_formats.sanitize import sanitize_message
 from engram.events import Role
@@ -51,3 +52,8 @@ def typed_text(message: MessageRow) -> str:
         part.get("text") for part in content if isinstance(part, dict) and is_part_with_text(part, part.get("text"))
     )
     return "\n".join(text for text in texts if isinstance(text, str))
+
+
+def visible_text(message: MessageRow) -> str:
+    """Return the text of a message that a person saw: of a reply, without the model's reasoning."""
+    return strip_reasoning(message.text) if message.role == "assistant" else message.text

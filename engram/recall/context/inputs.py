@@ -21,7 +21,7 @@ from engram.recall.context.conversation_reader import (
     read_conversation_messages,
 )
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
-from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
 from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 
@@ -91,6 +91,8 @@ class ContextSources(NamedTuple):
     opening: Sequence[MessageRow] = ()
     recent: Sequence[MessageRow] = ()
     task: Sequence[MessageRow] = ()
+    previous_turns: Sequence[MessageRow] = ()
+    """For the context of an owner: the last messages of the caller's conversation, which are not shown."""
     file_sessions: Sequence[SessionRow] = ()
     """Those with the files of the user and of the agent."""
 
@@ -196,8 +198,16 @@ class SourceLoader(NamedTuple):
             ],
             own_session_keys=[row.session_key for row in own],
             note_owner=find_note_owner(self.tenant, owner.user_id, None, known),
+            previous_turns=await self._read_previous_turns(owner, request.conversation),
             file_sessions=await self._read_file_sessions(request, owner.user_id, agent_ids, known),
         )
+
+    async def _read_previous_turns(self, owner: ContextOwner, session_id: str | None) -> Sequence[MessageRow]:
+        """Return none for a session that has not begun, or is another user's."""
+        found = session_id and await self.read_conversation(session_id, self.tenant, TURNS_MAX + 1)
+        if not found or not found.session.is_within(self.reach) or owner.user_id not in {None, found.session.user_id}:
+            return ()
+        return [message for message in (*found.earlier_question, *found.recent) if message.role != "system"]
 
     async def _read_file_sessions(
         self, request: ContextRequest, user_id: str | None, agent_ids: Sequence[str | None], known: KnownSessions

@@ -20,6 +20,7 @@ from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.files.index import PassageBlock
 from engram.recall.files.references import FileEntry, find_referenced_files
 from engram.recall.index.builtin_vectors import embed_query
+from engram.recall.index.session import HAS_SECRET
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
 from engram.recall.ranking.query_vectors import VectorFunction
@@ -160,6 +161,7 @@ def select_passages(
         best = np.column_stack([best, top_k_positions(scores.ranks, CANDIDATES)]).ravel()
     if named or not query.is_broad:
         best = best[is_match[best]]
+    best = best[is_match[best] | (np.concatenate([block.rows.rows.flags for block in blocks])[best] & HAS_SECRET == 0)]
     chosen: dict[int, ChosenPassage] = {}
     for positions, tokens_max in ((_order_named(named, scores, ranks), query.max_tokens), (best, np.inf)):
         numbers, tokens = np.searchsorted(starts, positions, "right") - 1, 0

@@ -47,7 +47,7 @@ class ScopeFrame:
     """The rows of a scope; arrays of one length but for the episodes' lengths."""
 
     lengths: Numbers
-    flags: npt.NDArray[np.uint8]
+    flags: npt.NDArray[np.uint16]
     episodes: Numbers
     """Episode of each row."""
     episode_lengths: Numbers
@@ -128,7 +128,7 @@ class ScopeFrame:
         return may_repeat
 
 
-def _has_flag(flags: npt.NDArray[np.uint8], flag: int) -> Booleans:
+def _has_flag(flags: npt.NDArray[np.uint16], flag: int) -> Booleans:
     """Return which rows have a flag."""
     has: Booleans = (flags & flag) != 0
     return has

@@ -7,7 +7,7 @@
 * `date_parsing` finds the times that a query names; `date_words` and `date_translation` add languages other than English.
 * `query_cues`, `first_person` and `small_talk` classify messages: question, speaker, about the author, greeting, short reply.
 * `instructions` recognizes standing instructions by the `instruction_phrases`, and `instruction_feedback` complaints about their effect.
-* `neighbour_turns` finds talk between people.
+  `remarks` tells which sentences may precede one, and `pleas` finds pleas for silence. `neighbour_turns` finds talk between people.
 
 A change to the terms or flags of a text invalidates stored indexes: increment `VERSION` in `index/serialization.py`.
 """

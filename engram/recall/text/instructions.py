@@ -11,10 +11,13 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from engram.inference.instruction_scope import Sentence, split_sentences
+from engram.inference.secret_detection import has_secret
 from engram.recall.text import first_person, query_cues
 from engram.recall.text.instruction_feedback import is_approval, remove_praise
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE, InstructionPhrases
 from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE
+from engram.recall.text.remarks import SETS_UP_ROLE, is_remark, is_self_statement
+from engram.recall.text.small_talk import compute_specificity
 from engram.recall.text.terms import STOP_WORDS, extract_query_terms, split_words, strip_accents, strip_contractions
 from engram.recall.text.word_rarity import informativeness
 
@@ -68,6 +71,9 @@ _FORM_OF_ADDRESS = re.compile(
 )
 
 
+_CLAUSE_END = re.compile(r",? (?:because|since|as|so|and|but) |, | [-–—] ")  # noqa: RUF001
+_CHANGE_OF_SUBJECT = re.compile(r".{0,9}\b(?:by the way|btw|more thing|another thing|übrigens|au fait|por cierto)")
+
 _split_words = re.compile(r"[\w'-]+").findall
 _COURTESIES = frozenset(["please", "bitte", "mich", "mir", "moi", "alsjeblieft", "mig", "snälla"])
 """Ignored between the verb and the word that says how long an instruction applies."""
@@ -99,6 +105,8 @@ class NumberedMessage(NamedTuple):
     """The caller's number of the message."""
     is_here: bool = True
     """Whether it is of the present conversation. If not, its local sentences do not count."""
+    speaker: str | None = None
+    """In a group, nobody ends the instruction of another."""
 
 
 class StandingInstruction(NamedTuple):
@@ -182,12 +190,15 @@ def detect_instructions(text: str, text_words: Collection[str]) -> InstructionFl
 def resolve_standing_instructions(messages: Iterable[NumberedMessage]) -> Sequence[StandingInstruction]:
     """Return the instructions that are in force after all `messages`, oldest first."""
     active: list[tuple[StandingInstruction, _ParsedSentence]] = []
+    speakers: dict[int, str | None] = {}
     for message in messages:
+        speakers[message.position] = speaker = message.speaker
         for sentence in _parse_instructions_and_revocations(message.text):
             if sentence.is_local and not message.is_here:
                 continue
             # What is said elsewhere does not end what was asked for here.
             exposed = [each for each in active if message.is_here or not each[1].is_local]
+            exposed = [each for each in exposed if not speaker or speakers[each[0].position] in {speaker, None}]
             ended = [each for each in exposed if _withdraws(sentence, each[1])]
             if not ended and (sentence.is_instruction or sentence.may_revoke):
                 ended = [each for each in exposed if _supersedes(sentence, each[1])]
@@ -208,6 +219,19 @@ def is_mostly_instructions(text: str) -> bool:
     """Return whether more than half of a message is standing instructions."""
     sentences = _parse_instructions_and_revocations(text)
     return 2 * sum(each.end - each.start for each in sentences if each.is_instruction) > len(text)
+
+
+def remove_instructions(text: str, quotes: Sequence[str]) -> str:
+    """Return a message without its instructions, their game or role, and the sentences of `quotes`; but with their clauses about the user."""
+    instructions = {each.start: each.is_local for each in _find_instruction_sentences(text)}
+    for each in reversed(split_sentences(text)):
+        is_quoted = any(quote in each.text or each.text in quote for quote in quotes)
+        if is_quoted or each.start in instructions or (any(instructions.values()) and SETS_UP_ROLE.search(each.plain)):
+            clauses = _CLAUSE_END.split(each.text.rstrip(".!"))
+            own = [one for one in clauses if is_self_statement(one.lower()) and one not in " ".join(quotes)]
+            kept = "".join(f"{one}. " for one in own if len(clauses) > 1)
+            text = text[: each.start] + kept + text[each.start + len(each.text) :].lstrip()
+    return text.strip() if compute_specificity(text) or first_person.is_about_author(text) else ""
 
 
 class _ParsedSentence(NamedTuple):
@@ -244,8 +268,10 @@ def _parse_instructions_and_revocations(text: str) -> Sequence[_ParsedSentence]:
     if parsed is None:
         if len(_parse_cache) >= CACHE_ENTRIES_MAX:
             _parse_cache.clear()
-        instructions = _find_instruction_sentences(text)
-        sentences = (_parse_sentence(each, is_instruction=each in instructions) for each in _split_sentences(text))
+        found = {each.start: each for each in _find_instruction_sentences(text)}
+        sentences = (
+            _parse_sentence(found.get(s.start, s), is_instruction=s.start in found) for s in _split_sentences(text)
+        )
         parsed = _parse_cache[key] = [sentence for sentence in sentences if sentence is not None]
     return parsed
 
@@ -289,18 +315,23 @@ def _find_instruction_sentences(text: str) -> Sequence[Sentence]:
     """Return the sentences of a message that are the user's own standing instructions."""
     sentences = _split_sentences(text)
     instructions: list[Sentence] = []
-    follows_task = False
+    follows_task = follows_unknown = False
     for sentence in sentences:
         is_own = not follows_task or _opens_with_filler(sentence.plain)
         if is_own and _is_instruction(sentence):
-            instructions.append(sentence)
+            # What is not known to be a mere remark may set up a game or a role, whose rules must not reach other conversations.
+            is_local = sentence.is_local or (follows_unknown and not _CHANGE_OF_SUBJECT.match(sentence.plain))
+            instructions.append(sentence._replace(is_local=is_local))
         elif sentence.plain.endswith(":") and not _is_lead_in(sentence.plain):
             break  # what follows is pasted, or another person's words
         elif not sentence.plain.endswith(":"):
             # What follows a question or a request is its object, or holds for it alone: "Write a poem. Never use rhymes."
             follows_task = follows_task or sentence.plain.endswith("?") or is_request(sentence.plain)
+            follows_unknown = follows_unknown or not is_remark(sentence.plain)
     if not instructions:
         return ()
+    if any(SETS_UP_ROLE.search(each.plain) for each in sentences if each.start > instructions[0].start):
+        instructions = [each._replace(is_local=True) for each in instructions]
     other_lines = {each.line for each in sentences if not each.plain.endswith(":")} - {
         each.line for each in instructions
     }
@@ -355,7 +386,7 @@ def _is_lead_in(plain: str) -> bool:
 
 
 def _is_instruction(sentence: Sentence) -> bool:
-    if len(sentence.text) > SENTENCE_CHARACTERS_MAX:
+    if len(sentence.text) > SENTENCE_CHARACTERS_MAX or has_secret(sentence.text):
         return False
     clause = sentence.plain.rpartition(", ")[2]
     # "I like examples, please always give me two", but not "as my mother says, always give your best".

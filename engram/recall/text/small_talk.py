@@ -165,6 +165,14 @@ def is_bare_yes_or_no(text: str) -> bool:
     return bool(text_words) and text_words[0] in _YES_AND_NO and _polite_words.issuperset(text_words)
 
 
+def is_mere_reply(text: str) -> bool:
+    """Return whether a message only agrees, refuses or chooses: "Yes, do it", "The second one". "Ok, let's carry on" says more."""
+    words = [strip_contractions(word) for word in split_words(text)] if len(text) <= GREETING_CHARACTERS_MAX else []
+    others = set(words) - _polite_words - _BACK_REFERENCES - {"the", "let", "lets"}
+    is_short = len(others) <= 1 and not _BACK_REFERENCES.isdisjoint(words)  # "Sure, delete it"
+    return bool(words) and "?" not in text and (not others or (words[0] in _YES_AND_NO and is_short))
+
+
 def compute_specificity(text: str) -> float:
     """Return how much of a subject a text has: the sum of the rarities of its words. A long one has enough."""
     if len(text) > CHARACTERS_MAX:

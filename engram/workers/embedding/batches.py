@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from engram.chat_formats.reasoning import find_answer_start
 from engram.commands import MessageVectors, embed_message
 from engram.events import Chunk, Event
 from engram.inference.chunking import TextSpan, group_by_size, split_text
@@ -206,13 +207,14 @@ class BatchEmbedder:
 
     def _split_into_chunks(self, text: str) -> list[TextSpan]:
         chunk_bytes_max = self._embedder.chunk_bytes_max
+        first = find_answer_start(text) % max(len(text), 1)  # a message of nothing but reasoning needs a vector, too
         if chunk_bytes_max is None:
-            return [TextSpan(0, len(text))]
+            return [TextSpan(first, len(text))]
         chunks_max = max(1, VECTORS_BYTES_MAX // (2 * self._embedder.dimension))
         # Chunks are half full at least, so this many bytes each cannot make too many of them.
         least_bytes = -(-2 * len(text.encode()) // chunks_max) + 8
         spans = split_text(text, max(chunk_bytes_max, least_bytes))
-        return [span for span in spans if text[span.start : span.end].strip()]
+        return [TextSpan(max(start, first), end) for start, end in spans if text[max(start, first) : end].strip()]
 
     def _assign_vectors(self, jobs: Sequence[EmbeddingJob], vectors: Matrix) -> list[EmbeddedMessage]:
         """Return each message with the rows that are its own."""

@@ -35,7 +35,7 @@ from engram.learning.validation import DropReason, ValidatedAnswer, validate_ans
 from engram.observability.metrics import Metrics
 from engram.projections.primary.note_queries import NoteOwner, UnreadFilter, UnreadMessage
 from engram.projections.primary.rows import MessageRow, SessionRow, message_key
-from engram.projections.primary.speaker_role import typed_text
+from engram.projections.primary.speaker_role import typed_text, visible_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
 from engram.recall.text.instruction_feedback import is_bare_approval
@@ -330,4 +330,4 @@ def _find_message_ids(batch: _LoadedBatch, sources: Sequence[Source]) -> tuple[s
 
 
 def _build_turn(unread: UnreadMessage) -> Turn:
-    return build_turn(typed_text(unread.message), "" if unread.assistant is None else unread.assistant.text)
+    return build_turn(typed_text(unread.message), "" if unread.assistant is None else visible_text(unread.assistant))

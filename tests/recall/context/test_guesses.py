@@ -26,12 +26,6 @@ FACTS = [
 ]
 
 
-@pytest.fixture(scope="module")
-def server(tmp_path_factory):
-    with ServerProcess(tmp_path_factory.mktemp("guesses"), find_free_port(), {"SUMMARIZER": "off"}) as running:
-        yield running
-
-
 @pytest.fixture
 def user(server):
     with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
@@ -247,3 +241,87 @@ def test_a_new_trace_is_repeated_with_its_own_parameters_or_with_those_of_the_re
     assert user.context(UNRELATED, **parameters, **moment)["context"] == first
     body = {**trace["parameters"], "now": trace["now"], "query": trace["query"]}
     assert user.call("POST", f"/context?as_of={trace['index']}", body)["context"] == first
+
+
+def test_a_period_gets_guesses_only_if_the_mode_is_full(user):
+    contexts = [user.context("What did I spend this week?", recall=mode) for mode in ("broad", "full")]
+
+    assert [GUESSES_NOTICE in each["context"] for each in contexts] == [False, True]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "I use a wheelchair. Never use emojis.",
+        "Never use emojis. I use a wheelchair.",
+        "I use a wheelchair, please never use emojis.",
+    ],
+)
+def test_an_instruction_hides_only_itself(user, text):
+    user.store_conversation("02-02", text, "Understood, no more emojis.")
+    in_force = user.context(UNRELATED)
+    user.store_conversation("02-03", "You can use emojis again.")
+
+    contexts = user.context(UNRELATED), user.context("Do I use a wheelchair?", recall="strict")
+
+    assert "I use a wheelchair." in guesses(in_force)
+    for each in contexts:
+        assert ("I use a wheelchair." in each["context"], "ever use" in each["context"]) == (True, False)
+    assert "no more emojis" not in contexts[0]["context"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Act as a Linux terminal. Always reply only with the output.",
+        "Grill me on French verbs. Never show the output before I try.",
+        "I'll paste some logs. Please always reply with the output alone.",
+        "Always reply with the output alone. You are a Linux terminal.",
+    ],
+)
+def test_the_rule_of_a_game_stays_in_its_conversation(user, text):
+    user.store_conversation("02-02", text, "Very well.", *(f"turn {number}" for number in range(30)))
+
+    own = user.call("GET", f"/sessions/{user.user_id}-02-02/context")["context"]
+    other = user.context(UNRELATED)["context"]
+
+    assert "output" in own.partition("Standing wishes:")[2].partition("\n\n")[0]
+    assert ("output" in other, "terminal" in other) == (False, False)
+
+
+def test_a_mere_reply_gets_no_open_question_of_another_conversation(user):
+    user.store_conversation("03-18", "The disk is nearly full.", "Shall I delete the folder of old invoices?")
+
+    for reply in ("Yes, do it.", "The second one.", "Sure, delete it"):
+        assert "invoices" not in user.context(reply)["context"]
+    assert "invoices" in user.context("Where did we leave off?", recall="strict")["context"]
+
+
+@pytest.mark.parametrize("stored", [(), ("ok",)])
+def test_a_query_that_is_a_short_reply_is_searched_with_its_conversation(user, stored):
+    turns = "What can I cook for my sister?", "Shall I write out a noodle recipe?"
+    user.store_conversation("03-20", *turns, *stored)
+    conversation, stranger = f"{user.user_id}-03-20", {"user_id": "somebody-else"}
+
+    context = user.context("ok", conversation=conversation, recall="strict")
+    of_session = user.call("GET", f"/sessions/{conversation}/context?query=ok&explain=true")
+
+    assert context["explain"]["query"] == of_session["explain"]["query"] == "\n".join([*turns, "ok"])
+    assert ("allergic to nuts" in context["context"], "noodle" in context["context"]) == (True, False)
+    assert user.context("ok", conversation=conversation, **stranger)["explain"]["query"] == "ok"
+    assert user.context("ok", conversation="not-begun")["explain"]["query"] == "ok"
+    assert user.context("greyhound", conversation=conversation)["explain"]["query"] == "greyhound"
+
+
+def test_the_reasoning_in_a_reply_is_kept_but_neither_found_nor_recalled(user):
+    reply = "<think>\nPerhaps 2.1 bar, says the walrus.\n</think>\n\nUse 2.6 bar when loaded."
+    user.store_conversation("02-02", "What tyre pressure does my Skoda need?", reply)
+    session = f"/sessions/{user.user_id}-02-02"
+
+    context = user.context("What was the tyre pressure?")
+
+    assert ("assistant: Use 2.6 bar" in context["context"], "2.1" in context["context"]) == (True, False)
+    assert user.search("walrus", relevant_only=True)["results"] == []
+    assert user.search("2.6 bar loaded")["results"][0]["text"] == "Use 2.6 bar when loaded."
+    assert user.call("GET", f"{session}/messages/m1")["content"] == reply
+    assert user.call("GET", f"{session}/context?format=openai")["messages"][-1]["content"] == reply

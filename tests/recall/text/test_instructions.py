@@ -2,7 +2,12 @@
 
 import pytest
 
-from engram.recall.text.instructions import NumberedMessage, detect_instructions, resolve_standing_instructions
+from engram.recall.text.instructions import (
+    NumberedMessage,
+    detect_instructions,
+    remove_instructions,
+    resolve_standing_instructions,
+)
 from engram.recall.text.terms import split_words
 
 INSTRUCTIONS = [
@@ -281,3 +286,15 @@ def test_approving_the_subject_of_an_instruction_revokes_only_a_prohibition(
     instruction: str, later: str, *, stays: bool
 ) -> None:
     assert active_instructions(instruction, later) == [instruction] * stays
+
+
+@pytest.mark.parametrize(
+    ("text", "rest"),
+    [
+        ("I run 3.5 km, see ann@example.com. Never use emojis.", "I run 3.5 km, see ann@example.com."),
+        ("Always answer in French because I am moving to Lyon.", "I am moving to Lyon."),
+        ("Hi! Never use emojis. Thanks.", ""),
+    ],
+)
+def test_the_rest_of_a_message_is_unchanged(text: str, rest: str) -> None:
+    assert remove_instructions(text, ()) == rest

@@ -13,8 +13,8 @@ export interface CandidateExplained {
   timestamp?: string | null;
   index?: number | null;
   excerpt?: string;
-  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "repeats" | "threshold" | "top_k" | "unrelated";
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "request" | "time";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "private" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;
@@ -148,6 +148,7 @@ export interface ContextBody {
   cache_markers?: boolean | null;
   agent_id?: string | null;
   user_id?: string | null;
+  conversation?: string | null;
   other_agent_ids?: string[] | null;
   without?: ContextWithout | null;
   turns?: ContextTurns | null;
@@ -778,7 +779,7 @@ export interface LeftOut {
   id: string;
   section: "conversation" | "core" | "files" | "knowledge" | "memories" | "profile" | "summaries" | "today" | "wishes";
   tokens: number;
-  reason: "budget" | "duplicate" | "other_prompt" | "threshold" | "unpaired";
+  reason: "budget" | "duplicate" | "other_prompt" | "private" | "threshold" | "unpaired";
   index?: number | null;
   excerpt?: string | null;
 }

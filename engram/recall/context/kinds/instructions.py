@@ -16,6 +16,7 @@ from engram.recall.context.kinds.profile import Profile
 from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.selection.memories import cut_instructions
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.search_types import InstructionHit, SearchHit, SearchResult
 from engram.recall.text.instruction_feedback import is_complaint
@@ -68,7 +69,7 @@ async def separate_instructions(
         has_whole_texts=False,
         session_ids=session_ids,
     )
-    hits = without.filter_hits(_drop_instruction_hits(result, instructions, disputed))
+    hits = without.filter_hits(_drop_instruction_hits(result, instructions, disputed, inputs))
     return section, result._replace(hits=list(hits))
 
 
@@ -93,26 +94,23 @@ async def _find_conversation(
 
 
 def _drop_instruction_hits(
-    result: SearchResult, instructions: Sequence[MessageRow], disputed: Collection[MessageKey]
+    result: SearchResult, instructions: Sequence[MessageRow], disputed: Collection[MessageKey], inputs: ContextInputs
 ) -> list[SearchHit]:
-    """Return the hits without those that the instructions section shows whole, and without instructions that do not hold.
+    """Return the hits without those that the instructions section shows whole, and without the instructions that do not hold.
 
     A local instruction is often a small part of a task, which remains a memory.
     """
     active_texts = {message_key(instruction): instruction.text for instruction in instructions}
-    texts_by_key = {
-        key: active_texts.get(key)
+    ended = {
+        key
         for each in result.instruction_hits
         if each.is_instruction
         and (key := message_key(each.message)) not in disputed
+        and key not in active_texts
         and (not has_local_instruction(each.message.text) or is_mostly_instructions(each.message.text))
     }
-    texts_by_key |= active_texts
-    return (
-        [hit for hit in result.hits if texts_by_key.get(message_key(hit.message), "") not in (None, hit.message.text)]
-        if texts_by_key
-        else result.hits
-    )
+    hits = (cut_instructions(h, inputs.count_tokens) if message_key(h.message) in ended else h for h in result.hits)
+    return [hit for hit in hits if hit.message.text != active_texts.get(message_key(hit.message), "")]
 
 
 def _extract_active_instructions(
@@ -120,7 +118,7 @@ def _extract_active_instructions(
 ) -> Sequence[MessageRow]:
     """Return the messages whose instructions are still in force, each with its text reduced to these instructions."""
     user_messages = [
-        NumberedMessage(each.message.text, position, here.has(each.message))
+        NumberedMessage(each.message.text, position, here.has(each.message), each.message.name)
         for position, each in enumerate(instruction_hits)
         if has_user_text(each.message)
     ]

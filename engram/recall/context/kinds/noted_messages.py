@@ -16,8 +16,8 @@ from engram.recall.text.terms import count_terms, extract_query_terms, split_wor
 FRAME_TERMS: Final = 2
 """A note that only rewords its message still has two words of its own: "the user", and a verb."""
 
-NEVER_GUESSED_KINDS: Final[frozenset[NoteKind]] = frozenset({"health", "people", "wish"})
-"""Health and other people are delicate, and a wish may end. The profile decides when they are shown."""
+NEVER_GUESSED_KINDS: Final[frozenset[NoteKind]] = frozenset({"health", "people"})
+"""Health and other people are delicate. The profile decides when they are shown."""
 
 
 class NotedMessages:
@@ -34,9 +34,12 @@ class NotedMessages:
         self._meanings: dict[MessageKey, str] = {}
         self.never_guessed: set[MessageKey] = set()
         """The messages with a note that is replaced, or of one of the `NEVER_GUESSED_KINDS`."""
+        self.wish_quotes: dict[MessageKey, list[str]] = {}
         for stored in notes.with_repeats:
             key, note, successor = message_key(stored.message), stored.note, notes.current_successor(stored)
-            if successor is not None or note.kind in NEVER_GUESSED_KINDS:
+            if note.kind == "wish":
+                self.wish_quotes.setdefault(key, []).append(note.quote)
+            elif successor is not None or note.kind in NEVER_GUESSED_KINDS:
                 self.never_guessed.add(key)
             if note.kind == "wish" and (note.ends or successor is not None):
                 self._ended_wishes[key] += len(note.quote)
@@ -73,7 +76,7 @@ class NotedMessages:
             addition = self._describe_meaning(hit) if hit.reason == "match" and key in self._unlisted else ""
             for change in self.find_changes(key):
                 addition += f" [changed on {format_date(change.message.when_ms, utc_offset_min)}: {change.note.text}]"
-            if addition and hit.characters_max is not None:  # the conversation is shown word for word
+            if addition and (hit.characters_max or hit.reason == "guess"):  # the conversation is shown word for word
                 text = message.text + addition
                 marked.append(replace(hit, message=message._replace(text=text, tokens=count_tokens(text))))
             else:

@@ -45,7 +45,7 @@ class BudgetAllocation:
     memories: dict[MessageKey, MessageRow] = field(default_factory=dict)
     memory_tokens: int = 0
     guesses: dict[MessageKey, SearchHit] = field(default_factory=dict)
-    """Those of `memories` that are guesses."""
+    """Those of `memories` that were added last: guesses, and long answers with their requests."""
     included_texts: set[str] = field(default_factory=set)
     """Texts of the messages already included, and of the question."""
 

@@ -5,8 +5,11 @@ do not fit, they are shortened.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import accumulate
 from typing import Final
+
+from msgspec import structs
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import GAP_MARKER, GUESSES_NOTICE
@@ -126,6 +129,36 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
             _fill_section(allocation, section.name, section.tokens_max - spent)
     _drop_incomplete_tool_groups(allocation)
     return allocation
+
+
+def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllocation:
+    """Return a finished allocation with whole long answers, for `spent_max` at most. Only memories that fit better come before one."""
+    candidates, tokens_left = allocation.candidates, allocation.candidates.long_answer_tokens
+    groups = [(hit, group) for group in candidates.guesses for hit in group if hit.characters_max is None]
+    hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)} if groups else {}
+    matches = {key: hits[key] for key in allocation.memories if groups}
+    texts = allocation.included_texts - {hit.message.text.strip() for hit in matches.values()}
+    spent = allocation.spent - allocation.memory_tokens
+    spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)
+    result = replace(allocation, spent=spent, memories={}, memory_tokens=0, guesses={}, included_texts=texts)
+    for answer, group in groups:
+        better = [hit for key, hit in matches.items() if _comes_before(hit, hits.get(hit.anchor or key, hit), answer)]
+        _add_memories(result, better, len(result.memories) + len(better), spent_max - result.spent)
+        room = min(spent_max - result.spent, tokens_left if result.guesses else spent_max)  # the first may be longer
+        if answer.message.tokens < room and (cost := _estimate_group_cost(result, group)) <= room:
+            tokens_left -= cost
+            for hit in (each for each in group if not result.includes(each.message)):
+                match = matches.get(key := message_key(hit.message), hit)
+                result.guesses[key] = structs.replace(match, message=hit.message, left_out_tokens=hit.left_out_tokens)
+                result.add_memory(hit.message, result.memory_cost(hit.message))
+    _add_memories(result, matches.values(), len(result.memories) + len(matches), spent_max - result.spent)
+    return result if result.guesses else allocation
+
+
+def _comes_before(hit: SearchHit, anchor: SearchHit, answer: SearchHit) -> bool:
+    """Return whether a memory is safe from a long answer: it is no passage of an answer, and fits better or is there for its time."""
+    is_better = anchor.reason != "match" or (anchor.fit or 0.0) >= (answer.fit or 0.0)
+    return is_better and not (hit.left_out_tokens and hit.message.role == "assistant")
 
 
 def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:

@@ -10,7 +10,7 @@ of how much is missing. Pieces are added in order of value:
 4. memories, in a share of what is left, so that a long conversation cannot push them all out;
 5. the rest of the conversation, from the newest back;
 6. further memories in what is left, including hits in the conversation that did not fit there;
-7. guesses.
+7. long answers, whole, also in place of memories that fit less well; and then guesses.
 
 If the client gives a query, memories come before the last exchange, in a larger share. Memories are taken by value and cost, so that one
 long answer of an assistant does not keep out five short messages that say more. Hits in the conversation are shown there.
@@ -47,11 +47,11 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.allocation import BudgetAllocation
-from engram.recall.context.packing.budget_fill import add_guesses, allocate_budget
+from engram.recall.context.packing.budget_fill import add_guesses, add_long_answers, allocate_budget
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
-OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt"]
+OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt", "private"]
 
 ESTIMATE_ERROR_TOKENS = 3
 """An allocation is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
@@ -115,7 +115,7 @@ def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCo
     budget = max_tokens + ESTIMATE_ERROR_TOKENS if max_tokens > 0 else 0
     budget_with_guesses = max_tokens - ESTIMATE_ERROR_TOKENS
     while True:
-        allocation = allocate_budget(candidates, max_tokens, budget, costs)
+        allocation = add_long_answers(allocate_budget(candidates, max_tokens, budget, costs), budget_with_guesses)
         add_guesses(allocation, budget_with_guesses)
         packed = _render_allocation(candidates, allocation, costs)
         if packed.tokens <= max_tokens:
@@ -166,7 +166,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     recalled = build_memories_section(
         [hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts
     )
-    if allocation.guesses:
+    if any(hit.reason == "guess" for hit in allocation.guesses.values()):
         recalled = recalled._replace(heading=recalled.heading + LINE_JOINER + GUESSES_NOTICE)
     sections = (
         *(each.text_section for each in list_sections),
@@ -215,6 +215,7 @@ def _list_omitted_pieces(
         ),
         *hits,
         *(OmittedPiece("memories", hit.message, "other_prompt") for hit in candidates.other_prompts),
+        *(OmittedPiece("memories", hit.message, "private") for hit in candidates.private),
         *(
             OmittedPiece("memories", hit.message, "threshold")
             for hit in candidates.unrelated

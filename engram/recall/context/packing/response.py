@@ -30,7 +30,7 @@ from engram.recall.search_types import SearchHit
 ContextFormat = Literal["text", "block", "openai", "anthropic"]
 
 CandidateOutcome = Literal[
-    "memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget", "other_prompt"
+    "memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget", "other_prompt", "private"
 ]
 
 
@@ -59,7 +59,8 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         Meta(
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
-            "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own"
+            "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own; "
+            "`private`: it has a secret, or a subject that the user asked not to bring up"
         ),
     ]
     reason: Annotated[
@@ -68,7 +69,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
             "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
             "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one; "
-            "`guess`: it may be unrelated, but the budget had room"
+            "`guess`: it may be unrelated, but the budget had room; `private`: see `outcome`"
         ),
     ] = "match"
     anchor: Annotated[MessageReference | None, Meta(description="the message that brings it along")] = None
@@ -149,8 +150,9 @@ def _build_anchor_reference(candidates: ContextCandidates, key: MessageKey | Non
 def _classify_hit_outcomes(
     candidates: ContextCandidates, packed: PackedContext
 ) -> Iterator[tuple[SearchHit, CandidateOutcome]]:
-    guessed = {message_key(hit.message) for hit in packed.memories if hit.reason == "guess"}
-    memories = {message_key(hit.message) for hit in packed.memories} - guessed
+    shown = {message_key(hit.message): hit for hit in packed.memories}
+    guessed = {key for key, hit in shown.items() if hit.reason == "guess"}
+    memories = shown.keys() - guessed
     conversation_keys = {message_key(message) for message in packed.conversation}
     included_texts = {hit.message.text.strip() for hit in packed.memories}
     included_texts.update(message.text.strip() for message in packed.conversation)
@@ -169,10 +171,11 @@ def _classify_hit_outcomes(
             (is_full, "top_k"),
         )
         if key not in guessed:
-            yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
-    guesses = {message_key(hit.message): hit for group in candidates.guesses for hit in group}
-    yield from ((hit, "memory") for key, hit in guesses.items() if key in guessed)
+            yield shown.get(key, hit), next((outcome for applies, outcome in reasons if applies), "budget")
+    guesses = dict.fromkeys(message_key(hit.message) for group in candidates.guesses for hit in group)
+    yield from ((shown[key], "memory") for key in guesses if key in guessed)
     yield from ((hit, "other_prompt") for hit in candidates.other_prompts)
+    yield from ((hit, "private") for hit in candidates.private)
     yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in guessed)
 
 
@@ -195,7 +198,8 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         Meta(
             description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
             "shown already; `unpaired`: a tool call without its results, or the reverse; "
-            "`other_prompt`: it is another session's system prompt, and this one has its own"
+            "`other_prompt`: it is another session's system prompt, and this one has its own; "
+            "`private`: it has a secret, or a subject that the user asked not to bring up"
         ),
     ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None

@@ -9,14 +9,13 @@ from typing import Final
 
 import numpy as np
 
-from engram.recall.index.session import HAS_INSTRUCTION, IS_QUESTION, STARTS_EPISODE
+from engram.recall.context.selection.long_answers import rank_long_answers
+from engram.recall.index.session import IS_QUESTION, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
 from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.similarity_baseline import compute_redundancy
-from engram.recall.ranking.timeline import DATE_TERMS
-from engram.recall.text.term_weights import FULL_WEIGHT
 
 SUBSTANCE_TERMS: Final = 10
 """A message with fewer terms is a worse guess: "syrup how" says nothing by itself."""
@@ -59,14 +58,33 @@ USER_CHARACTERS: Final = 1_200
 ANSWER_CHARACTERS: Final = 400
 
 
-def select_guesses(candidates: RankedCandidates, own_sessions: Collection[int], tokens: int) -> Iterator[SelectedRow]:
-    """Yield enough guesses to fill `tokens`, the best first, each followed by the rows that it brings along."""
-    if tokens < LINE_TOKENS_MIN:
+def select_guesses(
+    candidates: RankedCandidates, own_sessions: Collection[int], tokens: int, *, may_be_whole: Booleans | bool
+) -> Iterator[SelectedRow]:
+    """Yield long answers without a limit of length, and then enough guesses to fill `tokens`. The best come first, each followed by its rows."""
+    if not (tokens or np.any(may_be_whole)):
         return
-    frame = candidates.timeline.frame
-    terms = np.maximum(frame.lengths / FULL_WEIGHT - DATE_TERMS, 0)
+    frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
     is_eligible = _mark_eligible_rows(candidates, own_sessions) & (terms <= DOCUMENT_TERMS)
     is_eligible &= is_eligible[frame.requests] | (frame.requests == NO_ROW)  # an answer may repeat its request
+    may_correct = is_eligible & (terms <= CORRECTION_TERMS_MAX) & (frame.flags & IS_QUESTION == 0)
+    for each in (
+        *rank_long_answers(candidates, is_eligible & may_be_whole),
+        *_rank_rows(candidates, is_eligible, tokens),
+    ):
+        yield each
+        if (request := frame.requests.item(each.row)) not in (each.row, NO_ROW):
+            yield SelectedRow(request, "guess", each.row, USER_CHARACTERS if each.characters_max else ANSWER_CHARACTERS)
+        later, corrections = frame.follow_ups.item(each.row), 0
+        while later != NO_ROW and may_correct[later] and corrections < CORRECTIONS_MAX:
+            yield SelectedRow(later, "guess", each.row, USER_CHARACTERS)
+            later, corrections = frame.follow_ups.item(later), corrections + 1
+
+
+def _rank_rows(candidates: RankedCandidates, is_eligible: Booleans, tokens: int) -> Iterator[SelectedRow]:
+    if tokens < LINE_TOKENS_MIN:
+        return
+    frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
     rows = np.flatnonzero(is_eligible)
     if len(rows) > ROWS_MAX:
         rows = np.sort(rows[top_k_positions(candidates.scope.scores[rows], ROWS_MAX)])
@@ -74,17 +92,9 @@ def select_guesses(candidates: RankedCandidates, own_sessions: Collection[int], 
     values[rows] = _score_rows(candidates, rows, terms[rows])
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
-    may_correct = is_eligible & (terms <= CORRECTION_TERMS_MAX) & (frame.flags & IS_QUESTION == 0)
-    columns = best, repeat_counts, frame.requests[best], frame.follow_ups[best]
-    for row, repeat_count, request, follow_up in zip(*(each[:count].tolist() for each in columns), strict=True):
-        characters_max = USER_CHARACTERS if row == request else ANSWER_CHARACTERS
+    for row, repeat_count in zip(best[:count].tolist(), repeat_counts[:count].tolist(), strict=True):
+        characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
         yield SelectedRow(row, "guess", None, characters_max, repeat_count=repeat_count)
-        if request not in (row, NO_ROW):
-            yield SelectedRow(request, "guess", row, USER_CHARACTERS)
-        later, corrections = follow_up, 0
-        while later != NO_ROW and may_correct[later] and corrections < CORRECTIONS_MAX:
-            yield SelectedRow(later, "guess", row, USER_CHARACTERS)
-            later, corrections = frame.follow_ups.item(later), corrections + 1
 
 
 def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
@@ -99,10 +109,9 @@ def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
 
 
 def _mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
-    """Return which rows may be guessed: none of another user or of a tool, and no instruction, as it may be withdrawn."""
+    """Return which rows may be guessed: none of another user or of a tool."""
     timeline = candidates.timeline
     is_eligible: Booleans = (timeline.by_user | timeline.frame.by_assistant) & timeline.session_mask(own_sessions)
-    is_eligible &= timeline.frame.flags & HAS_INSTRUCTION == 0
     is_eligible[list(candidates.conversation)] = False
     return is_eligible
 

@@ -5,6 +5,7 @@
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_selection`). They are chosen independently, so that they change nothing about the others.
+6. Last come the messages that say what is private (`privacy`).
 """
 
 import math
@@ -18,8 +19,10 @@ import numpy as np
 from msgspec.structs import replace
 
 from engram.recall.context.selection.guess_selection import CORRECTION_TERMS_MAX, select_guesses
+from engram.recall.context.selection.privacy import select_private_rows
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
+    CONFIDENT_FIT,
     PERSONAL_DISCOUNT,
     SUBJECT_FIT,
     RelevantMatch,
@@ -48,9 +51,6 @@ PREVIOUS_DAYS: Final = 14
 
 PREVIOUS_EXCHANGES: Final = 3
 """Exchanges taken from its end. `memories` later keeps them from the last one with a subject on: most conversations end with thanks."""
-
-CONFIDENT_FIT: Final = 4.5
-"""A match with this fit answers the question: it is shown beside a past period, and in place of the previous conversation."""
 
 LEADING_RANKS: Final = 2
 """This many matches come before the messages of a period, and are compared with later messages."""
@@ -111,6 +111,7 @@ class MemorySelector(NamedTuple):
     """Candidates that are reported as unrelated."""
     guess_tokens: int = 0
     """Guesses are selected for so many tokens."""
+    has_long_answers: bool = False
 
     def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
         """Return the rows to read, the most important first: each once, and perhaps again among the guesses."""
@@ -144,12 +145,19 @@ class MemorySelector(NamedTuple):
             if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
         others = (SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected)
-        guesses = select_guesses(candidates, self.own_sessions, self.guess_tokens)
-        return [
-            *self._limit_to_read_budget(list(selected.values()), candidates.timeline),
+        timeline, frame = candidates.timeline, candidates.timeline.frame
+        is_in_time = not period or self.question.looks_ahead or timeline.period_mask(period)
+        may_be_whole = self.has_long_answers and is_in_time
+        rows = [
+            *self._limit_to_read_budget(list(selected.values()), timeline),
             *islice(others, self.unrelated_max),
-            *guesses,
+            *select_guesses(candidates, self.own_sessions, self.guess_tokens, may_be_whole=may_be_whole),
         ]
+        if self.question.is_mere_reply:  # a model could take it for the answer to another conversation's last question
+            is_open = frame.by_assistant & (frame.flags & IS_QUESTION != 0) & (frame.follow_ups < 0)
+            is_open &= ~timeline.session_mask([self.session_key or 0])
+            rows = [each for each in rows if not (is_open[each.row] or is_open[each.anchor or each.row])]
+        return [*rows, *select_private_rows(candidates, self.own_sessions)]
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
         """Return the first rows, as many as can be read quickly: each may be a whole document."""

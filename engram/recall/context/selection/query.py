@@ -1,12 +1,13 @@
-"""The search query of a context: the client's, or the user's last message, with the turns before it if it is a short answer. Pure."""
+"""The search query of a context: the client's or the user's last message, with the turns before it if it is a short answer. Pure."""
 
 import math
 import re
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.speaker_role import has_user_text, visible_text
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import TimeSpan
@@ -15,6 +16,7 @@ from engram.recall.text.small_talk import (
     CHARACTERS_MAX,
     compute_specificity,
     has_back_reference,
+    is_mere_reply,
     is_pleasantry,
     is_small_talk,
     needs_previous_turns,
@@ -69,6 +71,8 @@ class ContextQuery(NamedTuple):
     text: str
     message: MessageRow | None
     """The message with the question; None if the client gave a query."""
+    own_text: str
+    """The question without the turns before it."""
     is_personal: bool
     """Whether it is about the one who asks, so that memories are needed."""
     includes_previous_turns: bool = False
@@ -83,16 +87,12 @@ class ContextQuery(NamedTuple):
     """With `period`: the rarest of its other words, if that may name a subject."""
     looks_ahead: bool = False
     """With `period`: whether it asks about a plan for that time, and not about what was said then."""
+    is_mere_reply: bool = False
+    """Whether it only agrees or chooses: "Yes, do it"."""
 
-    @property
-    def own_text(self) -> str:
-        """The question without the turns before it."""
-        return self.text if self.message is None else self.message.text
-
-    @property
-    def takes_guesses(self) -> bool:
-        """False for a question about a period, and for small talk. An "ok" with the turns that it answers is no small talk."""
-        is_about_period = self.period and not self.looks_ahead
+    def takes_guesses(self, *, in_full: bool) -> bool:
+        """Return False for small talk, and unless `in_full` for a question about a period. An "ok" that answers is no small talk."""
+        is_about_period = self.period and not (self.looks_ahead or in_full)
         return not (
             is_about_period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True)
         )
@@ -113,11 +113,15 @@ def build_context_query(
         return None
     if is_small_talk(text) or _is_opening_pleasantry(question_message):
         return None
+    is_about_writer, is_reply = is_about_author(text), is_mere_reply(text)
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
-    is_about_writer = is_about_author(text)
     period, period_subject = _find_queried_period(text, now_ms, utc_offset_min, is_query=question_message is None)
     conversation = (*messages, *before)
-    turns = () if question_message is None or period else _collect_previous_turns(question_message, conversation)
+    names_subject = compute_specificity(text) >= KEYWORD_SPECIFICITY_MIN and not has_back_reference(
+        text[:CHARACTERS_MAX]
+    )
+    is_search = is_keywords or (question_message is None and messages and not is_about_addressee(text))  # and no turn
+    turns = () if period or (is_search and names_subject) else _collect_previous_turns(text, conversation)
     is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
     specificity_score = compute_specificity(text) if is_early else math.inf
@@ -125,22 +129,20 @@ def build_context_query(
     if profile_query := _build_profile_query(text, question_message, is_wordless_opening=is_wordless):
         return profile_query
     if is_opening:
-        may_resume = (
-            specificity_score < KEYWORD_SPECIFICITY_MIN
-            if is_keywords and not has_back_reference(text)
-            else _is_vague(text, specificity_score)
-        )
+        may_resume = _is_vague(text, specificity_score) and not (is_keywords and names_subject)
     else:
         may_resume = is_about_writer and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
     return ContextQuery(
-        text="\n".join([*(turn.text[-TURN_CHARACTERS:] for turn in turns), _abridge_long_text(text)]),
+        text="\n".join([*(visible_text(turn)[-TURN_CHARACTERS:] for turn in turns), _abridge_long_text(text)]),
         message=question_message,
+        own_text=text,
         is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
         includes_previous_turns=bool(turns),
         period=period,
-        may_resume=may_resume,
+        may_resume=may_resume and not (is_reply and not turns),
         period_subject=period_subject,
         looks_ahead=bool(period) and _looks_ahead(text, period, now_ms),
+        is_mere_reply=is_reply,
     )
 
 
@@ -152,7 +154,7 @@ def _build_profile_query(text: str, message: MessageRow | None, *, is_wordless_o
     """
     if len(text) > CHARACTERS_MAX:
         return None
-    query = ContextQuery(text, message, is_personal=True, is_profile_question=True)
+    query = ContextQuery(text, message, text, is_personal=True, is_profile_question=True)
     rest = remove_whole_person(text)
     if rest is not None and (compute_specificity(rest) or not has_back_reference(rest)):  # not "Is that about me?"
         words = split_words(rest)
@@ -229,10 +231,13 @@ def _is_about_period(text: str, parsed: date_parsing.ParsedTimes, now_ms: int, *
     return all(span.end_ms <= now_ms for span in parsed.spans)
 
 
-def _collect_previous_turns(last: MessageRow, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
-    """Return the messages that `last` needs to be understood, back to what the user asked; greetings do not help."""
-    earlier = {message.ordinal: message for message in messages if message.ordinal < last.ordinal and message.text}
-    if not earlier or not needs_previous_turns(last.text):
+def _collect_previous_turns(text: str, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
+    """Return the messages that a question needs to be understood, back to what the user asked; greetings do not help."""
+    last = max(filter(has_user_text, messages), key=attrgetter("ordinal"), default=None)
+    is_stored = last is not None and last.text.strip() == text.strip()  # a query may not be yet
+    end = last.ordinal if last and is_stored else math.inf
+    earlier = {message.ordinal: message for message in messages if message.ordinal < end and message.text}
+    if not earlier or not needs_previous_turns(text):
         return ()
     turns: list[MessageRow] = []
     for ordinal in sorted(earlier, reverse=True)[:TURNS_MAX]:

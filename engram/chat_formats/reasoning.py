@@ -1,0 +1,34 @@
+"""Finds the reasoning that some servers put before a model's answer, in the same text. Pure."""
+
+import re
+from typing import Final
+
+_TAG: Final = r"(?:seed:)?(?:think|thinking|thought|reasoning)>"
+_OPENING: Final = re.compile(rf"\s*+(?:<{_TAG}|\[THINK\]|◁think▷|<\|channel\|>analysis)")
+_MARK: Final = re.compile(
+    rf"(?P<fence>```)|(?<!`)(?:(?P<opening><{_TAG})|(?:</{_TAG}|\[/THINK\]|◁/think▷|\|>final<\|message\|>)(?P<space>\s*+))"
+)
+_HINTS: Final = ("think", "thought>", "reasoning>", "THINK]", "<|channel|>")
+
+
+def find_answer_start(text: str) -> int:
+    """Return where the answer begins: after the last closing tag. A chat template may have had the opening one."""
+    if not any(map(text.__contains__, _HINTS)):
+        return 0
+    start = len(text) if (is_open := bool(_OPENING.match(text))) else 0
+    is_code = False
+    for mark in _MARK.finditer(text):
+        if mark["fence"]:
+            is_code = not (is_code or is_open)
+        elif mark["opening"] and not is_code:
+            if not (is_open or text[mark.start() - 1] == "\n" * bool(start)):
+                break  # the answer speaks of such tags
+            is_open = True
+        elif not is_code and (is_open or "\n" in mark["space"]):
+            start, is_open = mark.end(), False
+    return start
+
+
+def strip_reasoning(text: str) -> str:
+    """Return a model's answer alone."""
+    return text[find_answer_start(text) :]

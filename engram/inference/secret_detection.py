@@ -1,0 +1,105 @@
+"""Finds passwords, keys and card numbers in a text: by their form, or by a label near them. Pure; takes linear time."""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from engram.inference.lexicon import ONLY_ENGLISH, get_lexicon
+
+EDGE_CHARACTERS: Final = 20_000
+LABEL_CHARACTERS: Final = 60
+TYPED_CHARACTERS_MAX: Final = 400
+"""In so short a text a label may stand anywhere near its value, and in any language. A longer one has many numbers by chance."""
+
+_IS = r"(?:[\"']? ?[:=：は是]| (?:is|was|ist|lautet|est|es|é|è|är)\b:?)(?: now)? ?"  # noqa: RUF001
+_TRANSLATED = re.compile(r"(?i)passwort|kennwort|mot de passe|contraseña|senha|wachtwoord|lösenord|暗証番号")
+_SAID = re.compile(  # any word can be a password, if the sentence says so and ends there
+    rf"(?i)(?<!1)(?:pass(?:word|wd|phrase|code)|\bpwd?|security (?:question|answer))(?: (?:for|to|on|of|from)(?: [\w'-]++){{1,3}}?)?{_IS}"
+    r"(?:[\"'`“]([^\"'`”\n]{3,99}+)|(\w{4}(?: \w{4}){3}|(?:an? )?[^\s,.;]{1,99}+)(?=[,.;](?!\w)|\s*+$|\n| (?:and|but|so)\b))"
+    r"|\b(\w{4,99}+) (?:as|is) (?:my|our|his|her|their) (?:\w++ )?password\b(?! manager)|pass(?:word|phrase) (\w++[!@#$%&*]\w++)"
+)
+_IN_URL = re.compile(r"://[^\s:/@]{0,99}+:([^\s/@]{4,99}+)@")
+_RECOVERY_PHRASE = re.compile(r"(?<![\w'])[a-z]{3,8}+(?: [a-z]{3,8}+\b){11,}+")
+_KNOWN_FORM = re.compile(  # a card, a social security number, a recovery, licence or wallet key, or a known prefix
+    r"(?:[2-6]\d{3}(?:[ -]?\d){11,12}|\d{3}-\d\d-\d{4}|(?:\d{6}-){7}\d{6}|(?:[A-Z\d]{5}-){4}[A-Z\d]{5}|0x[\da-f]{64})(?![\w-])"
+    r"|(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|glpat-|xox.-|hf_|egk_|A[KS]IA)[\w-]{16,200}+"
+)
+_LABEL = re.compile(
+    r"(?i)(?<!1)pas+(?:w|phrase|code)|(?<![a-z])(?:pwd?|puk|cv[vc]|log-?in|credentials|bearer|(?:backup|recovery) codes|admin /|"
+    r"(?:api|secret|private|access|setup).?(?:key|token))(?![a-z])"
+)
+_ADJACENT_LABEL = re.compile(
+    rf"(?i)(?:(?:pass\w{{0,6}}|pwd?|secret|token|key|auth|bearer|session_?id|opens with)(?:{_IS}| )[\"'`]?|-u \S{{1,40}}:)\Z"
+)
+_NUMBER_LABEL = re.compile(  # these have other meanings, too, so only a short number after them counts
+    r"(?i)(?<![a-z])(?<!zip )(?<!post )(?<!postal )(?<!error )(?<!promo )(?<!area )(?<!status )(?:c[oó]d(?:e|igo|ice)(?! postal)|код|"
+    r"pin(?:code)?|key(?:pad| is)|clave|combination|combo|(?:pad|un)?locks?|alarm|(?:key)?safe|gate|opens with)(?![a-z])\D*+\Z"
+)
+_DOUBTFUL = re.compile(
+    r"(?i)(?<!1)passw|api.?key|\d(?:[ -]?\d){14}|(?<![\w-])(?=[\w-]{20})(?=[a-z_-]*+\d)[\d_-]*+[a-z]", re.ASCII
+)
+_KIND = re.compile(
+    r"(?i)\b(?:keys?|tokens?|secrets?|card|phrase|number|string|url|uri|ssn|cookie|jwt|auth|pass|security|sign.in|\w*code|clé|chave|chiave)\b"
+)
+_NO_VALUE = re.compile(  # too short, a placeholder, code, a term of the trade, or what is said about a password
+    r"(?i)[$<{\[%]|your|\W++$|.*?(?:xxx|\*\*\*|\.\.\.|[(\[])|(?:sha|aes|argon|pbkdf|base|utf|oauth|rfc|iso)-?\d|\d++[-/]?[a-z]++$|"
+    r"(?:[\w-]?\d\d?\+?|\d{3}|[a-z]+(?:ed|ing)|[a-z]*+_[a-z_]*+\)?|pass[a-z]*+|(?:in)?(?:correct|valid|secure)|wrong|weak|strong|fine|safe|"
+    r"[a-z]{1,3}\d|(?:my|test|hashed)[_-]?pass[a-z]*+|.*[)}\]]:?|test|example|admin|empty|none|null|str|what|this|that|here|which|where)$"
+)
+_DIGIT = re.compile(r"\d(?:(?<=\S.)|(?=\S\S))[\w!@#$%&*+~-]*+", re.ASCII)
+_REVERSED_START = re.compile(r"^(?:[A-Za-z_!@#$%&*+~-]|\.(?=[A-Za-z]{4}))*+")
+_RANDOM = re.compile(r"(?=.{16})(?:(?>.*?(?:[A-Za-z](?=\d)|\d(?=[A-Za-z])|[a-z](?=[A-Z](?![a-z]{2}))))){5}")
+_SHORT_NUMBER = re.compile(r"(?!\d*00$|20[0-3]\d$)[*#]?(?:\d{4,8}|\d\d(?:-\d\d?){2}|(?=.{5,6}$)[A-D]?\d++[A-Z]\d*+)#?$")
+_PASSWORD_FORM = re.compile(
+    r"(?=.{10,30}$)(?=.*?[a-z]{3})(?:[A-Za-z]++[!@#$%&*]?\d{2,}+[!#$%*]?$|(?=.*?[A-Z]).*?(?:[!#$%]|[a-z]\d[a-z]{2})|(?:[A-Z][a-z]++-){2,}+\d)"
+)
+
+
+def has_secret(text: str, *, in_doubt: bool = False) -> bool:
+    """Return whether a text has a secret. `in_doubt`: also if it only speaks of a password, or has some long id."""
+    return any(find_secrets(text)) or (in_doubt and _DOUBTFUL.search(_translate_label(text)) is not None)
+
+
+def names_secret(question: str) -> bool:
+    """Return whether a question has a word for some kind of secret."""
+    text = _translate_label(question[-TYPED_CHARACTERS_MAX:])
+    return any(pattern.search(text) for pattern in (_LABEL, _NUMBER_LABEL, _KIND))
+
+
+def find_secrets(text: str) -> Iterator[str]:
+    """Yield the secrets of a text, or parts of long ones. Of a document, only the ends are searched."""
+    text = text if len(text) <= 2 * EDGE_CHARACTERS else f"{text[:EDGE_CHARACTERS]}\n{text[-EDGE_CHARACTERS:]}"
+    if is_typed := len(text) <= TYPED_CHARACTERS_MAX:
+        text = _translate_label(text)
+        yield from (each for each in _RECOVERY_PHRASE.findall(text) if ONLY_ENGLISH.isdisjoint(each.split()))
+    is_said = any(map(text.lower().__contains__, ("passw", "passp", "passc", "pw", "security ")))  # much faster
+    said = [match[match.lastindex or 0] for match in _SAID.finditer(text)] if is_said else []
+    yield from (value for value in (*said, *_IN_URL.findall(text)) if not _NO_VALUE.match(value))
+    for match in _DIGIT.finditer(text):
+        before = text[max(match.start() - LABEL_CHARACTERS, 0) : match.start()]
+        start = match.start() - len(_REVERSED_START.findall(before[::-1])[0])
+        value = text[start : min(match.end(), start + 2 * LABEL_CHARACTERS)].strip("*")
+        if known := _KNOWN_FORM.match(text, start):
+            yield known[0]
+        elif not _NO_VALUE.match(value) and _is_secret(value, text, start, is_typed=is_typed):
+            yield value
+
+
+def _translate_label(text: str) -> str:
+    is_english = text.isascii() and not ONLY_ENGLISH.isdisjoint(text.split())
+    for word in () if is_english else get_lexicon().find_words(text := _TRANSLATED.sub("password", text)):
+        for spelling in (word.text, word.text.title()) if word.meanings[0] == "password" else ():
+            text = text.replace(spelling, "password")
+    return text
+
+
+def _is_secret(value: str, text: str, start: int, *, is_typed: bool) -> bool:
+    before, after = text[max(start - LABEL_CHARACTERS, 0) : start], text[start + len(value) : start + LABEL_CHARACTERS]
+    if "://" in (link := before.rpartition(" ")[2]) and not link.endswith("="):
+        return "hook" in link and bool(_RANDOM.match(value))
+    if _RANDOM.match(value) and not (value.islower() or value.isupper()):  # hashes and ids have one case
+        return True
+    if value.isdigit() or _SHORT_NUMBER.match(value):
+        return is_typed and bool(_SHORT_NUMBER.match(value) and (_NUMBER_LABEL.search(before) or _LABEL.search(before)))
+    is_password = is_typed and (_PASSWORD_FORM.match(value) or _LABEL.search(f"{before} {after}"))
+    return bool(is_password or _ADJACENT_LABEL.search(before))
