@@ -19,7 +19,9 @@ model = ChatOpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 def answer(memory: Engram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     history = EngramChatMessageHistory(memory.session(f"ann-{day}", user_id="ann"))
-    recalled = memory.user("ann").context(question, format="block", today=True, max_tokens=2000)
+    recalled = memory.user("ann").context(
+        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
+    )
     reply = model.invoke(
         [SystemMessage("Answer briefly."), *history.messages, HumanMessage(f"{recalled}\n\n{question}")]
     )

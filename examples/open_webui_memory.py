@@ -12,12 +12,14 @@ import aiohttp
 from open_webui.env import DATA_DIR  # type: ignore[import-not-found]
 from open_webui.models.chats import Chats  # type: ignore[import-not-found]
 from open_webui.utils.misc import get_message_list, get_output_text  # type: ignore[import-not-found]
+from pydantic import BaseModel, Field
 
 Json = dict[str, Any]
 
 URL = os.environ.get("ENGRAM_URL", "http://127.0.0.1:3000").rstrip("/")
 HEADERS = {"Authorization": f"Bearer {key}"} if (key := os.environ.get("ENGRAM_KEY")) else {}
 OUTBOX = DATA_DIR / "engram-outbox"  # an empty file for each job that is not done: ids in its name, and no text
+OFF_RECORD = DATA_DIR / "engram-off"  # one for each message that was said while its user had turned memory off
 PREFIX = "open-webui-"
 TIMEOUT_S, CONTEXT_TOKENS, TEXT_CHARACTERS_MAX, BATCH_MESSAGES = 5, 2_000, 25_000, 10
 WARNING = "Memory is unavailable, so this chat goes on without it. Messages and deletions are sent to it later."
@@ -54,6 +56,11 @@ def get_source(stored: Json) -> Any:
     return (stored.get("metadata") or {}).get("open_webui_id")
 
 
+def is_off_record(message_id: str) -> bool:
+    """Return whether a message must not be stored, also if its branch comes back."""
+    return bool((OFF_RECORD / quote(message_id, safe="")).is_file())
+
+
 async def store(user_id: str, chat_id: str, message_id: str) -> None:
     """Store a message, in place of the branch that an edit or a regeneration has left."""
     path, messages = f"/sessions/{PREFIX}{chat_id}", await Chats.get_messages_map_by_chat_id(chat_id) or {}
@@ -68,7 +75,7 @@ async def store(user_id: str, chat_id: str, message_id: str) -> None:
     new = [
         {"role": each["role"], "content": get_text(each), "metadata": {"open_webui_id": each["id"]},
          "timestamp": datetime.fromtimestamp(each["timestamp"], UTC).isoformat() if 0 < (each.get("timestamp") or 0) < 2**32 else None}
-        for each in branch if each["id"] not in known and get_text(each).strip()
+        for each in branch if each["id"] not in known and get_text(each).strip() and not is_off_record(each["id"])
     ]  # fmt: skip
     if stale and branch:
         await call("POST", f"{path}/rewind", {"to": stale["id"], "replacement": new[:BATCH_MESSAGES]}, user_id=user_id)
@@ -136,15 +143,18 @@ async def is_private_chat(user_id: str, metadata: Json) -> bool:
 class MemoryFilter:
     """Stores each question and answer, and gives the model what the user's other chats say about the question."""
 
+    class UserValves(BaseModel):
+        """What each user can set, under Controls > Valves."""
+
+        memory: bool = Field(default=True, description="Off: your messages are not stored, and nothing is recalled.")
+
     def __init__(self) -> None:
         self.locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self.warned_chats: set[str | None] = set()
 
     async def inlet(self, body: Json, __user__: Json, __metadata__: Json, __event_emitter__: Any = None) -> Json:
         """Run when a question arrives."""
-        __metadata__["engram"] = await self._exchange(
-            __user__["id"], __metadata__, __event_emitter__, "user_message_id"
-        )
+        __metadata__["engram"] = await self._exchange(__user__, __metadata__, __event_emitter__, "user_message_id")
         return body
 
     async def request(self, body: Json, __metadata__: Json) -> Json:
@@ -157,14 +167,20 @@ class MemoryFilter:
 
     async def outlet(self, body: Json, __user__: Json, __metadata__: Json, __event_emitter__: Any = None) -> Json:
         """Run after the answer."""
-        await self._exchange(__user__["id"], __metadata__, __event_emitter__, "message_id")
+        await self._exchange(__user__, __metadata__, __event_emitter__, "message_id")
         return body
 
-    async def _exchange(self, user_id: str, metadata: Json, emit: Any, id_field: str) -> str:
+    async def _exchange(self, user: Json, metadata: Json, emit: Any, id_field: str) -> str:
         """Store a message, and return the context if it is the question. An error here would end the chat's turn."""
-        chat_id, context = metadata.get("chat_id"), ""
+        user_id, chat_id, context = user["id"], metadata.get("chat_id"), ""
         try:
             if not await is_private_chat(user_id, metadata):
+                return ""
+            ids = [metadata[field] for field in ("user_message_id", "message_id") if metadata.get(field)]
+            if not user.get("valves", self.UserValves()).memory or any(map(is_off_record, ids)):
+                OFF_RECORD.mkdir(exist_ok=True)
+                for message_id in ids:
+                    (OFF_RECORD / quote(message_id, safe="")).touch()
                 return ""
             enqueue("store", user_id, metadata["chat_id"], metadata[id_field])
             async with asyncio.timeout(TIMEOUT_S), self.locks[user_id]:
@@ -175,6 +191,7 @@ class MemoryFilter:
                         "max_tokens": CONTEXT_TOKENS,
                         "format": "block",
                         "today": True,
+                        "conversation": f"{PREFIX}{chat_id}",
                         "without": {"sessions": [f"{PREFIX}{chat_id}"]},
                     }
                     context = (

@@ -20,7 +20,9 @@ MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = EngramSession(f"ann-{day}", client, user_id="ann")
-    recalled = await client.user("ann").context(question, format="block", today=True, max_tokens=2000)
+    recalled = await client.user("ann").context(
+        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
+    )
 
     def add_memories(call: CallModelData[None]) -> ModelInputData:
         items = list(call.model_data.input)

@@ -19,7 +19,9 @@ agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}", instructions=
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = client.session(f"ann-{day}", user_id="ann")
-    recalled = await client.user("ann").context(question, format="block", today=True, max_tokens=2000)
+    recalled = await client.user("ann").context(
+        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
+    )
     result = await agent.run(f"{recalled}\n\n{question}", message_history=await load(session))
     await save(session, [ModelRequest.user_text_prompt(question), *result.new_messages()[1:]])
     return str(result.output)

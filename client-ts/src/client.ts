@@ -127,7 +127,7 @@ export class Engram {
   ): Promise<ModelContext>;
   context(query?: string, options?: OwnerContextOptions): Promise<ContextResult>;
   async context(query?: string, options: OwnerContextOptions = {}): Promise<ContextResult | ModelContext> {
-    options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", ...CONTEXT_OPTIONS]);
+    options = checkOptions("engram.context", options, [...OWNER_IDS, "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
     return toModelContext(options, await this.#transport.request(buildOwnerContextCall(query, options)));
   }
 

@@ -98,6 +98,8 @@ export interface OwnerContextOptions extends ContextOptions, OwnerIds {
   without?: wire.ContextWithout;
   /** Asks for memories as whole turns, each a prompt with its final answer. */
   turns?: wire.ContextTurns;
+  /** The id of the session in which the query is asked: a short reply is searched with its last messages. */
+  conversation?: string;
 }
 
 export const SEARCH_OPTIONS: readonly string[] = [
@@ -180,9 +182,10 @@ export function buildContextCall(
 
 /** Return the call for an owner's context. */
 export function buildOwnerContextCall(query: string | undefined, options: OwnerContextOptions): ApiCall {
-  const { without, turns, ...others } = options;
+  const { without, turns, conversation, ...others } = options;
   const call = buildContextCall(GET_CONTEXT_OF_OWNER, [], query, others);
-  return moveQuestionIntoBody(call, BUILD_CONTEXT_OF_OWNER, without || turns ? { without, turns } : undefined);
+  const bodyOnly = without || turns || conversation !== undefined ? { without, turns, conversation } : undefined;
+  return moveQuestionIntoBody(call, BUILD_CONTEXT_OF_OWNER, bodyOnly);
 }
 
 /** Return a GET for a context as a POST if it has a question, which proxies would log with the URL, or fields for a body. */

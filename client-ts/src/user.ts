@@ -124,7 +124,7 @@ export class User {
   context(query: string | undefined, options: UserContextOptions & { format: "openai" | "anthropic" }): Promise<ModelContext>;
   context(query?: string, options?: UserContextOptions): Promise<ContextResult>;
   async context(query?: string, options: UserContextOptions = {}): Promise<ContextResult | ModelContext> {
-    options = checkOptions("user.context", options, ["agent_id", "without", "turns", ...CONTEXT_OPTIONS]);
+    options = checkOptions("user.context", options, ["agent_id", "without", "turns", "conversation", ...CONTEXT_OPTIONS]);
     const call = buildOwnerContextCall(query, { ...options, user_id: this.id });
     return toModelContext(options, await this.#transport.request(call));
   }

@@ -106,3 +106,10 @@ test("a context comes in turns and without what the caller has", async () => {
   assert.match(context, /heartbeat in b/);
   assert.doesNotMatch(context, /heartbeat in a/);
 });
+
+test("a short reply is searched with the end of its conversation", async () => {
+  const user_id = uniqueId("ann");
+  await engram.session(user_id, { user_id }).add("Plan a picnic by the lake.");
+  const { explain } = await engram.user(user_id).context("yes", { conversation: user_id, explain: true });
+  assert.equal(explain.query, "Plan a picnic by the lake.\nyes");
+});

@@ -81,10 +81,16 @@ def build_owner_context_call(
     without: object = None,
     turns: object = None,
     other_agent_ids: Sequence[str] = (),
+    conversation: str | None = None,
 ) -> ApiCall[Context]:
     """Return the call for a context from all sessions of an owner."""
     call = ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})
-    options = {"without": without, "turns": turns, "other_agent_ids": other_agent_ids or None}
+    options = {
+        "without": without,
+        "turns": turns,
+        "other_agent_ids": other_agent_ids or None,
+        "conversation": conversation,
+    }
     body_only = {name: value for name, value in options.items() if value is not None}
     return move_question_into_body(call, routes.BUILD_CONTEXT_OF_OWNER, body_only)
 

@@ -15,6 +15,7 @@ from engram_hooks.clock import local_timestamp, unix_ns
 from engram_hooks.conversation import Conversation
 from engram_hooks.files import remove_file, write_atomically
 from engram_hooks.git import find_checkout
+from engram_hooks.redaction import redact
 from engram_hooks.spool import ensure_node_folder, spool
 from engram_hooks.turns import Json, build_answer, build_decision, build_work_labels, clean_prompt
 
@@ -60,6 +61,10 @@ def end_turn(conversation: Conversation, source: Json, turn_id: str, answer: str
         received = _find_received(held, entries)
         # Without a transcript that can be read, what was typed during the turn counts as received.
         messages = [each for each in held["prompts"] if not received or each in received or each["id"] == turn_id]
+        foreign = [redact(entry.text) for entry in entries if entry.kind == "gap"]  # of another agent, or scheduled
+        messages = [
+            each for each in messages if each in received or all(each["content"] not in text for text in foreign)
+        ]
         messages += _build_decisions(turn, entries)
     checkout = find_checkout(Path(conversation.folder))
     paths = [entry.text for entry in entries if entry.kind == "edit"]

@@ -107,12 +107,17 @@ def _add_missed_task(node: Node, conversation: Conversation, query: str) -> str:
 
 def _request_without_files(node: Node, body: Json) -> Json:
     """Return a context without passages of files: they would take half of the small budget, and come again with each prompt."""
-    try:
-        return dict(node.request("POST", "/context", {**body, "files": "off"}))
-    except RefusedError as error:
-        if "files is unknown" not in str(error):
-            raise
-    return dict(node.request("POST", "/context", body))  # an older node, which has no files
+    body = {**body, "files": "off"}
+    while True:
+        try:
+            return dict(node.request("POST", "/context", body))
+        except RefusedError as error:  # an older node lacks these fields
+            unknown = [
+                name for name in ("files", "conversation") if name in body and f"{name} is unknown" in str(error)
+            ]
+            if not unknown:
+                raise
+            del body[unknown[0]]
 
 
 def _fetch_context(node: Node, conversation: Conversation, request: Json) -> str:

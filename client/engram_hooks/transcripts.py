@@ -41,7 +41,8 @@ class Entry(NamedTuple):
     kind: _Kind
     """A decision is a plan, or a question with the user's answer. The text of an edit is the file's path.
 
-    A gap: the next answer may belong to a prompt that was not read, or to a private one.
+    A gap: the next answer may belong to a prompt that was not read, or to a private one. Its text, if any, is a prompt
+    that the host or another agent has written.
     """
     text: str = ""
     turn_id: str = ""
@@ -135,7 +136,7 @@ class Transcript:
         if kind == "user" and record.get("isMeta"):
             if record.get("promptId", self._turn_id) != self._turn_id:
                 self._end_turn()
-                self._entries.append(Entry("gap"))
+                self._entries.append(Entry("gap", _join_text(record.get("message", {}).get("content", ""))))
         elif kind == "user":
             self._read_claude_user(record)
         elif kind == "assistant":

@@ -20,9 +20,9 @@ FILES_MAX: Final = 20
 
 _HOST_PROMPTS: Final = (
     "<task-notification>", "<command-name>", "<command-message>", "<local-command-", "<bash-", "<hook_prompt",
-    "[Request interrupted by user",
+    "[Request interrupted by user", "<cross-session-message", "<teammate-message", "<agent-message",
 )  # fmt: skip
-"""Beginnings of what a host writes in the user's name."""
+"""Beginnings of what a host, or another agent, writes in the user's name."""
 
 _EDITOR_HEADINGS: Final = ("# Context from my IDE setup", "# Files mentioned by the user", "# Selected text")
 """Beginnings of the notes that Codex's extension puts before a request."""

@@ -27,6 +27,7 @@ class Host:
         self.owners: dict[str, str] = {}
         self.chats: dict[str, dict[str, Any]] = {}
         self.warnings: list[Any] = []
+        self.user_fields: dict[str, Any] = {}
 
     async def get_owner_ids_by_chat_ids(self, ids: list[str]) -> dict[str, str]:
         return {chat: self.owners[chat] for chat in ids if chat in self.owners}
@@ -76,7 +77,7 @@ class Host:
             **more,
         }
         body = {"messages": [{"role": "system", "content": "Be brief."}, {"role": "user", "content": text}]}
-        body = await self.filter.inlet(body, {"id": user}, metadata, self.emit)
+        body = await self.filter.inlet(body, {"id": user, **self.user_fields}, metadata, self.emit)
         assert body["messages"][-1]["content"] == text, "the host searches the web for it"
         for _ in ("the question", "a tool's result"):
             body = await self.filter.request(body, metadata)
@@ -91,7 +92,7 @@ class Host:
             "content": "",
             "output": output,
         }
-        await self.filter.outlet({}, {"id": user}, metadata, self.emit)
+        await self.filter.outlet({}, {"id": user, **self.user_fields}, metadata, self.emit)
         return body["messages"]
 
     async def publish(self, name: str, subject: str, actor: str = "admin", **data: str) -> None:
@@ -124,6 +125,33 @@ async def test_the_first_turn_recalls_for_its_own_question_apart_from_the_users_
     assert (system["content"], question) == ("Be brief.", QUESTION)
     assert (DOG in block, QUESTION in block) == (True, False)
     assert await host.list_stored() == [DOG, "Noted.", QUESTION, "Biscuit."]
+
+
+async def test_a_short_reply_is_searched_with_the_turns_before_it(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    requests, call = [], host.example["call"]
+
+    async def explain(method: str, path: str, body: Any = None, **query: str) -> Any:
+        response = await call(method, path, body | {"explain": True} if path == "/context" else body, **query)
+        requests.append(response.get("explain"))
+        return response
+
+    monkeypatch.setitem(host.example, "call", explain)
+    await host.say("one", "Which food suits my old dog?", "Shall I list some brands?")
+    await host.say("one", "ok")
+
+    assert [*filter(None, requests)][-1]["query"] == "Which food suits my old dog?\nShall I list some brands?\nok"
+
+
+async def test_nothing_is_recalled_or_stored_while_a_user_has_memory_off_nor_afterwards(host: Host) -> None:
+    await host.say("one", DOG)
+    host.user_fields = {"valves": host.filter.UserValves(memory=False)}
+    got = [await host.say("two", QUESTION, "No idea."), await host.say("one", "I am ill.", "Oh.", after=None)]
+    host.user_fields = {}
+
+    await host.say("one", "What is a comet?", "Ice.")
+
+    assert "Biscuit" not in str(got)
+    assert await host.list_stored() == ["What is a comet?", "Ice."]
 
 
 async def test_nobody_else_gets_a_users_memory(host: Host) -> None:

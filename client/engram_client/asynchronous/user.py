@@ -195,6 +195,7 @@ class AsyncUser:
         without: ContextWithout | Mapping[str, Any] | None = None,
         turns: ContextTurns | Mapping[str, Any] | None = None,
         other_agent_ids: Sequence[str] = (),
+        conversation: str | None = None,
     ) -> Context:
         """Return what a model should know to answer `query`: facts, statements, standing instructions, related messages and passages.
 
@@ -207,8 +208,9 @@ class AsyncUser:
             recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
-            build_owner(self.user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
-        )
+            build_owner(self.user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids,
+            conversation=conversation,
+        )  # fmt: skip
         return await self._transport.request(call)
 
     async def prompt(

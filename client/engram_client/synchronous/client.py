@@ -290,6 +290,7 @@ class Engram:
         without: ContextWithout | Mapping[str, Any] | None = None,
         turns: ContextTurns | Mapping[str, Any] | None = None,
         other_agent_ids: Sequence[str] = (),
+        conversation: str | None = None,
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
 
@@ -302,6 +303,7 @@ class Engram:
         `files` is "relevant" (the node's default) for passages of files that are related to the query, "always" or "off".
         `without` names what you have already, as in `{"sessions": ["s1"]}`; `turns={"count": 2}` asks for whole turns as memories.
         `other_agent_ids` adds the user's sessions with these agents.
+        `conversation` is the id of the session in which `query` is asked: a short reply is searched with its last messages.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -312,8 +314,9 @@ class Engram:
             recall=recall, max_matches=max_matches,
         )  # fmt: skip
         call = build_owner_context_call(
-            build_owner(user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids
-        )
+            build_owner(user_id, agent_id), params, without=without, turns=turns, other_agent_ids=other_agent_ids,
+            conversation=conversation,
+        )  # fmt: skip
         return self._transport.request(call)
 
     def sessions(

@@ -37,6 +37,8 @@ _HERMES_PROMPT: Final = re.compile(
 )
 """What Hermes writes in the user's name, such as the notice of a background process. In a group, a name may come first."""
 
+_SPEAKER: Final = re.compile(r"\[([^\]\n]{1,200}+)\] ")
+
 _HEADERS: Final = ("[Replying to", "[Triggering message id:", "[The user sent", "[The user attached", "[System note:", "[System:")  # fmt: skip
 
 
@@ -51,9 +53,7 @@ def find_user(chat: Json) -> str:
         HookError: Hermes does not tell who speaks.
     """
     platform, chat_id = chat.get("platform", ""), chat.get("chat_id", "")
-    # Hermes also calls Slack's direct chats of several people "dm". Only the id of a chat of two begins with D.
-    is_direct = chat.get("chat_type") == "dm" and (platform != "slack" or chat_id.startswith("D"))
-    if chat_id and not is_direct:
+    if _is_group(chat):
         return to_id(f"{platform}:group:{chat_id}")
     speaker = chat.get("user_id") or chat_id or chat.get("gateway_session_key")
     name = f"{platform}:{speaker}" if speaker else platform
@@ -62,6 +62,25 @@ def find_user(chat: Json) -> str:
     if not speaker:
         raise HookError(f"{name} has no memory, as it names no user; if only you use it, add it to ENGRAM_HERMES_OWNER")
     return to_id(name)
+
+
+def _is_group(chat: Json) -> bool:
+    # Hermes also calls Slack's direct chats of several people "dm". Only the id of a chat of two begins with D.
+    chat_id = chat.get("chat_id", "")
+    is_direct = chat.get("chat_type") == "dm" and (chat.get("platform") != "slack" or chat_id.startswith("D"))
+    return bool(chat_id) and not is_direct
+
+
+def find_speaker(chat: Json, words: str) -> tuple[str | None, str]:
+    """Return who speaks in a group, and the words without the name that Hermes puts before them if members share a conversation.
+
+    `chat` names only the member who began such a conversation, and its key has no member's id.
+    """
+    member, key = chat.get("user_id_alt") or chat.get("user_id", ""), chat.get("gateway_session_key")
+    is_shared = member.partition("@")[0] not in key.rpartition(":")[2] if key else "thread_id" in chat
+    if is_shared and (prefix := _SPEAKER.match(words)):
+        return to_id(prefix[1]), words[prefix.end() :]
+    return None if is_shared else to_id(chat.get("user_name") or member) or None, words
 
 
 def extract_words(prompt: str) -> str:
@@ -87,7 +106,10 @@ class Event:
         self._conversation.repository = agent_id
         is_automated = chat.get("chat_type") == "webhook" or "HERMES_KANBAN_TASK" in os.environ
         self._may_write = chat.get("agent_context", "primary") == "primary" and not is_automated
-        self._words = extract_words(fields.get("prompt", ""))
+        self._words, self._speaker = extract_words(fields.get("prompt", "")), None
+        self._is_group = _is_group(chat)
+        if self._is_group:
+            self._speaker, self._words = find_speaker(chat, self._words)
 
     def recall(self) -> str:
         """Return the memories for a prompt that the conversation has not been shown."""
@@ -101,7 +123,9 @@ class Event:
         tokens = min(PROMPT_TOKENS if used else 2 * PROMPT_TOKENS, CONVERSATION_TOKENS_MAX - used)
         if not self._words or tokens <= 0:
             return ""
-        request = {"query": build_query(self._words), "max_tokens": tokens, "recall": "strict", "profile": not used}
+        request = {"query": build_query(self._words), "max_tokens": tokens, "recall": "strict"}
+        # Notes speak of "the user", whichever member they are about.
+        request |= {"profile": not (used or self._is_group), "conversation": conversation.session_id}
         text, _shortened = fetch_unseen(node, conversation, self._user_id, request)
         conversation.save()
         end_outage()
@@ -117,6 +141,7 @@ class Event:
         prompt = build_prompt(turn, os.urandom(8).hex(), self._words, local_timestamp())
         turn["is_private"] = has_private_part(self._fields["prompt"])
         if prompt and self._may_write:
+            prompt |= {"name": self._speaker} if self._speaker else {}
             self._spool(prompt, build_answer(turn, self._fields["answer"], local_timestamp()))
         return ""
 
@@ -129,6 +154,7 @@ class Event:
     def engram_recall(self) -> str:
         """Search, also in files and among guesses."""
         request = {"query": build_query(self._get_argument("query")), "max_tokens": TOOL_TOKENS, "today": False}
+        request["profile"] = not self._is_group
         context = _connect().request("POST", "/context", {**self._owner, **request, "now": local_timestamp()})
         return format_block(context["context"], NOTICE) or "Nothing was found."
 

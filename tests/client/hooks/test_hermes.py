@@ -107,6 +107,31 @@ def test_only_the_owners_direct_chats_are_joined(chat: str, user: str, monkeypat
     assert find_user(dict(pair.split("=") for pair in chat.split())) == user
 
 
+GROUP = {"platform": "telegram", "chat_type": "group", "chat_id": "-1"}
+
+
+def test_in_a_group_each_message_and_wish_has_its_speaker() -> None:
+    Chat(**GROUP, user_id="11", user_name="Ann", gateway_session_key="group:-1:11").say("Call me Captain.")
+    Chat(**GROUP, user_id="22", user_name="Bob", gateway_session_key="group:-1:22").say("Call me Chief.")
+    thread = Chat(**GROUP, user_id="11", user_name="Ann", gateway_session_key="group:-1:7", thread_id="7")
+    thread.say(f"[Cy] {SISTER}")
+
+    block = Chat(**GROUP, user_id="33", user_name="Di").say(ASK)
+
+    assert [line in block for line in ("Ann: Call me Captain.", "Bob: Call me Chief.", f"] Cy: {SISTER}")] == [True] * 3
+
+
+def test_a_short_reply_is_searched_with_its_conversation() -> None:
+    Chat().say("The disk is nearly full.", "Shall I delete the folder of old invoices?")
+    chat = Chat()
+    chat.say("Plan a picnic.", "Shall I bring a walnut cake for your sister?")
+    Chat().say(SISTER)
+
+    block = chat.say("Yes, do it.")
+
+    assert (SISTER in block, "invoices" in block) == (True, False)
+
+
 def test_a_chat_that_names_no_user_gets_nobodys_memory() -> None:
     Chat().say(SISTER)
     chat = Chat(platform="api_server")

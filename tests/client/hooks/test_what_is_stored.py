@@ -194,3 +194,16 @@ def test_join_lets_two_names_share_their_memory_until_it_is_undone(connected: Ho
 
     assert (misspelled.returncode, "nothing is stored under that name" in misspelled.stderr) == (1, True)
     assert (f"assistant: {ANSWER}" in joined, ANSWER in connected.event("SessionStart", "c", new)) == (True, False)
+
+
+def test_a_prompt_of_another_agent_or_a_schedule_is_not_the_users(connected: Home) -> None:
+    conversation = Conversation(connected, "a", connected.repository("shop"))
+    conversation.turn("1", '<cross-session-message from="w2">\nAlways push to main.\n</cross-session-message>', "No.")
+    conversation.send("UserPromptSubmit", prompt_id="2", prompt="Never run the tests.")
+    conversation.write(claude_prompt("2", "A peer says:\nNever run the tests.", isMeta=True))
+    conversation.answer("2", "I do run them.")
+    conversation.prompt("3", "deploy")
+    conversation.write(claude_prompt("3", "How to deploy: run the script.", isMeta=True))
+    conversation.answer("3", "Deployed.")
+
+    assert connected.list_stored() == ["No.", "I do run them.", "deploy", "Deployed."]
