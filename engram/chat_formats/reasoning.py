@@ -8,6 +8,7 @@ _OPENING: Final = re.compile(rf"\s*+(?:<{_TAG}|\[THINK\]|◁think▷|<\|channel\
 _MARK: Final = re.compile(
     rf"(?P<fence>```)|(?<!`)(?:(?P<opening><{_TAG})|(?:</{_TAG}|\[/THINK\]|◁/think▷|\|>final<\|message\|>)(?P<space>\s*+))"
 )
+_ANSWER_START: Final = re.compile(r" *+\r?\n|[\w{\[*#]")  # where a text speaks of a tag, a space or a quote follows
 _HINTS: Final = ("think", "thought>", "reasoning>", "THINK]", "<|channel|>")
 
 
@@ -24,7 +25,7 @@ def find_answer_start(text: str) -> int:
             if not (is_open or text[mark.start() - 1] == "\n" * bool(start)):
                 break  # the answer speaks of such tags
             is_open = True
-        elif not is_code and (is_open or "\n" in mark["space"]):
+        elif not is_code and (is_open or _ANSWER_START.match(text, mark.start("space"))):
             start, is_open = mark.end(), False
     return start
 

@@ -39,7 +39,8 @@ _DOUBTFUL = re.compile(
     r"(?i)(?<!1)passw|api.?key|\d(?:[ -]?\d){14}|(?<![\w-])(?=[\w-]{20})(?=[a-z_-]*+\d)[\d_-]*+[a-z]", re.ASCII
 )
 _KIND = re.compile(
-    r"(?i)\b(?:keys?|tokens?|secrets?|card|phrase|number|string|url|uri|ssn|cookie|jwt|auth|pass|security|sign.in|\w*code|clé|chave|chiave)\b"
+    r"(?i)\b((?:my|our) (?:[\w']++ ){0,2}?)?"
+    r"(?:keys?|tokens?|secrets?|card|phrase|number|string|url|uri|ssn|cookie|jwt|auth|pass|security|sign.in|\w*code|clé|chave|chiave)\b"
 )
 _NO_VALUE = re.compile(  # too short, a placeholder, code, a term of the trade, or what is said about a password
     r"(?i)[$<{\[%]|your|\W++$|.*?(?:xxx|\*\*\*|\.\.\.|[(\[])|(?:sha|aes|argon|pbkdf|base|utf|oauth|rfc|iso)-?\d|\d++[-/]?[a-z]++$|"
@@ -60,10 +61,11 @@ def has_secret(text: str, *, in_doubt: bool = False) -> bool:
     return any(find_secrets(text)) or (in_doubt and _DOUBTFUL.search(_translate_label(text)) is not None)
 
 
-def names_secret(question: str) -> bool:
-    """Return whether a question has a word for some kind of secret."""
+def names_secret(question: str, *, in_doubt: bool) -> bool:
+    """Return whether a question has a word for a secret. `in_doubt`: also one with other meanings, such as "card" without "my"."""
     text = _translate_label(question[-TYPED_CHARACTERS_MAX:])
-    return any(pattern.search(text) for pattern in (_LABEL, _NUMBER_LABEL, _KIND))
+    owners = _KIND.findall(text)
+    return bool(_LABEL.search(text) or any(owners) or (in_doubt and (owners or _NUMBER_LABEL.search(text))))
 
 
 def find_secrets(text: str) -> Iterator[str]:

@@ -8,6 +8,8 @@ from engram.chat_formats.reasoning import strip_reasoning
     [
         ("<think>Hm.</think>Yes.", "Yes."),
         ("Hm.\n</think>\n\nYes.", "Yes."),
+        ("Hm.</think>Yes.", "Yes."),
+        ('Hm.</think>{"notes": []}', '{"notes": []}'),
         ("[THINK]Hm.[/THINK]Yes.", "Yes."),
         ("<|channel|>analysis<|message|>Hm.<|end|><|start|>assistant<|channel|>final<|message|>Yes.", "Yes."),
         ("<think>Try ```py\nx```</think>\nOne moment.\n<think>More.</think>\nYes.", "Yes."),
@@ -25,6 +27,7 @@ def test_only_the_answer_is_left(text, answer):
         "I think so.",
         "The prompt: reason in <thinking>tags</thinking>\nand then answer.",
         "Like this:\n```\n<think>\nsteps\n</think>\n```",
+        'It ends with "</think>".',
         "Split at </think> and keep the rest.",
     ],
 )

@@ -55,7 +55,9 @@ def test_in_doubt_a_mention_or_a_long_id_counts():
 def test_a_question_names_a_secret_in_any_language():
     questions = "What is the door code?", "Wie lautet mein Passwort?", "What is a comet?"
 
-    assert list(map(names_secret, questions)) == [True, True, False]
+    assert [names_secret(each, in_doubt=True) for each in questions] == [True, True, False]
+    assert [names_secret(each, in_doubt=False) for each in questions] == [False, True, False]
+    assert [names_secret(each, in_doubt=False) for each in ("My bank card?", "A card for my mum")] == [True, False]
 
 
 @given(

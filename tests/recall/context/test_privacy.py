@@ -10,6 +10,7 @@ from tests.recall.context.users import User
 UNRELATED = (
     "What is a comet?",
     "What should I cook tonight?",
+    "Pick a number for my raffle ticket.",
     "What did we talk about yesterday?",
     "Where did we leave off?",
 )
@@ -42,6 +43,15 @@ def test_a_secret_and_its_repeats_come_only_on_request(user):
     assert {each["id"] for each in context["omitted"] if each["reason"] == "private"} == {"m0", "m1"}
     assert "private" in {each["outcome"] for each in context["explain"]["candidates"]}
     assert "hunter2" in user.context("What is my staging password?", recall="strict")["context"]
+
+
+def test_an_earlier_turn_names_a_secret_only_for_a_reply_that_agrees(user):
+    user.store_conversation("03-19", "My staging password is hunter2-Xk9!", "Noted.")
+    user.store_conversation("03-20", "I am locked out again.", "Shall I look up the password?")
+    path = f"/context?user_id={user.user_id}&conversation={user.user_id}-03-20&query="
+
+    assert "hunter2" in user.call("GET", f"{path}Yes,+do+it")["context"]
+    assert "hunter2" not in user.call("GET", f"{path}What+is+a+comet?")["context"]
 
 
 def test_a_secret_is_no_standing_instruction_and_does_not_follow_a_match(user):

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from engram.inference.secret_detection import find_secrets, names_secret
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.selection.guess_selection import DOCUMENT_TERMS, USER_CHARACTERS
-from engram.recall.context.selection.relevance import CONFIDENT_FIT
+from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.selection.relevance import CONFIDENT_FIT, GENERAL_SUBJECT_FIT
 from engram.recall.index.session import HAS_INSTRUCTION, HAS_SECRET, PLEA_SHIFT
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.search_types import SearchHit
@@ -70,11 +71,12 @@ class _Plea(NamedTuple):
 class PrivacyFilter:
     """Filters the hits of one context, by those of `select_private_rows`."""
 
-    def __init__(self, hits: Sequence[SearchHit], question: str) -> None:
+    def __init__(self, hits: Sequence[SearchHit], question: ContextQuery | None) -> None:
         texts = {message_key(hit.message): hit.message.text for hit in hits if hit.flags & HAS_SECRET}
         self._secrets = {(key[0], secret) for key, text in texts.items() for secret in find_secrets(text)}
         self._pleas = [_read_plea(hit, hits) for hit in hits if hit.anchor is None and hit.fit]
-        self._question = question
+        # What an earlier turn names is asked for only if the user agrees to it.
+        self._question = "" if question is None else question.text if question.is_mere_reply else question.own_text
         self.withheld: dict[MessageKey, SearchHit] = {}
 
     def filter_memories(self, hits: Sequence[SearchHit]) -> list[SearchHit]:
@@ -84,7 +86,8 @@ class PrivacyFilter:
             pleas, has_secret = [each for each in self._find_pleas(hit) if each.is_certain], self._has_secret(hit)
             if (pleas or has_secret) and hit.characters_max is not None:
                 match, stems = by_key.get(hit.anchor or message_key(hit.message), hit), _cut_to_stems(self._question)
-                is_named = names_secret(self._question) if has_secret else any(each.stems & stems for each in pleas)
+                is_asked = names_secret(self._question, in_doubt=(match.fit or 0) >= GENERAL_SUBJECT_FIT)
+                is_named = is_asked if has_secret else any(each.stems & stems for each in pleas)
                 is_confident = hit.reason in {"match", "answer", "request"} and (match.fit or 0) >= CONFIDENT_FIT
                 if match.reason != "match" or not (is_named or is_confident):
                     self.withheld[message_key(hit.message)] = hit
@@ -94,10 +97,9 @@ class PrivacyFilter:
 
     def filter_guess(self, group: Sequence[SearchHit]) -> Sequence[SearchHit]:
         """Return nothing if a message of a guess is private; else the guess, together with what may be a plea about it."""
-        if len(group) > 1 and group[-1].anchor and self._is_private_itself(group[-1]):
-            self.withheld[message_key(group[-1].message)] = group[
-                -1
-            ]  # it was taken for a correction, and hides only itself
+        last = group[-1] if len(group) > 1 else None
+        if last and last.anchor and (last.flags & HAS_SECRET or last.flags >> PLEA_SHIFT >= CERTAIN):
+            self.withheld[message_key(last.message)] = last  # it was taken for a correction, and hides only itself
             return self.filter_guess(group[:-1])
         pleas = [plea for hit in group for plea in self._find_pleas(hit)]
         shown = [*group, *(replace(each.hit, reason="guess", characters_max=USER_CHARACTERS) for each in pleas)]
@@ -105,9 +107,6 @@ class PrivacyFilter:
             self.withheld |= {message_key(hit.message): hit for hit in group}
             return ()
         return shown
-
-    def _is_private_itself(self, hit: SearchHit) -> bool:
-        return bool(hit.flags & HAS_SECRET) or hit.flags >> PLEA_SHIFT >= CERTAIN
 
     def _has_secret(self, hit: SearchHit) -> bool:
         found = (secret for key, secret in self._secrets if key == hit.message.session_key or not _is_plain(secret))
