@@ -95,7 +95,7 @@ def test_a_memory_says_why_it_is_there(page: Page, question: str, text: str, rea
 
 
 def test_a_cut_memory_says_that_it_is_a_passage(page: Page, node: ServerProcess) -> None:
-    filler = "The weather stayed calm all day. " * 300  # too long to be shown whole
+    filler = "The weather stayed calm all day. " * 200
     add(node, "log", "skipper", "Read me the log.", f"{filler}The spinnaker tore near Bornholm. {filler}")
 
     open_screen(page, f"#/users/skipper/context?q={quote('Where did my spinnaker tear?')}")

@@ -78,3 +78,11 @@ def test_a_bare_question_about_a_fact_keeps_all_its_matches(user):
         strict, broad = (user.context(question, max_tokens=budget, recall=mode) for mode in ("strict", "broad"))
 
         assert broad["context"].count("I weeded") >= strict["context"].count("I weeded") > 5
+
+
+def test_only_a_request_for_it_gets_an_answer_beyond_the_limit(user):
+    log = "The weather stayed calm all day. " * 400 + "The spinnaker tore near Bornholm."
+    user.store_conversation("03-03", "Write the log of the day on which the spinnaker tore.", log)
+    questions = "Where did my spinnaker tear?", "Send me the log about the spinnaker again"
+
+    assert [log in user.context(each, max_tokens=8000)["context"] for each in questions] == [False, True]

@@ -144,7 +144,8 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
     for answer, group in groups:
         better = [hit for key, hit in matches.items() if _comes_before(hit, hits.get(hit.anchor or key, hit), answer)]
         _add_memories(result, better, len(result.memories) + len(better), spent_max - result.spent)
-        room = min(spent_max - result.spent, tokens_left if result.guesses else spent_max)  # the first may be longer
+        may_be_longer = answer.fit and not result.guesses  # the first, unless the question is a mere lookup
+        room = min(spent_max - result.spent, spent_max if may_be_longer else tokens_left)
         if answer.message.tokens < room and (cost := _estimate_group_cost(result, group)) <= room:
             tokens_left -= cost
             for hit in (each for each in group if not result.includes(each.message)):
