@@ -45,6 +45,13 @@ def test_a_secret_and_its_repeats_come_only_on_request(user):
     assert "hunter2" in user.context("What is my staging password?", recall="strict")["context"]
 
 
+def test_a_reply_is_private_if_it_repeats_what_only_a_label_made_a_secret(user):
+    user.store_conversation("03-19", "The password is otter7.", "Noted.")
+    user.store_conversation("03-18", "Write the line for the config.", "Here it is, in full: db = otter7")
+
+    assert list_leaks(user, "otter7") == []
+
+
 def test_an_earlier_turn_names_a_secret_only_for_a_reply_that_agrees(user):
     user.store_conversation("03-19", "My staging password is hunter2-Xk9!", "Noted.")
     user.store_conversation("03-20", "I am locked out again.", "Shall I look up the password?")
@@ -125,12 +132,12 @@ def test_what_is_off_the_record_is_not_guessed_until_the_plea_is_forgotten(user,
 
 def test_a_subject_is_never_guessed_without_what_may_be_a_plea(user):
     doubtful = "The inheritance again? I asked about a toaster."
-    user.store_conversation("02-01", "I've come into an inheritance.", "I see.")
+    user.store_conversation(
+        "02-01", "I've come into an inheritance from my late uncle, who farmed sheep near Kendal.", "I see."
+    )
     user.store_conversation("03-01", doubtful, "Fair point. I won't refer to it.")
 
-    texts = [
-        user.context("Plan my savings and investments", max_tokens=budget)["context"] for budget in range(40, 200, 8)
-    ]
+    texts = [user.context("What is a comet?", max_tokens=budget)["context"] for budget in range(40, 200, 8)]
 
     assert {doubtful in text for text in texts if "come into" in text} == {True}
 
