@@ -12,24 +12,19 @@ _ANSWER_START: Final = re.compile(r" *+\r?\n|[\w{\[*#]")  # where a text speaks 
 _HINTS: Final = ("think", "thought>", "reasoning>", "THINK]", "<|channel|>")
 
 
-def find_answer_start(text: str) -> int:
-    """Return where the answer begins: after the last closing tag. A chat template may have had the opening one."""
+def strip_reasoning(text: str) -> str:
+    """Return a model's answer alone: what follows the last closing tag. A chat template may have had the opening one."""
     if not any(map(text.__contains__, _HINTS)):
-        return 0
+        return text
     start = len(text) if (is_open := bool(_OPENING.match(text))) else 0
     is_code = False
     for mark in _MARK.finditer(text):
         if mark["fence"]:
             is_code = not (is_code or is_open)
         elif mark["opening"] and not is_code:
-            if not (is_open or text[mark.start() - 1] == "\n" * bool(start)):
+            if not (is_open or (start > 0 and text[mark.start() - 1] == "\n")):
                 break  # the answer speaks of such tags
             is_open = True
         elif not is_code and (is_open or _ANSWER_START.match(text, mark.start("space"))):
             start, is_open = mark.end(), False
-    return start
-
-
-def strip_reasoning(text: str) -> str:
-    """Return a model's answer alone."""
-    return text[find_answer_start(text) :]
+    return text[start:]

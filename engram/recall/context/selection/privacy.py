@@ -77,6 +77,7 @@ class PrivacyFilter:
         self._pleas = [_read_plea(hit, hits) for hit in hits if hit.anchor is None and hit.fit]
         # What an earlier turn names is asked for only if the user agrees to it.
         self._question = "" if question is None else question.text if question.is_mere_reply else question.own_text
+        self._question_stems = _cut_to_stems(self._question) if self._pleas else set()
         self.withheld: dict[MessageKey, SearchHit] = {}
 
     def filter_memories(self, hits: Sequence[SearchHit]) -> list[SearchHit]:
@@ -85,9 +86,11 @@ class PrivacyFilter:
         for hit in hits:
             pleas, has_secret = [each for each in self._find_pleas(hit) if each.is_certain], self._has_secret(hit)
             if (pleas or has_secret) and hit.characters_max is not None:
-                match, stems = by_key.get(hit.anchor or message_key(hit.message), hit), _cut_to_stems(self._question)
-                is_asked = names_secret(self._question, in_doubt=(match.fit or 0) >= GENERAL_SUBJECT_FIT)
-                is_named = is_asked if has_secret else any(each.stems & stems for each in pleas)
+                match = by_key.get(hit.anchor or message_key(hit.message), hit)
+                if has_secret:
+                    is_named = names_secret(self._question, in_doubt=(match.fit or 0) >= GENERAL_SUBJECT_FIT)
+                else:
+                    is_named = any(each.stems & self._question_stems for each in pleas)
                 is_confident = hit.reason in {"match", "answer", "request"} and (match.fit or 0) >= CONFIDENT_FIT
                 if match.reason != "match" or not (is_named or is_confident):
                     self.withheld[message_key(hit.message)] = hit
@@ -109,8 +112,9 @@ class PrivacyFilter:
         return shown
 
     def _has_secret(self, hit: SearchHit) -> bool:
-        found = (secret for key, secret in self._secrets if key == hit.message.session_key or not _is_plain(secret))
-        return bool(hit.flags & HAS_SECRET) or any(secret in hit.message.text for secret in found)
+        found = ((key, secret) for key, secret in self._secrets if secret in hit.message.text)
+        is_repeat = any(key == hit.message.session_key or not _is_plain(secret) for key, secret in found)
+        return bool(hit.flags & HAS_SECRET) or is_repeat
 
     def _find_pleas(self, hit: SearchHit) -> list[_Plea]:
         pleas = [plea for plea in self._pleas if plea.is_certain or hit.message.when_ms <= plea.hit.message.when_ms]

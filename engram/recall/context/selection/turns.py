@@ -23,11 +23,10 @@ from engram.recall.ranking.rank import Floats, Numbers, standardize_scores, top_
 from engram.recall.ranking.relevance_score import RARITY_ROWS_MIN
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.similarity_baseline import PRIOR_ROWS
-from engram.recall.ranking.timeline import DATE_TERMS, Timeline
+from engram.recall.ranking.timeline import Timeline
 from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.languages import CJK_PARTICLES, LATIN_END
 from engram.recall.text.small_talk import compute_specificity, has_back_reference, needs_previous_turns
-from engram.recall.text.term_weights import FULL_WEIGHT
 from engram.recall.text.terms import HIRAGANA_END, HIRAGANA_START, extract_query_terms
 from engram.recall.text.word_rarity import informativeness
 
@@ -179,7 +178,7 @@ def _score_turns(candidates: RankedCandidates, turns: _Turns) -> Floats:
     is_counted = turns.is_answer.copy()
     is_counted[first_rows] = True
     turn_by_row = np.where(is_counted, np.repeat(np.arange(len(first_rows)), turns.end_rows - first_rows), -1)
-    lengths = np.add.reduceat(np.maximum(scope.rows.lengths / FULL_WEIGHT - DATE_TERMS, 0.0) * is_counted, first_rows)
+    lengths = np.add.reduceat(candidates.timeline.term_counts * is_counted, first_rows)
     scores: Floats = (
         SCORE_BASE
         + _score_words(candidates, turn_by_row, lengths)
