@@ -25,6 +25,8 @@ from engram.events import (
     MessagesSummarized,
     RecordDeleted,
     RecordPut,
+    RequestAnswered,
+    RequestTag,
     SessionCreated,
     SessionDeleted,
     SessionExpired,
@@ -242,6 +244,10 @@ GOLDEN: dict[str, tuple[Event, str]] = {
     "keys_used": (
         KeysUsed(session_id="", tenant="acme", at_ms=1, key_ids=["4fVb0sK1aZ9q"]),
         "41c6408bbfe0b80fc28132bdb8d6468436b3b5b550c76ba1cfe9f7801caf9ace",
+    ),
+    "request_answered": (
+        RequestAnswered(session_id="", at_ms=1, request=RequestTag(bytes(range(16)), 7)),
+        "7755bd49465074cfe2dd1c3ef2af2f0e61e82ee597ed5121a0ae91a73d972433",
     ),
     "tenant_set": (
         TenantSet(session_id="", tenant="acme", at_ms=1),

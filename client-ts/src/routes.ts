@@ -83,6 +83,7 @@ export const LIST_SUMMARIES: Route = ["GET", "/sessions/{}/summaries", false];
 export const CONSOLIDATE: Route = ["POST", "/sessions/{}/consolidate", true];
 export const GET_BACKUP: Route = ["GET", "/backup", false];
 export const GET_EXPORT: Route = ["GET", "/export", false];
+export const CONFIRM_CLOCK: Route = ["POST", "/admin/clock", false];
 export const START_VERIFY: Route = ["POST", "/admin/verify", false];
 export const GET_VERIFY: Route = ["GET", "/admin/verify", false];
 export const START_REBUILD: Route = ["POST", "/admin/rebuild", false];

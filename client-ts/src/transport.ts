@@ -3,6 +3,7 @@
 import { type BufferedResponse, foreignResponseError, tryParseJson } from "./responses.ts";
 import { type ApiCall, buildRequestTarget } from "./call.ts";
 import { StrangerError } from "./errors.ts";
+import { nameRequest } from "./idempotency.ts";
 import { NodePool } from "./node_pool.ts";
 import { ATTEMPT_TIMEOUT_MS, RetryState } from "./retry.ts";
 import { GET_CLUSTER } from "./routes.ts";
@@ -125,9 +126,10 @@ export class Transport {
     const body = isEncoded ? call.body as string | Uint8Array<ArrayBuffer> | undefined : JSON.stringify(call.body);
     const timeoutMs = call.timeoutMs ?? this.#settings.timeoutMs + (call.workMs ?? 0);
     const retry = new RetryState(call, this.#state.nodes, timeoutMs, body?.length ?? 0);
+    const buildAttemptHeaders = nameRequest(call.route);
     for (let hasWarned = false;;) {
       const { node } = retry;
-      const headers = await this.#buildHeaders(call, body !== undefined);
+      const headers = { ...buildAttemptHeaders(retry.elapsedMs), ...await this.#buildHeaders(call, body !== undefined) };
       const init = { method, headers, ...(body === undefined ? {} : { body }) };
       const outcome = await this.#send({
         url: node + target,

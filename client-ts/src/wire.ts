@@ -467,7 +467,7 @@ export interface Rewind {
 
 /** The result of a rewind. */
 export interface RewindDone {
-  /** How many messages this request erased. */
+  /** How many messages the request erased, in this or an earlier attempt. */
   erased: number;
   /** One result per message of `replacement`. */
   messages: Array<Written>;
@@ -2801,6 +2801,8 @@ export interface MentionList {
   mentions: Array<MentionView>;
   /** What may be about something else, or has much else in it. */
   optional: Array<MentionView>;
+  /** How many more are optional, beyond 20 000 items in all. */
+  optional_left_out?: number;
 }
 
 /** Something stored that mentions a subject. */
@@ -2841,9 +2843,9 @@ export interface MentionRefs {
 
 /** What became of the items. */
 export interface MentionsGone {
-  /** How many were erased during this request. */
+  /** How many the request erased; with an `Idempotency-Key`, in all its attempts. */
   erased: number;
-  /** How many were erased before, for example by an earlier attempt. */
+  /** How many were erased before. */
   already_gone: number;
   /** How many stay because they were changed after the listing: list again. */
   changed: number;

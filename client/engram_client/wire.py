@@ -521,7 +521,7 @@ class RewindDone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The result of a rewind."""
 
     erased: int
-    """How many messages this request erased."""
+    """How many messages the request erased, in this or an earlier attempt."""
     messages: "list[Written]" = []
     """One result per message of `replacement`."""
 
@@ -2956,6 +2956,8 @@ class MentionList(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What to erase in order to forget the subject."""
     optional: "list[MentionView]" = []
     """What may be about something else, or has much else in it."""
+    optional_left_out: int = 0
+    """How many more are optional, beyond 20 000 items in all."""
 
     def __iter__(self) -> Iterator["MentionView"]:
         return iter(self.mentions)
@@ -3010,9 +3012,9 @@ class MentionsGone(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What became of the items."""
 
     erased: int
-    """How many were erased during this request."""
+    """How many the request erased; with an `Idempotency-Key`, in all its attempts."""
     already_gone: int
-    """How many were erased before, for example by an earlier attempt."""
+    """How many were erased before."""
     changed: int
     """How many stay because they were changed after the listing: list again."""
     kept: int

@@ -37,6 +37,9 @@ LARGE_FILES_MAX: Final = 8
 
 FILE_QUEUE_TIMEOUT_S: Final = 30.0
 
+MENTION_LISTS_MAX: Final = 2
+"""Lists of mentions that are made at a time. Each has all of a user's texts in memory, and takes one of the few shared threads."""
+
 QUEUED_PER_TENANT_MAX: Final = 256
 """Requests of one tenant that wait."""
 
@@ -197,6 +200,7 @@ class FairQueue:
         self.short_slots = SlotPool(ACTIVE_REQUESTS_MAX - LONG_REQUESTS_MAX, wait_s)
         self.long_slots = SlotPool(LONG_REQUESTS_MAX, long_wait_s)
         self.file_slots = SlotPool(LARGE_FILES_MAX, FILE_QUEUE_TIMEOUT_S)
+        self.mention_slots = SlotPool(MENTION_LISTS_MAX, FILE_QUEUE_TIMEOUT_S)
         self._upload_slots: dict[str, SlotPool] = {}
         self._long_wait_s = long_wait_s
         self.request_count = 0

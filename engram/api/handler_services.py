@@ -20,6 +20,7 @@ from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
 from engram.workers.embedding.records import RecordEmbeddingWorker
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
+from engram.workers.expiry_clock import ExpiryClock
 from engram.writes.ingest import TextPreparer
 
 if TYPE_CHECKING:  # a standalone node does not load gRPC
@@ -78,6 +79,8 @@ class HandlerServices:
     """The latest digests of the read models; None before the first."""
     maintenance: MaintenanceRunner | None = None
     """None: nothing is verified or rebuilt here."""
+    expiry_clock: ExpiryClock | None = None
+    """None: nothing expires here."""
     reembed_requests: ReembedRequestHandler | None = None
     """None: nothing is embedded here."""
     record_embedding: RecordEmbeddingWorker | None = None

@@ -11,12 +11,12 @@ from engram.api.default_sessions import DEFAULT_SESSION_HEADER
 from engram.api.http.bodies import read_body_bytes
 from engram.api.http.errors import MalformedRequestError, ReadOnlyError
 from engram.api.http.parameters import QueryReader
-from engram.api.http.responses import HandlerResult, RelayedReply
+from engram.api.http.responses import DELETED_HEADER, HandlerResult, RelayedReply, Reply, deletion_headers
 from engram.api.leader_routing import forward_to_leader
 from engram.api.owner_check import ANY_OWNER, OwnerQuery
 from engram.api.query_params import AsOfQuery, ReadQuery
 from engram.api.request_context import QueryContext
-from engram.api.route import Route
+from engram.api.route import Handler, Route
 from engram.errors import ForbiddenError, ForeignIndexError, NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
 from engram.session_ids import namespace_session_id
@@ -30,10 +30,9 @@ _CONDITIONAL_HEADERS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFI
 class MiddlewareChain:
     """The steps that a route needs before its handler, and route properties that are computed once instead of for each request."""
 
-    __slots__ = ("is_about_memory", "placeholders", "query_reader", "queue_weight", "route", "steps", "writes")
-
     def __init__(self, route: Route) -> None:
         self.route = route
+        self.handler: Handler = self._handle_once if route.is_deduplicated else route.handler
         self.query_reader: QueryReader[Any] = QueryReader(route.query_type)
         self.placeholders = [segment[1:-1] for segment in route.path.split("/") if segment.startswith("{")]
         self.writes = route.writes
@@ -48,7 +47,7 @@ class MiddlewareChain:
                 pending = step(context, self)
                 if pending is not None and (result := await pending) is not None:
                     return result
-            result = await self.route.handler(context)
+            result = await self.handler(context)
             if context.unchecked_session_id is not None and not self.writes:
                 # Another owner may have created it meanwhile.
                 await context.check_session_owner(context.unchecked_session_id)
@@ -60,6 +59,13 @@ class MiddlewareChain:
             return result
         finally:
             context.release_slots()
+
+    async def _handle_once(self, context: QueryContext[Any]) -> HandlerResult:
+        async with context.deduplicate():
+            result = await self.route.handler(context)
+        if (earlier := context.attempt.earlier) and isinstance(result, Reply) and DELETED_HEADER in result.headers:
+            return result._replace(headers=deletion_headers(was_deleted=any(each.had_effect for each in earlier)))
+        return result
 
 
 MiddlewareStep = Callable[[QueryContext[Any], MiddlewareChain], Awaitable[HandlerResult | None] | None]

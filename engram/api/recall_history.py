@@ -1,7 +1,7 @@
 """The latest recalls: contexts and searches that this node answered, kept so that they can be inspected and repeated.
 
-They are only in memory, never on disk. A query or a filter can quote messages, so a deletion in a session drops that session's recalls
-that have one. Forgetting a user drops the others, too, for their ids.
+They are only in memory, never on disk. A query or a filter can quote messages, so a deletion in a session drops the recalls that have
+one, in all sessions of its user. Forgetting a user drops the others, too, for their ids.
 """
 
 from collections import OrderedDict, deque
@@ -13,7 +13,7 @@ from msgspec import Struct, structs
 from engram.events import Scalar
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.session_ids import LEARNING_SESSION_ID
+from engram.session_ids import LEARNING_SESSION_ID, home_session_id
 
 QUERY_CHARACTERS_MAX: Final = 8_000
 """Length of a query that is kept; a search uses no more of it."""
@@ -57,6 +57,8 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     took_ms: float = 0.0
     trace_id: str | None = None
     checksum: int | None = None
+    user_id: str | None = None
+    """The user of its session."""
     has_outlived_deletion: bool = False
     """Whether something was deleted in its session since, which may be the session itself."""
 
@@ -73,11 +75,11 @@ class RecallHistory:
         """`store` reports deletions; None if nothing can be deleted."""
         if store is not None:
             store.add_watcher(self.drop_after_deletions)
-        self._count_max = count_max
+        self._count_max, self._store = count_max, store
         self._recalls: deque[RecallRecord] = deque()
         self._characters = 0
         self._last_deletion_by_session: OrderedDict[SessionName, int] = OrderedDict()
-        """By session: the log index of its latest deletion."""
+        """By session: the log index of its latest deletion. A user's home stands for all sessions of that user."""
         self._last_deletion_by_tenant: dict[str, int] = {}
         """By tenant: the log index of the latest deletion in any of its sessions."""
 
@@ -96,7 +98,8 @@ class RecallHistory:
         shrunk = [name for name in shrunk if name.session_id != LEARNING_SESSION_ID]
         if not shrunk:
             return
-        for name in shrunk:
+        users = () if self._store is None else self._store.shrunk_users
+        for name in (*shrunk, *(SessionName(tenant, home_session_id(user_id)) for tenant, user_id in users)):
             self._last_deletion_by_session[name] = log_index
             self._last_deletion_by_session.move_to_end(name)
             self._last_deletion_by_tenant[name.tenant] = log_index
@@ -120,6 +123,10 @@ class RecallHistory:
 
     def _apply_deletions(self, recall: RecallRecord) -> RecallRecord | None:
         """Return the recall as it may be kept; None if it may hold something that was deleted."""
+        if recall.user_id is not None and recall.count_characters():
+            home = SessionName(recall.tenant, home_session_id(recall.user_id))
+            if recall.index < self._last_deletion_by_session.get(home, 0):
+                return None
         if not self._predates_deletion(recall):
             return recall
         last_forgotten_user = self._last_deletion_by_session.get(SessionName(recall.tenant, ""), 0)

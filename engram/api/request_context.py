@@ -1,8 +1,10 @@
 """The state of one request, as middleware and handlers see it."""
 
 import asyncio
+import json
 import re
 from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import AbstractAsyncContextManager
 from hashlib import sha256
 from itertools import count
 from typing import Final, Generic, TypeVar
@@ -18,6 +20,7 @@ from engram.api.handler_services import HandlerServices
 from engram.api.http.bodies import BODY_BYTES_MAX, check_media_type, decode_json, read_body_bytes, read_json_bytes
 from engram.api.http.parameters import Query_co
 from engram.api.http.request_age import parse_age_ms
+from engram.api.memory.attempt import Attempt
 from engram.api.memory.keys import KeyManager
 from engram.api.memory.tenant_memory import TenantMemory
 from engram.api.memory.tenants import TenantManager
@@ -44,6 +47,7 @@ class RequestContext:
         "_upload_slot",
         "access",
         "as_of_index",
+        "attempt",
         "began_ms",
         "expected_owner",
         "memory",
@@ -80,6 +84,7 @@ class RequestContext:
         self.access = OPEN_ACCESS
         self.began_ms = services.clock.now_ms() - parse_age_ms(request.headers)
         """When the work of the request began, by this node's clock."""
+        self.attempt = Attempt(services, self.began_ms)
         self.read_index = services.reads.applied_index
         """The log index that the response reports; taken before the read, so that the read saw at least this."""
         self.as_of_index: int | None = None
@@ -101,7 +106,7 @@ class RequestContext:
         self.access = authenticator.authorize(self.principal, self.request.headers, needs)
         if needs not in NODE_LEVEL_RIGHTS:
             self.node.metrics.tenant_requests_total.labels(authenticator.tenant_label(self.access.tenant)).inc()
-        self.memory = TenantMemory(self._services, self.access, None, self.began_ms)
+        self.memory = TenantMemory(self._services, self.access, None, self.attempt)
 
     async def check_session_owner(self, session_id: str) -> None:
         """Raise ConflictError if a session has another owner than `expected_owner`."""
@@ -145,6 +150,11 @@ class RequestContext:
             self._upload_slot = UploadSlot(self.node.fair_queue, self.access.tenant)
         return self._upload_slot
 
+    def check_connected(self) -> None:
+        """Raise ConnectionResetError if the client has gone. Any thread may call this."""
+        if (transport := self.request.transport) is None or transport.is_closing():
+            raise ConnectionResetError("the client has gone")
+
     @property
     def should_end_stream(self) -> bool:
         """Whether a long-running response has to end: the node is stopping, or the key expired or was revoked."""
@@ -163,12 +173,12 @@ class RequestContext:
     @property
     def keys(self) -> KeyManager:
         """The keys of the same tenant."""
-        return KeyManager(self._services, self.access)
+        return KeyManager(self._services, self.access, self.attempt)
 
     @property
     def tenants(self) -> TenantManager:
         """All tenants."""
-        return TenantManager(self._services, self.access)
+        return TenantManager(self._services, self.access, self.attempt)
 
     def stream_backup(self) -> AsyncGenerator[bytes]:
         """Return the bytes of a backup: the memory of all tenants.
@@ -199,6 +209,7 @@ class RequestContext:
     async def read_json_bytes(self, bytes_max: int = BODY_BYTES_MAX) -> bytes:
         """Return the JSON body undecoded; its size is limited to `bytes_max`."""
         data = await read_json_bytes(self.request, self.node.body_deadline_s, bytes_max, self._create_upload_slot())
+        self.attempt.body = data
         if self.queue_weight and not self.try_acquire_slot(size := self.queue_weight * len(data)):
             await self.acquire_slot(size)
         return data
@@ -212,6 +223,12 @@ class RequestContext:
         services = self._services
         if services.cluster is not None:
             await services.applied.wait_applied(await services.cluster.read_index(), services.wait_s)
+
+    def deduplicate(self, *part: str) -> AbstractAsyncContextManager[None]:
+        """Return the context in which the request, or a part of it, counts once if it has an idempotency key."""
+        key, access = self.request.headers.get(IDEMPOTENCY_KEY), self.access
+        name = (key, access.tenant, access.reach, self.request.method, self.request.path, self.raw_query, part)
+        return self.attempt.deduplicate(json.dumps(msgspec.to_builtins(name)) if key else "")
 
     def wants_representation(self) -> bool:
         """Return whether a write should answer with the resource (RFC 7240)."""
@@ -248,14 +265,14 @@ class RequestContext:
         seed = "\0".join((self.memory.tenant, key, *scope))
         return str(UUID(bytes=sha256(seed.encode()).digest()[:16], version=5))
 
-    async def wait_erased(self, log_index: int) -> None:
-        """Return when what the deletion at `log_index` forgets is gone from the files of the log and the projections.
+    async def wait_erased(self, log_index: int, *, wait_factor: int = 1) -> None:
+        """Return when what was deleted up to `log_index` is gone from the files of the log and the projections.
 
         Raises:
             TimedOutError: Readers no longer see it, but it is still on disk; the erasure goes on.
         """
         self.release_slots()
-        wait_s = self.node.wait_s
+        wait_s = wait_factor * self.node.wait_s
         try:
             async with asyncio.timeout(wait_s):
                 await self._services.erased.wait_erased(log_index)

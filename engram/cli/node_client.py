@@ -11,6 +11,7 @@ from http import HTTPStatus
 from math import inf
 from typing import NamedTuple, TypeVar
 from urllib.parse import urljoin
+from uuid import uuid4
 
 import aiohttp
 import msgspec
@@ -196,7 +197,10 @@ class NodeClient:
         """Send a request, and return the body of its successful response. `body` is sent as JSON, unless it is a `RawBody`."""
         if body is not None and not isinstance(body, RawBody):
             body = RawBody("application/json", msgspec.json.encode(body))
-        return await retry.run(lambda: self._follow_redirects(method, path, query or {}, body))
+        headers = {} if body is None else {"Content-Type": body.content_type}
+        if method in {"PUT", "DELETE"}:  # an attempt that arrives after its retry must not count again
+            headers["Idempotency-Key"] = uuid4().hex
+        return await retry.run(lambda: self._follow_redirects(method, path, query or {}, body, headers))
 
     @asynccontextmanager
     async def stream(self, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
@@ -210,14 +214,16 @@ class NodeClient:
         except (aiohttp.ClientError, OSError) as error:
             raise self._connection_failure(self.url, path, error) from None
 
-    async def _follow_redirects(self, method: str, path: str, query: Mapping[str, str], body: RawBody | None) -> bytes:
+    async def _follow_redirects(
+        self, method: str, path: str, query: Mapping[str, str], body: RawBody | None, headers: dict[str, str]
+    ) -> bytes:
         is_write = method != "GET"
         url = self.leader_url if is_write else self.url
         try:
             for _ in range(REDIRECTS_MAX):
                 if is_write:
                     self.leader_url = url
-                status, data, location = await self._send_once(url, method, path, query, body)
+                status, data, location = await self._send_once(url, method, path, query, body, headers)
                 if status < HTTPStatus.MULTIPLE_CHOICES:
                     return data
                 if status not in _REDIRECT_STATUSES or not location:
@@ -231,12 +237,11 @@ class NodeClient:
             raise
 
     async def _send_once(
-        self, url: str, method: str, path: str, query: Mapping[str, str], body: RawBody | None
+        self, url: str, method: str, path: str, query: Mapping[str, str], body: RawBody | None, headers: dict[str, str]
     ) -> tuple[int, bytes, str]:
         """Return the status, the body and the `Location` of the response."""
         if self._session.closed:  # another thread still asks after Ctrl-C
             raise RemoteError("the command was stopped")
-        headers = {} if body is None else {"Content-Type": body.content_type}
         if (started_s := _started_s.get()) is not None:
             headers[AGE_HEADER] = str(int(1000 * (SystemClock().monotonic_s() - started_s)))
         try:

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from engram.events.access import TENANT_DEFAULT, SessionRestriction
+from engram.events.access import TENANT_DEFAULT, RequestTag, SessionRestriction
 
 NOTES_COLLECTION: Final = "notes"
 """What a model has noted about a user; each record is derived from a message."""
@@ -57,6 +57,7 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     """Set if the put only moves `expires_at_ms`: when the value, which it repeats, was last changed."""
     other_message_ids: tuple[str, ...] = ()
     """Further messages of the session that it was derived from, and is forgotten with: the same in all versions of a record."""
+    request: RequestTag | None = None
 
     @cached_property
     def name(self) -> str:
@@ -76,3 +77,4 @@ class RecordDeleted(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_de
     clock_back: bool = False
     by: str | None = None
     reach: SessionRestriction | None = None
+    request: RequestTag | None = None

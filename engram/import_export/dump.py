@@ -66,15 +66,7 @@ class ErasureWaiter(Protocol):
     """Waits for erasures: the eraser, alone or with Redis."""
 
     async def wait_erased(self, index: int) -> None:
-        """Return when the deletion at `index` is erased from the files of the log and the projections."""
-
-
-async def wait_for_erasures(store: PrimaryStore, erasure_waiter: ErasureWaiter, up_to: int) -> None:
-    """Return when all deletions up to the applied index `up_to` are erased from the log."""
-    while oldest := await store.pending_erasures(limit=1, log_is_clean=False):
-        if oldest[0].log_index > up_to:
-            return
-        await erasure_waiter.wait_erased(oldest[0].log_index)
+        """Return when the deletions up to `index` are erased from the files of the log and the projections."""
 
 
 async def stream_backup(log: DumpableLog, head: BackupHeader) -> AsyncGenerator[bytes]:
@@ -149,12 +141,12 @@ async def stream_export(
 
 
 def strip_api_key(events: Sequence[Event]) -> Sequence[Event]:
-    """Return the events of an entry without the API key that wrote it: that key does not exist elsewhere."""
+    """Return the events of an entry without the API key and the request that wrote it: they do not exist elsewhere."""
     first = events[0]
     return (
         events
-        if first.by is None and first.reach is None
-        else [msgspec.structs.replace(first, by=None, reach=None), *events[1:]]
+        if first.by is None and first.reach is None and first.request is None
+        else [msgspec.structs.replace(first, by=None, reach=None, request=None), *events[1:]]
     )
 
 
@@ -255,7 +247,7 @@ class LogDumper:
     async def _wait_for_erasures(self) -> None:
         try:
             async with asyncio.timeout(ERASURE_TIMEOUT_S):
-                await wait_for_erasures(self._store, self._erasure_waiter, self._log.applied_index)
+                await self._erasure_waiter.wait_erased(self._log.applied_index)
         except TimeoutError:
             raise NotReadyError(
                 f"what was deleted is not erased from the log within {ERASURE_TIMEOUT_S:g} s: try again"

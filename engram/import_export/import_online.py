@@ -414,8 +414,8 @@ class OnlineImporter:
 def _assign_to_tenant(tenant: str, events: Sequence[Event]) -> Sequence[Event]:
     return [
         event
-        if event.tenant == tenant and event.by is None and event.reach is None
-        else msgspec.structs.replace(event, tenant=tenant, by=None, reach=None)
+        if event.tenant == tenant and event.by is None and event.reach is None and event.request is None
+        else msgspec.structs.replace(event, tenant=tenant, by=None, reach=None, request=None)
         for event in events
     ]
 

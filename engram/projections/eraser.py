@@ -20,7 +20,7 @@ from engram.projections.lance.feed import LongTermStore
 from engram.projections.primary.queries import EntryTrace
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.erasures import ERASED_PAYLOAD, MESSAGE_ERASING_KINDS, Erasure, ErasureKind
-from engram.projections.state_machine.redaction import redact_payloads
+from engram.projections.state_machine.redaction import redact_payload
 from engram.session_ids import is_client_session
 
 _logger = logging.getLogger(__name__)
@@ -75,8 +75,8 @@ class Eraser:
         self._log = log
         self._store = store
         self._long_term = long_term
-        self._waiters: dict[int, list[asyncio.Future[None]]] = {}
-        """Log index of a deletion -> futures to resolve when the log and the projections are clean of it."""
+        self._batch_done = asyncio.Event()
+        """Set, and replaced, after each batch that has left the log."""
         self._log_cleaned = asyncio.Event()
         """Set when there may be something new for the long-term store."""
         self._forget_cached = forget_cached
@@ -102,26 +102,15 @@ class Eraser:
             tasks.create_task(self._run_long_term_erasure_loop())
 
     async def wait_erased(self, index: int) -> None:
-        """Return when the data deleted by the entry at `index` is gone from the files of the log and the projections.
+        """Return when the data deleted by the entries up to `index` is gone from the files of the log and the projections.
 
-        Returns at once if there was nothing to erase. The entry must have been applied on this node.
+        So a retry also waits for what its first attempt deleted. The entry must have been applied on this node.
         """
-        while not await self._check_erased_or_wait(
-            index
-        ):  # an entry that deletes many messages is erased in several batches
-            pass
-
-    async def _check_erased_or_wait(self, index: int) -> bool:
-        """Return True if everything is erased; else wait for the next batch with a part of it, and return False."""
-        done = asyncio.get_running_loop().create_future()
-        self._waiters.setdefault(index, []).append(done)
-        try:
+        while True:
+            batch_done = self._batch_done
             if await self._store.is_log_clean(index):
-                return True
-            await done
-            return False
-        finally:
-            self._remove_waiter(index, done)
+                return
+            await batch_done.wait()
 
     async def erase_log_batch(self) -> int:
         """Erase one batch from the log and the projections' file; return the number of erasures in it."""
@@ -158,7 +147,8 @@ class Eraser:
         while not await self._store.scrub_deleted_data():
             _logger.warning("a long read keeps deleted pages on disk; trying again")
         await self._store.complete_erasures(erasures, log_only=True)
-        self._notify_waiters(erasures)
+        self._batch_done.set()
+        self._batch_done = asyncio.Event()
 
     async def _rewrite_entries(self, erasures_by_entry: _ErasuresByEntry) -> None:
         """Rewrite each entry once for all its erasures: every part of a file is in each of its versions."""
@@ -186,11 +176,13 @@ class Eraser:
         entries = await self._log.read(log_index - 1, 1)
         if not entries or entries[0].index != log_index:  # the whole entry was erased
             return None
-        payload = entries[0].data
-        for erasure, is_effective in erasures.items():
-            if erasure.kind is not ErasureKind.DELETIONS or not await self._is_session_id_reused(payload, erasure):
-                effective = {log_index} if is_effective else set()
-                payload = redact_payloads({log_index: payload}, erasure, effective).get(log_index, payload)
+        due = {
+            erasure: is_effective
+            for erasure, is_effective in erasures.items()
+            if erasure.kind is not ErasureKind.DELETIONS
+            or not await self._is_session_id_reused(entries[0].data, erasure)
+        }
+        payload = redact_payload(entries[0].data, log_index, due)
         return None if payload == entries[0].data else payload
 
     async def _is_session_id_reused(self, deletion: bytes, erasure: Erasure) -> bool:
@@ -240,18 +232,6 @@ class Eraser:
             self._log_cleaned.clear()
             if not await self.erase_long_term_batch():
                 await self._log_cleaned.wait()
-
-    def _notify_waiters(self, erasures: Sequence[Erasure]) -> None:
-        for erasure in erasures:
-            for done in self._waiters.get(erasure.log_index, ()):
-                if not done.done():
-                    done.set_result(None)
-
-    def _remove_waiter(self, index: int, done: asyncio.Future[None]) -> None:
-        waiters = self._waiters[index]
-        waiters.remove(done)
-        if not waiters:
-            del self._waiters[index]
 
 
 async def _do_nothing(*_: object) -> None:

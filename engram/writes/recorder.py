@@ -17,6 +17,7 @@ from engram.events import (
     FactPinned,
     MessageAppended,
     RecordPut,
+    RequestAnswered,
     SessionRestriction,
     encode,
     to_legacy_format,
@@ -29,6 +30,7 @@ from engram.projections.primary.quotas import TenantQuotas
 from engram.projections.primary.time_index import CLOCK_SKEW_MS
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.util.clock import Clock
+from engram.writes.session_locks import SessionLocks
 
 LEADERSHIP_TRANSFER_WAIT_S = 1.0
 """How long a write waits during a leadership transfer before it fails with "no leader"."""
@@ -140,6 +142,7 @@ class Recorder:
         quotas: TenantQuotas | None = None,
         usage: UsageHistory | None = None,
     ) -> None:
+        self.session_locks = SessionLocks()
         self._fence = fence
         self._usage = usage
         self._quotas = quotas
@@ -195,10 +198,10 @@ class Recorder:
     ) -> tuple[int, asyncio.Future[Sequence[Verdict]]] | None:
         """Do what `record` does without waiting: return the index of the entry, and a future of its verdicts.
 
-        None: the tenant is near its quota, so call `record`, which checks it. Raises like `record`, and HandingOverError
+        None: the tenant is near its quota, or the session is locked, so call `record`. Raises like `record`, and HandingOverError
         where that would wait for the next leader.
         """
-        if self._quotas is not None and self._quotas.may_exceed(events):
+        if self.session_locks.find_blocking(events[0]) or (self._quotas and self._quotas.may_exceed(events)):
             return None
         position, future = self._expect_verdicts(
             self._propose_now(events, self._encode_and_check_space(self._flag_if_clock_behind(events)), began_ms),
@@ -264,7 +267,7 @@ class Recorder:
         try:
             self._check_free_space(len(data))
         except DiskFullError:
-            if not all(isinstance(event, DELETION_EVENTS) for event in events):
+            if not all(isinstance(event, (*DELETION_EVENTS, RequestAnswered)) for event in events):
                 raise
         return data
 
@@ -274,6 +277,9 @@ class Recorder:
         if checks_quota and self._quotas is not None:
             await self._quotas.check(events)
         data = self._encode_and_check_space(events)
+        if (lock := self.session_locks.find_blocking(events[0])) is not None:
+            async with lock:
+                pass  # its next owner wakes up after this proposal
         try:
             return self._propose_now(events, data, began_ms, is_strict=is_strict)
         except HandingOverError:  # it takes a few milliseconds; then the error names the new leader

@@ -111,7 +111,7 @@ def test_fields_that_an_app_puts_on_every_message_list_nothing(ann: User) -> Non
 
 
 def test_every_kind_is_erased_from_disk_and_other_users_keep_theirs(
-    engram: Engram, node: ServerProcess, ann: User, caplog: pytest.LogCaptureFixture
+    engram: Engram, node: ServerProcess, ann: User
 ) -> None:
     bob = engram.user(f"not {ann.user_id}")
     bob.add("My zither is new.")
@@ -129,12 +129,38 @@ def test_every_kind_is_erased_from_disk_and_other_users_keep_theirs(
     gone, again = ann.mentions.forget(found), ann.mentions.forget(found)
 
     assert {each.kind for each in found} >= {"message", "fact", "statement", "file", "document"}
-    was_retried = "the erasure goes on" in caplog.text  # on a busy machine: the second attempt finds everything gone
-    assert (gone.erased, gone.already_gone) == ((0, len(found)) if was_retried else (len(found), 0))
+    assert (gone.erased, gone.already_gone) == (len(found), 0)
     assert (again.erased, again.already_gone) == (0, len(found))
     assert [message.content for message in ann.session().messages()] == ["I have a dog."]
     assert {b"quokka" in path.read_bytes() for path in node.data.rglob("*.db*")} == {False}
     assert len(bob.mentions.find("zither")) == 1
+
+
+@pytest.mark.parametrize(
+    ("following", "is_erased"),
+    [
+        ("Sorry, correction: it's cashews.", True),
+        ("I meant walnuts", True),
+        ("*hazelnuts", True),
+        ("no, almonds", True),
+        ("Actually it was pecans, I always mix those up.", True),
+        ("Sorry, I have to go now.", False),
+        ("I meant to ask you about trains.", False),
+        ("Wait, is tomorrow a holiday?", False),
+        ("No thanks", False),
+        ("I keep bees.", False),
+    ],
+)
+def test_a_correction_goes_with_what_it_corrects(ann: User, following: str, *, is_erased: bool) -> None:
+    ann.add_all([("user", "My sister is allergic to peanuts."), ("assistant", "Noted."), ("user", following)])
+
+    assert (following in [each.text for each in ann.mentions.find("my sister's allergy")]) == is_erased
+
+
+def test_a_subject_can_name_its_owner(ann: User) -> None:
+    ann.add_all([("user", "My brother's wedding is in June."), ("user", "Tom's brother's wedding is in May.")])
+
+    assert [each.text for each in ann.mentions.find("my brother's wedding")] == ["My brother's wedding is in June."]
 
 
 def test_what_was_written_or_changed_after_the_listing_stays(engram: Engram, ann: User) -> None:

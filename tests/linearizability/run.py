@@ -9,7 +9,7 @@ suspended and partitioned. Their requests and responses, with their times, form 
 of the data could not have produced violates engram's guarantees, and is saved.
 
 Each is recorded in the modes `plain` and `keys` of `tests.cluster.drill`. With keys, other clients send every kind of write
-meanwhile, and those writes are checked on every node afterwards.
+meanwhile, some once and some again after newer writes, and those are checked on every node afterwards.
 """
 
 import argparse
@@ -20,7 +20,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import nullcontext
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -33,6 +33,7 @@ from rich.table import Table
 
 from tests.cluster.cluster_process import DEFAULT_MODES, MODES, Cluster, ClusterOptions
 from tests.cluster.every_write import EveryWrite
+from tests.cluster.late_writes import LateWrites
 from tests.linearizability.clients import ClientPool, WorkloadOptions
 from tests.linearizability.exchange import LINEARIZABLE, LOCAL
 from tests.linearizability.history import READS, History, Outcome, load_history, save_history
@@ -111,16 +112,22 @@ async def record_history(
     every_write = None if cluster.access.key is None else EveryWrite(f"once{seed}", cluster.ports, cluster.access, rng)
     context = NemesisContext(cluster, rng, every_write)
     pool = ClientPool(f"h{seed}", cluster.ports, rng, replace(workload_options, access=cluster.access))
+    late_writes = None if every_write is None else LateWrites(f"late{seed}", cluster.ports, cluster.access, rng)
     problem = ""
     try:
         await pool.prepare()
-        async with pool, nullcontext() if every_write is None else every_write.running():
+        async with AsyncExitStack() as stack:
+            for writers in filter(None, (late_writes, every_write)):
+                await stack.enter_async_context(writers.running())
+            await stack.enter_async_context(pool)
             await context.wait(CALM_S)
             await NEMESES[nemesis](context)
             await context.wait(CALM_S)
         await pool.read_all()
-        if every_write is not None:
-            problem = await _check_every_write(every_write)
+        if every_write is not None and late_writes is not None:
+            problem = await _check_every_write(every_write) or "; ".join(
+                (await late_writes.find_losses())[:UNDOCUMENTED_SHOWN_MAX]
+            )
     except (AssertionError, OSError, ExceptionGroup) as error:
         problem = "; ".join(_format_errors(error))
         await cluster.undo_faults()

@@ -1,7 +1,8 @@
 """Two conversations of a user mix tool calls, edits and regenerations on a real node.
 
 Each context can be sent to the model, ends with its own turn, and lacks nothing of that turn while the budget has room. Each prompt
-is accepted through the real SDKs, has their types, and only grows within a turn, whatever the other conversation writes meanwhile.
+is accepted through the real SDKs, has their types, and only grows within a turn, whatever the other conversation writes meanwhile. Earlier
+writes of every kind arrive again at any time, and change nothing.
 """
 
 import json
@@ -9,12 +10,13 @@ from collections.abc import Iterator
 from itertools import count
 from random import Random
 
+import httpx2
 import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engram_client import ConflictError, Engram, Prompt, Session
+from engram_client import ConflictError, Engram, Prompt, Session, User
 from tests.chat_apis.rules import CHECKS, drop_cache_markers, sign_prefix
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
@@ -24,11 +26,20 @@ STEPS = 40
 AMPLE_TOKENS = 200_000
 FORMATS = ("openai", "responses", "anthropic")
 _numbers = count()
+_sent_writes: list[httpx2.Request] = []
 
 
 @pytest.fixture(scope="module")
 def engram(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engram]:
-    with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as node, Engram(node.url) as client:
+    def keep_write(request: httpx2.Request) -> None:
+        if request.method != "GET" and not request.url.path.endswith(("prompt", "context")):
+            _sent_writes.append(request)
+
+    with (
+        ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as node,
+        httpx2.Client(event_hooks={"request": [keep_write]}, trust_env=False) as http,
+        Engram(node.url, http=http) as client,
+    ):
         yield client
 
 
@@ -140,6 +151,9 @@ class Chat:
         self.results, self.is_answered, self.sent = [], False, {}
         self.erasures.append(result.erased)
         self.erasures_at_question = len(self.erasures)
+        self.check_messages()
+
+    def check_messages(self) -> None:
         expected = [message["id"] for turn in (self.opening, *self.turns) for message in turn]
         assert [message.id for message in self.session.messages()] == expected
 
@@ -204,18 +218,46 @@ def list_conversation(context):
     return next(section.items for section in context.sections if section.name == "conversation")
 
 
+def start_anew(user: User) -> list[Session]:
+    """Return two sessions of a user, after deletions that can arrive again."""
+    _sent_writes.clear()
+    sessions = [user.session(), user.session(f"tab {next(_numbers)}")]
+    sessions[0].clear()
+    sessions[1].delete()
+    user.forget()
+    user.unpin("status")
+    user.pin("No parcel is late.", id="status")
+    return sessions
+
+
+def deliver_again(requests: list[httpx2.Request], user: User, chats: list[Chat]) -> None:
+    facts = user.facts()
+
+    with httpx2.Client(trust_env=False, verify=False) as http:
+        assert {http.send(request).status_code for request in requests} <= {200, 204, 404, 409}
+
+    assert user.facts() == facts
+    for chat in chats:
+        chat.check_messages()
+
+
 @pytest.mark.slow
 @settings(max_examples=max(settings().max_examples // 4, 1))
 @given(seed=st.integers(0, 2**32))
 def test_each_context_is_valid_and_has_its_own_turn(engram: Engram, sdks: Sdks, seed: int) -> None:
     random, user = Random(seed), engram.user(f"user {next(_numbers)}")
     erasures: list[int] = []
-    chats = [Chat(session, random, erasures) for session in (user.session(), user.session(f"tab {next(_numbers)}"))]
+    chats = [Chat(session, random, erasures) for session in start_anew(user)]
 
     for _ in range(STEPS):
         chat = random.choice(chats)
         if random.random() < 0.1:
             user.pin(f"Parcel {next(_numbers)} is late.")
+        if random.random() < 0.03:
+            user.pin(f"Parcel {next(_numbers)} is the last.", id="status", replaces="status")
+            erasures.append(1)
+        if random.random() < 0.3:
+            deliver_again(random.sample(_sent_writes, 3), user, chats)
         if chat.step():
             for api in CHECKS:
                 chat.check_context(api)

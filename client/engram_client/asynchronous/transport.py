@@ -23,6 +23,7 @@ from engram_client.concurrency import (
 from engram_client.errors import StrangerError
 from engram_client.http import routes
 from engram_client.http.call import ApiCall, make_json_reader
+from engram_client.http.idempotency import add_age, add_idempotency_key
 from engram_client.http.log_position import LogPosition
 from engram_client.http.loopback import LoopbackPool
 from engram_client.http.node_pool import LOOPBACK, NodePool, url_origin
@@ -142,6 +143,7 @@ class AsyncTransport:
         call = redact_call(call) if self._redact else call
         if self.local_node is not None and self.local_node.url not in self._nodes:
             await self._start_local_node(self.local_node, "")
+        call = add_idempotency_key(call)
         started_s = monotonic_s()
         retry = RetryState(call, self._nodes, now_s=started_s, timeout_s=self.timeout_s, rng=self._rng)
         has_warned = False
@@ -160,6 +162,7 @@ class AsyncTransport:
             self._log_retry(call, retry, node, wait_s, logging.WARNING if should_warn else logging.INFO)
             if wait_s:
                 await async_sleep(wait_s)
+            call = add_age(call, monotonic_s() - started_s)
 
     def _log_retry(self, call: ApiCall[T], retry: RetryState, node: str, wait_s: float, level: int) -> None:
         if retry.is_unstarted and level == logging.WARNING:

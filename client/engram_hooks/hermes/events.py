@@ -39,6 +39,10 @@ _HERMES_PROMPT: Final = re.compile(
 
 _SPEAKER: Final = re.compile(r"\[([^\]\n]{1,200}+)\] ")
 
+_REFUSAL: Final = re.compile(
+    r"(?:n|no|nope|nah|nein|non|cancel|stop|don['\u2019]t|do not|keep it)\b(?! (?:problem|worries))", re.IGNORECASE
+)
+
 _HEADERS: Final = ("[Replying to", "[Triggering message id:", "[The user sent", "[The user attached", "[System note:", "[System:")  # fmt: skip
 
 
@@ -111,10 +115,20 @@ class Event:
         if self._is_group:
             self._speaker, self._words = find_speaker(chat, self._words)
 
+    def begin_turn(self) -> str:
+        """Let this turn, and no later one, erase the lists of the turn before, unless the user refuses."""
+        turn = self._conversation.turn
+        if turn.get("listed") or turn.get("agreed"):
+            listed = turn.pop("listed", {})
+            turn["agreed"] = listed if self._words and not _REFUSAL.match(self._words) else {}
+            self._conversation.save()
+        return ""
+
     def recall(self) -> str:
         """Return the memories for a prompt that the conversation has not been shown."""
         conversation, turn = self._conversation, self._conversation.turn
-        turn["agreed"] = turn.pop("listed", {}) if self._words else {}
+        if not self._fields.get("has_begun"):  # the provider's file is from version 0.3
+            self.begin_turn()
         if turn.get("prompt") == checksum(self._words):  # /retry drops the prompt with its memories, and tells nobody
             conversation.shown = turn["shown_before"]
         turn.update(prompt=checksum(self._words), shown_before=copy.deepcopy(conversation.shown))

@@ -47,12 +47,13 @@ class Provider:
         self._session_id, self._warn = session_id, options.get("warning_callback")
         self._chat = {name: str(value) for name, value in options.items() if isinstance(value, str | int)}
 
-    def on_turn_start(self, *_: object, **__: object) -> None:
-        self._prompt = ""  # stays so for a prompt with a picture, which gets no `prefetch`
+    def on_turn_start(self, _number: int = 0, message: object = "", **_: object) -> None:
+        self._prompt = ""  # stays so for "yes", "no" and a prompt with a picture, which get no `prefetch`
+        self._send("begin_turn", prompt=message if isinstance(message, str) else "")
 
     def prefetch(self, query: str, **_: object) -> str:
         self._prompt = query
-        block = self._send("recall", prompt=query).get("result", "")
+        block = self._send("recall", prompt=query, has_begun=True).get("result", "")
         has_failed, self._has_untold_failure = self._has_untold_failure, False
         return f"{block}\n{OUTAGE_NOTE}" if has_failed else str(block)
 

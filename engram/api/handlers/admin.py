@@ -225,6 +225,13 @@ async def send_older_records(context: RequestContext) -> Reply:
     return json_reply(await worker.read_status(), is_accepted=True)
 
 
+async def confirm_clock(context: RequestContext) -> Reply:
+    """Confirm that this node's clock is right. After a jump of more than 90 days, nothing expires by it until then."""
+    if context.node.expiry_clock is not None:
+        await context.node.expiry_clock.confirm()
+    return Reply()
+
+
 def _require_record_embedding(context: RequestContext) -> RecordEmbeddingWorker:
     if context.node.record_embedding is None:
         raise NotReadyError("this node does not embed files and notes")
@@ -252,6 +259,7 @@ def _view_reembed_status(status: ReembedProgress) -> MoveView:
 
 
 ROUTES: Sequence[Route] = (
+    Route("POST", "/admin/clock", confirm_clock, needs="operator", tag="service", on_any_node=True),
     Route(
         "POST", "/admin/verify", start_verify, needs="operator", tag="service", on_any_node=True, response=JobView, runs_in_background=True,
         problems=["job_running", "not_ready"],

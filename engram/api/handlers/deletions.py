@@ -7,7 +7,14 @@ from engram.api.request_context import RequestContext
 from engram.projections.state_machine.state import Outcome
 from engram.writes.recorder import Receipt
 
-NOTHING_DELETED: Final = Reply(headers=deletion_headers(was_deleted=False))
+LARGE_ERASURE_WAIT_FACTOR: Final = 10
+"""How many times longer a request waits that can erase thousands of items. A follower waits a minute for the leader."""
+
+
+async def reply_nothing_deleted(context: RequestContext) -> Reply:
+    """Return the response to a delete that found nothing, when what an earlier attempt may have deleted is erased."""
+    await context.wait_erased(context.applied_index)
+    return Reply(headers=deletion_headers(was_deleted=False))
 
 
 async def reply_when_erased(context: RequestContext, receipt: Receipt) -> Reply:

@@ -2,7 +2,8 @@
 
 import asyncio
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -102,7 +103,7 @@ async def delete_document(context: RequestContext) -> Reply:
     written = await context.memory.documents.write(
         labels, [], {key: _parse_expected_version(context)}, context.wait_for_acknowledged_writes
     )
-    await _wait_erased(context, written.erasure_indexes)
+    await context.wait_erased(context.applied_index)
     index = written.indexes[key]
     return Reply(log_index=index or None, headers=deletion_headers(was_deleted=index > 0))
 
@@ -170,18 +171,17 @@ async def change_documents(context: RequestContext) -> Reply:
             results[position] = await _run_read_op(context, ops[position], budget)
         else:
             namespaces.setdefault(tuple(check_namespace(write.namespace)), {})[position] = check_id("key", write.key)
-    erasing: list[int] = []
     log_index = context.read_index
     for labels, keys in namespaces.items():
         outcome = await _run_write_ops(context, labels, [ops[position] for position in keys])
         if isinstance(outcome, WriteResult):
-            erasing += outcome.erasure_indexes
             log_index = max(log_index, outcome.log_index)
         for position, key in keys.items():
             results[position] = (
                 OpResult(index=outcome.indexes.get(key, 0)) if isinstance(outcome, WriteResult) else outcome
             )
-    await _wait_erased(context, erasing)
+    if any(op.delete is not None for op in ops):
+        await context.wait_erased(context.applied_index)
     return json_reply(DocumentsDone(results=results), log_index=log_index)
 
 
@@ -194,11 +194,6 @@ def _check_rights(context: RequestContext, ops: Sequence[DocumentOp]) -> None:
     for right, is_needed in needed.items():
         if is_needed and not context.access.has_right(right):
             raise ForbiddenError(f"the request takes a key with the right {right!r}, too")
-
-
-async def _wait_erased(context: RequestContext, log_indexes: Iterable[int]) -> None:
-    for log_index in log_indexes:
-        await context.wait_erased(log_index)
 
 
 def _get_write_op(op: DocumentOp) -> PutOp | DocumentName | None:
@@ -254,9 +249,10 @@ async def _run_write_ops(context: RequestContext, labels: Labels, ops: Sequence[
             elif op.touch is not None:
                 last_writes |= await _build_touch_put(documents, op.touch, last_writes)
         deleted = {key: expected[key] for key, put in last_writes.items() if put is None}
-        return await documents.write(
-            labels, [put for put in last_writes.values() if put], deleted, context.wait_for_acknowledged_writes
-        )
+        async with context.deduplicate(*labels) if any(op.touch is None for op in ops) else nullcontext():
+            return await documents.write(
+                labels, [put for put in last_writes.values() if put], deleted, context.wait_for_acknowledged_writes
+            )
     except RequestError as error:
         return OpResult(problem=OpProblem(code=error.code, detail=str(error)))
 
@@ -410,7 +406,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route("GET", "/documents/namespaces", list_namespaces, needs="read", tag="documents", response=NamespaceList, problems=READ_PROBLEMS),
     Route(
-        "POST", "/documents/batch", change_documents, needs="write", tag="documents", request=[DocumentOps], response=DocumentsDone,
+        "POST", "/documents/batch", change_documents, needs="write", request_headers=["Idempotency-Key"], tag="documents", request=[DocumentOps], response=DocumentsDone,
         also_reads=True, problems=["answer_too_large", "session_conflict", "nodes_too_old", *ADD_DATA_PROBLEMS],
         example={"ops": [{"put": {"namespace": ["users", "ann"], "key": "home", "value": {"city": "Porto"}}}]},
     ),

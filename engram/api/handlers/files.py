@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
+from engram.api.handlers.deletions import reply_nothing_deleted, reply_when_erased
 from engram.api.http.bodies import check_not_compressed, decode_json, read_body_bytes
 from engram.api.http.cursors import decode_name_cursor, encode_name_cursor
 from engram.api.http.errors import MediaTypeError
@@ -107,12 +107,13 @@ async def put_file(context: QueryContext[FilePutQuery]) -> Reply:
     async with read_upload(context) as (data, digest):
         await context.wait_for_acknowledged_writes()
         if old_name is None and (unchanged := await files.find_unchanged(owner, name, digest)) is not None:
-            written = WrittenFile(unchanged, "unchanged")
+            written, context.attempt.body = WrittenFile(unchanged, "unchanged"), digest.encode()
         else:
             if context.request.content_type == EXTRACTED_TYPE:
                 content = decode_json(data, _content_decoder)
             else:
                 content = await extract_content(context, name, data, digest)
+            context.attempt.body = content.sha256.encode()  # a follower forwards the text instead of the file
             written = await files.put(owner, name, content, origin=origin, old_name=old_name)
     if old_name is not None:
         await context.wait_erased(written.file.log_index)
@@ -155,7 +156,7 @@ async def delete_file(context: QueryContext[FileWriteQuery]) -> Reply:
     owner = _parse_owner(context.query)
     await context.wait_for_acknowledged_writes()
     receipt = await context.memory.files.forget(owner, context.path_params[0])
-    return NOTHING_DELETED if receipt is None else await reply_when_erased(context, receipt)
+    return await reply_nothing_deleted(context) if receipt is None else await reply_when_erased(context, receipt)
 
 
 @asynccontextmanager

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
+from engram.api.handlers.deletions import reply_nothing_deleted, reply_when_erased
 from engram.api.http.cursors import decode_cursor, encode_cursor
 from engram.api.http.parameters import TextParam, TimeParam
 from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
@@ -115,6 +115,8 @@ async def _record_statements(
     context: RequestContext, session_id: str, owner: SessionIfNew | None, statements: Sequence[NewStatement]
 ) -> Reply:
     next_id = context.make_id_generator(session_id, "statement")
+    if all(statement.id is None for statement in statements):
+        context.attempt.name = ""  # the key only supplies the ids, as for facts
     drafts: dict[str, StatementDraft] = {}
     for position, statement in enumerate(statements):
         statement_id = next_id() if statement.id is None else check_id(f"statements[{position}].id", statement.id)
@@ -174,7 +176,7 @@ def _parse_statement(field_path: str, statement_id: str, request: NewStatement, 
 async def _forget_and_reply(context: RequestContext, session_id: str, statement_id: str) -> Reply:
     await context.wait_for_acknowledged_writes()
     if await context.memory.session(session_id) is None:
-        return NOTHING_DELETED
+        return await reply_nothing_deleted(context)
     return await reply_when_erased(context, await context.memory.knowledge.forget(session_id, statement_id))
 
 

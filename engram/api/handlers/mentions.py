@@ -1,11 +1,14 @@
 """Forgetting a subject in two steps: list what mentions it, then erase that list."""
 
+import asyncio
 import re
 from collections.abc import Sequence
 from typing import Final, cast
 
 import msgspec
 
+from engram.api.handlers.deletions import LARGE_ERASURE_WAIT_FACTOR
+from engram.api.http.open_streams import ENDLESS_STREAM_KEY
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
 from engram.api.http.validation_errors import quote_text
@@ -15,17 +18,16 @@ from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.mentions import (
     EXPLANATIONS,
-    MENTIONS_MAX,
     MentionList,
     MentionQuery,
     MentionRefs,
     MentionsGone,
     MentionView,
 )
-from engram.errors import AnswerTooLargeError, InvalidError
+from engram.errors import InvalidError
 from engram.events import record_name
 from engram.recall.mentions.items import ItemKind, ItemRef
-from engram.recall.mentions.selection import NOT_ERASABLE, Mention
+from engram.recall.mentions.selection import MENTIONS_MAX, NOT_ERASABLE, Mention
 from engram.recall.mentions.subject import Subject
 from engram.session_ids import is_client_session, parse_namespace_labels
 
@@ -43,8 +45,8 @@ _refs_decoder = msgspec.json.Decoder(MentionRefs)
 async def find_user_mentions(context: QueryContext[ReadQuery]) -> Reply:
     """List everything of a user that mentions a subject, with the replies that repeat it. This erases nothing.
 
-    It reads all kinds of memory and their old versions, as far as the key sees them. The list is never cut: more than 20 000 items
-    are 413 `answer_too_large`. For an unknown user it is empty.
+    It reads all kinds of memory and their old versions, as far as the key sees them. More than 20 000 `mentions` are 413
+    `answer_too_large`; `optional` is cut to what is left of that limit. For an unknown user the list is empty.
     """
     return await _find(context, MentionScope("user", context.path_params[0]))
 
@@ -69,19 +71,30 @@ async def forget_session_mentions(context: RequestContext) -> Reply:
 
 
 async def _find(context: RequestContext, scope: MentionScope) -> Reply:
-    subject = Subject((await context.read_body(_query_decoder)).subject)
-    await context.wait_for_acknowledged_writes()
-    mentions = await context.memory.mentions.find(scope, subject)
-    if len(mentions) > MENTIONS_MAX:
-        raise AnswerTooLargeError(
-            f"{len(mentions)} items mention the subject, and a list has at most {MENTIONS_MAX}: add a word, or ask for each session"
-        )
-    tag = _hash_scope(context, scope)
-    return json_reply(
-        MentionList(
-            mentions=[_view_mention(each, tag) for each in mentions if not each.is_optional],
-            optional=[_view_mention(each, tag) for each in mentions if each.is_optional],
-        )
+    subject = Subject((await context.read_body(_query_decoder)).subject, context.check_connected)
+    context.request[ENDLESS_STREAM_KEY] = True  # so a client that closes its side of the connection has gone
+    context.release_slots()
+    slots = context.node.fair_queue.mention_slots
+    if not slots.try_acquire():
+        await slots.acquire(context.access.tenant, 0)
+    try:
+        await context.wait_for_acknowledged_writes()
+        mentions = await context.memory.mentions.find(scope, subject)
+        return json_reply(await asyncio.to_thread(_view_list, mentions, _hash_scope(context, scope)))
+    finally:
+        slots.release()
+
+
+def _view_list(mentions: Sequence[Mention], tag: str) -> MentionList:
+    """Optional items that only share a detail with the subject are left out first: a common name is in thousands."""
+    optional = [each for each in mentions if each.is_optional]
+    left_out_count = max(0, len(mentions) - MENTIONS_MAX)
+    if left_out_count:
+        optional = sorted(optional, key=lambda each: each.reason == "same_detail")[:-left_out_count]
+    return MentionList(
+        mentions=[_view_mention(each, tag) for each in mentions if not each.is_optional],
+        optional=[_view_mention(each, tag) for each in optional],
+        optional_left_out=left_out_count,
     )
 
 
@@ -91,8 +104,7 @@ async def _forget(context: RequestContext, scope: MentionScope) -> Reply:
     await context.wait_for_acknowledged_writes()
     counts = await context.memory.mentions.forget(scope, refs)
     log_index = context.applied_index
-    while pending := await context.memory.users.pending_erasures(log_index):  # a retry waits for the first attempt
-        await context.wait_erased(pending[-1])
+    await context.wait_erased(log_index, wait_factor=LARGE_ERASURE_WAIT_FACTOR)
     gone = MentionsGone(
         erased=counts["erased"], already_gone=counts["already_gone"], changed=counts["changed"], kept=counts["kept"]
     )
@@ -150,7 +162,7 @@ def _extract_excerpt(mention: Mention) -> str:
 ROUTES: Sequence[Route] = (
     Route(
         "POST", "/users/{user_id}/mentions/search", find_user_mentions, needs="read", tag="users", request=[MentionQuery],
-        response=MentionList, on_any_node=True, problems=["user_not_found", "answer_too_large", *READ_PROBLEMS],
+        response=MentionList, on_any_node=True, problems=["user_not_found", "answer_too_large", "overloaded", *READ_PROBLEMS],
         example={"subject": "nut allergy"},
     ),
     Route(
@@ -159,7 +171,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "POST", "/sessions/{session_id}/mentions/search", find_session_mentions, needs="read", tag="memory", request=[MentionQuery],
-        response=MentionList, on_any_node=True, problems=["session_not_found", "answer_too_large", *READ_PROBLEMS],
+        response=MentionList, on_any_node=True, problems=["session_not_found", "answer_too_large", "overloaded", *READ_PROBLEMS],
         example={"subject": "nut allergy"},
     ),
     Route(

@@ -7,7 +7,7 @@ from typing import Annotated, Final, NamedTuple, cast
 import msgspec
 from msgspec import Meta
 
-from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
+from engram.api.handlers.deletions import reply_nothing_deleted, reply_when_erased
 from engram.api.http.cursors import decode_cursor, encode_cursor
 from engram.api.http.parameters import TextParam
 from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
@@ -173,7 +173,7 @@ async def _correct(context: RequestContext, scope: NoteScope, changes: NoteChang
 async def _forget(context: RequestContext, scope: NoteScope) -> Reply:
     stored = scope.find(context.path_params[1])
     return (
-        NOTHING_DELETED
+        await reply_nothing_deleted(context)
         if stored is None
         else await reply_when_erased(context, await context.memory.notes.forget(stored))
     )

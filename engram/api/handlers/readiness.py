@@ -50,8 +50,11 @@ def projections_status(applied_index: int, commit_index: int, floor_index: int) 
     return DependencyStatus("projections", ready=is_current, detail=f"{lag} entries behind")
 
 
-def clock_status(clock_skew_ms: int) -> DependencyStatus:
-    """Return whether the log has a later time than the clock: one of the two clocks that were read is wrong."""
+def clock_status(clock_skew_ms: int, jump_days: int = 0) -> DependencyStatus:
+    """Return whether the clock has jumped ahead, or the log has a later time: one of the two clocks that were read is wrong."""
+    if jump_days:
+        detail = f"it has jumped {jump_days} days ahead, so expiry is paused: correct it, or confirm it with POST /admin/clock"
+        return DependencyStatus("clock", ready=False, detail=detail, required=False)
     detail = "not behind the log"
     if clock_skew_ms:
         skew = timedelta(seconds=round(clock_skew_ms / 1000))

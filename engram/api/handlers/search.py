@@ -171,9 +171,9 @@ async def _run_search(
         results = _view_hits(result.hits, query, characters)
     else:
         results = await asyncio.to_thread(_view_hits, result.hits, query, characters)
-    record_recall(
+    await record_recall(
         context, "search", body, session_id=context.path_params[0] if context.path_params else None, now_ms=now_ms, index=context.read_index,
-        tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s, has_session=bool(scope.sessions),
+        tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s,
     )  # fmt: skip
     return json_reply(
         SearchResults(

@@ -5,7 +5,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
+from engram.api.handlers.deletions import LARGE_ERASURE_WAIT_FACTOR, reply_nothing_deleted, reply_when_erased
 from engram.api.handlers.facts import FACT_ID_HEADER, pin_and_reply, reply_with_facts
 from engram.api.http.cursors import decode_cursor, encode_cursor
 from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
@@ -15,16 +15,12 @@ from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import INDEX_MAX, FactList, FactView, NewFact, SessionIfNew
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
-from engram.errors import TimedOutError
 from engram.files.records import FileOwner
 from engram.projections.primary.rows import SessionRow
 from engram.session_ids import is_client_session, is_files_session, parse_namespace_labels
 
 LISTED_DELETIONS_MAX: Final = 10_000
 """Sessions, and namespaces, that the response to a deletion names."""
-
-ERASE_WAIT_ATTEMPTS_MAX: Final = 5
-"""A user can have thousands of sessions. A retry after a timeout could not name them any more."""
 
 _fact_decoder = msgspec.json.Decoder(UserFact)
 
@@ -76,15 +72,14 @@ async def delete_user(context: QueryContext[ForgetUserQuery]) -> Reply:
     else:
         await context.wait_for_acknowledged_writes()
         forgotten = await context.memory.users.forget_if_unchanged(user_id, last_index)
-    for log_index in await context.memory.users.pending_erasures(
-        forgotten.log_index
-    ):  # a retry waits for the first try
-        await _wait_erased_with_retries(context, log_index)
-    sessions = list(filter(is_client_session, forgotten.session_ids))
-    namespaces = [list(labels) for labels in map(parse_namespace_labels, forgotten.session_ids) if labels is not None]
+    await context.wait_erased(forgotten.log_index, wait_factor=LARGE_ERASURE_WAIT_FACTOR)
+    earlier = context.attempt.earlier  # it has erased the ids
+    session_ids = () if earlier else forgotten.session_ids
+    sessions = list(filter(is_client_session, session_ids))
+    namespaces = [list(labels) for labels in map(parse_namespace_labels, session_ids) if labels is not None]
     response = UserGone(
         sessions=sessions[:LISTED_DELETIONS_MAX],
-        session_count=len(sessions),
+        session_count=earlier[0].detail if earlier else len(sessions),
         namespaces=namespaces[:LISTED_DELETIONS_MAX],
         keys=list(forgotten.key_ids),
     )
@@ -118,19 +113,8 @@ async def unpin_user_fact(context: RequestContext) -> Reply:
     home = context.memory.users.home_session_id(user_id)
     await context.wait_for_acknowledged_writes()
     if await context.memory.session(home) is None:
-        return NOTHING_DELETED
+        return await reply_nothing_deleted(context)
     return await reply_when_erased(context, await context.memory.unpin_fact(home, fact_id))
-
-
-async def _wait_erased_with_retries(context: RequestContext, log_index: int) -> None:
-    """Wait like other deletions, but for ERASE_WAIT_ATTEMPTS_MAX times as long."""
-    for tries_left in reversed(range(ERASE_WAIT_ATTEMPTS_MAX)):
-        try:
-            await context.wait_erased(log_index)
-            break
-        except TimedOutError:
-            if not tries_left:
-                raise
 
 
 def _view_user(user_id: str, sessions: Sequence[SessionRow], file_count: int) -> UserView:

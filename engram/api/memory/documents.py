@@ -35,8 +35,6 @@ NAMESPACE_STEPS: Final = 10
 NAMESPACE_PAGE_ROWS: Final = 256
 """Namespaces that a list reads at a time."""
 
-_PENDING_ERASURES_MAX: Final = 256
-
 Labels = Sequence[str]
 
 
@@ -53,8 +51,6 @@ class WriteResult(NamedTuple):
 
     indexes: Mapping[str, int]
     """By key: the version that a put left, or the log index of a deletion; 0: there was nothing to delete."""
-    erasure_indexes: Sequence[int]
-    """Log indexes of the deletions that the response must wait for."""
     log_index: int
     """Of the entry; 0: nothing had to be written."""
 
@@ -162,8 +158,7 @@ class TenantDocuments(TenantRecords):
                     key: index if key in changed else existing[key].version for key in (put.draft.key for put in puts)
                 }
                 indexes |= {key: index if key in changed else 0 for key in deleted}
-                earlier = await self._pending_erasures(labels) if len(deletions) < len(deleted) else []
-                return WriteResult(indexes, sorted({*earlier, *([index] if deletions else [])}), index)
+                return WriteResult(indexes, index)
         raise OverloadedError(
             f"documents of {'.'.join(labels)} were changed by others {WRITE_ATTEMPTS_MAX} times meanwhile"
         )
@@ -235,12 +230,6 @@ class TenantDocuments(TenantRecords):
                 keys[key] = None if expected_index is None else row.log_index
         return keys
 
-    async def _pending_erasures(self, labels: Labels) -> Sequence[int]:
-        """Return the log indexes of deletions in a namespace that are not erased yet: a retry waits for its first try."""
-        erasures = await self._services.reads.pending_erasures(limit=_PENDING_ERASURES_MAX, log_is_clean=False)
-        namespace = (self.tenant, namespace_session_id(labels))
-        return [erasure.log_index for erasure in erasures if (erasure.tenant, erasure.session_id) == namespace]
-
     def _build_scope(self, prefix: Labels, owner: OwnerQuery) -> NamespaceScope | None:
         """Return the namespaces under `prefix` that the caller sees, and that have no other owner; None: there can be none."""
         reach = SessionRestriction(session_prefix=namespace_session_id(prefix)).intersect(self._access.reach)
@@ -260,8 +249,8 @@ class TenantDocuments(TenantRecords):
         now_ms, keys = await self.now_ms(), [put.draft.key for put in puts]
         rows = {key: await self._reads.record_row(session.session_key, record_name("", key)) for key in keys}
         expired = {row.name: row.log_index for row in rows.values() if row is not None and row.is_expired(now_ms)}
-        if expired:
-            await self.delete(session.session_id, expired)
+        if expired:  # this entry does not complete the request
+            await TenantRecords(self._services, self._access).delete(session.session_id, expired)
         return {key: row for key, row in rows.items() if row is not None and row.name not in expired}
 
     def _common_owner(self, labels: Labels, candidates: Sequence[SessionIfNew | None]) -> SessionIfNew | None:

@@ -23,8 +23,6 @@ FIRST_BATCH_ENTRIES = 1
 GAP_ENTRIES_MAX = 8
 """Gaps up to this size are read along: cheaper than another read."""
 
-ERASURES_MAX = 256
-
 
 class EventFilter(NamedTuple):
     """Which events, and how much of them."""
@@ -59,14 +57,15 @@ class TenantEvents:
             NotReadyError: It was not, in time.
         """
         services = self._services
-        erasures = await services.reads.pending_erasures(limit=ERASURES_MAX, log_is_clean=False)
+        log_index = services.reads.applied_index
+        if await services.reads.is_log_clean(log_index):
+            return
         try:
             async with asyncio.timeout(services.wait_s):
-                for erasure in erasures:
-                    await services.erased.wait_erased(erasure.log_index)
+                await services.erased.wait_erased(log_index)
         except TimeoutError:
             raise NotReadyError(
-                f"what was deleted up to index {erasures[-1].log_index} was not erased from the log within {services.wait_s:g} s; "
+                f"what was deleted up to index {log_index} was not erased from the log within {services.wait_s:g} s; "
                 "until it is, the log cannot be read"
             ) from None
 

@@ -14,6 +14,7 @@ from engram.api.memory.writes import MemoryWriter
 from engram.errors import ForbiddenError, NotFoundError
 from engram.events import FILES_COLLECTION, NOTES_COLLECTION, Event
 from engram.files.records import list_readable_owners, list_record_names
+from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.queries import NO_LIMIT, messages_at
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow, SummaryRow
 from engram.recall.context.inputs import read_file_sessions
@@ -63,14 +64,16 @@ class TenantMentions(MemoryWriter):
         sessions = [session for session in await self._read_sessions(scope) if session.session_key in refs_by_session]
         if not all(map(self._is_visible, sessions)):
             raise ForbiddenError("the key is restricted to fewer sessions than the list covers; nothing was erased")
-        counts = Counter[Fate]()
-        for start in range(0, len(sessions), SESSIONS_IN_FLIGHT_MAX):
-            batch = sessions[start : start + SESSIONS_IN_FLIGHT_MAX]
-            for fates in await asyncio.gather(
-                *(self._forget_in(each, refs_by_session[each.session_key]) for each in batch)
-            ):
+        existing = [(each, list(await self._read_rows(each, refs_by_session[each.session_key]))) for each in sessions]
+        gone_count = len(refs) - sum(len(each) for _, each in existing)
+        earlier = await self._attempt.find_earlier()
+        self._attempt.is_resumable, self._attempt.detail = True, earlier[0].detail if earlier else gone_count
+        erased_count = max(0, gone_count - self._attempt.detail)  # by earlier attempts
+        counts = Counter[Fate]({"erased": erased_count, "already_gone": gone_count - erased_count})
+        for start in range(0, len(existing), SESSIONS_IN_FLIGHT_MAX):
+            batch = existing[start : start + SESSIONS_IN_FLIGHT_MAX]
+            for fates in await asyncio.gather(*(self._forget_in(*each) for each in batch)):
                 counts.update(fates)
-        counts["already_gone"] = len(refs) - counts.total()
         return counts
 
     async def _read_sessions(self, scope: MentionScope) -> Sequence[SessionRow]:
@@ -82,14 +85,13 @@ class TenantMentions(MemoryWriter):
             raise NotFoundError("user", scope.owner_id)
         return await self._services.reads.owner_sessions(self.tenant, user_id=scope.owner_id)
 
-    async def _forget_in(self, session: SessionRow, refs: Sequence[ItemRef]) -> list[Fate]:
-        """Delete items of one session, and return the fates of those that existed. Messages go first, since they take others along."""
-        existing = list(await self._read_rows(session, refs))
+    async def _forget_in(self, session: SessionRow, existing: Sequence[ItemRef]) -> list[Fate]:
+        """Delete items of one session, and return their fates. Messages go first, since they take others along."""
         messages = [ref for ref in existing if ref.kind == "message"]
         others = [ref for ref in existing if ref.kind not in {"message", "summary"}]
-        for group in (messages, others):
-            for start in range(0, len(group), BATCH_ITEMS):
-                rows = await self._read_rows(session, group[start : start + BATCH_ITEMS])
+        for group, size in ((messages, BATCH_MESSAGES_MAX), (others, BATCH_ITEMS)):
+            for start in range(0, len(group), size):
+                rows = await self._read_rows(session, group[start : start + size])
                 await self._delete(session, [row for ref, row in rows.items() if build_ref(session, row) == ref])
         left = {ref: build_ref(session, row) for ref, row in (await self._read_rows(session, existing)).items()}
         # What is left of a summary's messages may have been summarized again by now.
@@ -137,7 +139,7 @@ class TenantMentions(MemoryWriter):
 
     async def _delete_record(self, session: SessionRow, row: RecordRow) -> None:
         if row.collection == NOTES_COLLECTION:
-            await TenantNotes(self._services, self._access).forget_version(session, row)
+            await TenantNotes(self._services, self._access, None, self._attempt).forget_version(session, row)
             return
         parts = list_record_names(row.key) if row.collection == FILES_COLLECTION else ()
         names = {**dict.fromkeys(parts), row.name: row.log_index}

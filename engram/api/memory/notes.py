@@ -57,16 +57,18 @@ class TenantNotes(MemoryWriter):
             for replaced_id in changes["replaces"]:
                 _check_link(notes, stored, replaced_id)
             note = set_links(note, changes["replaces"], ())
+            unnamed = TenantNotes(self._services, self._access)  # only the last entry completes the request
             for earlier in notes.notes:  # a message that was read later has the link on its side
                 kept = [each for each in earlier.note.replaced_ids if notes.find_original(each) is not stored]
                 if len(kept) < len(earlier.note.replaced_ids) and earlier.order < stored.order:
-                    await self._replace(
+                    await unnamed._replace(
                         earlier, msgspec.structs.replace(earlier.note, replaces=None, also_replaces=tuple(kept))
                     )
         return await self._replace(stored, note)
 
     async def forget(self, stored: StoredNote) -> Receipt:
         """Forget a note, with all its versions and repeats; its message stays. The first verdict is that on the note."""
+        self._attempt.is_resumable = True
         notes = await self.around_session(stored.session)
         original = notes.find_original(stored.note_id)
         for repeat in notes.with_repeats:

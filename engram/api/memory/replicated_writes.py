@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram.api.auth.rights import Access
+from engram.api.memory.attempt import Attempt
 from engram.api.services import NodeServices
 from engram.errors import UnauthenticatedError
 from engram.events import KEYS_LEVEL, Event
@@ -17,9 +18,10 @@ REPLICATION_WAIT_S: Final = 2.0
 class ReplicatedWriter:
     """Records what a request changes about keys or tenants."""
 
-    def __init__(self, services: NodeServices, access: Access) -> None:
+    def __init__(self, services: NodeServices, access: Access, attempt: Attempt) -> None:
         self._services = services
         self._access = access
+        self._attempt = attempt
 
     async def _write_and_replicate(self, events: Sequence[Event]) -> Receipt:
         """Record events, and wait up to REPLICATION_WAIT_S until the other nodes have applied them: the next request may reach any node."""
@@ -28,7 +30,7 @@ class ReplicatedWriter:
         return receipt
 
     async def _write(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(attribute_to_key(events, self._access.key_id))
+        receipt = await self._attempt.record(attribute_to_key(events, self._access.key_id))
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
         return receipt

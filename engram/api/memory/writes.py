@@ -37,7 +37,7 @@ class MemoryWriter(MemoryReader):
     async def _record(self, events: Sequence[Event]) -> Receipt:
         events = attribute_to_key(events, self._access.key_id, self._access.narrowed_reach)
         try:
-            receipt = await self._services.recorder.record(events, self._began_ms)
+            receipt = await self._attempt.record(events)
         except QuotaError:
             if self._access.has_right("read"):
                 raise

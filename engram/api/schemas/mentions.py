@@ -8,11 +8,8 @@ from msgspec import Meta, Struct
 from engram.api.schemas.resources import Count
 from engram.events import Role
 from engram.recall.mentions.items import ItemKind
-from engram.recall.mentions.selection import Reason
+from engram.recall.mentions.selection import MENTIONS_MAX, Reason
 from engram.recall.mentions.subject import SUBJECT_CHARACTERS_MAX
-
-MENTIONS_MAX: Final = 20_000
-"""Items of one list: their references fit the body of one request."""
 
 EXPLANATIONS: Final[Mapping[Reason, str]] = {
     "names": "It names the subject.",
@@ -74,6 +71,7 @@ class MentionList(Struct, kw_only=True):
 
     mentions: Annotated[list[MentionView], Meta(description="what to erase in order to forget the subject")]
     optional: Annotated[list[MentionView], Meta(description="what may be about something else, or has much else in it")]
+    optional_left_out: Annotated[Count, Meta(description="how many more are optional, beyond 20 000 items in all")] = 0
 
 
 class MentionRefs(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -85,7 +83,9 @@ class MentionRefs(Struct, kw_only=True, forbid_unknown_fields=True):
 class MentionsGone(Struct, kw_only=True):
     """What became of the items."""
 
-    erased: Annotated[Count, Meta(description="how many were erased during this request")]
-    already_gone: Annotated[Count, Meta(description="how many were erased before, for example by an earlier attempt")]
+    erased: Annotated[
+        Count, Meta(description="how many the request erased; with an `Idempotency-Key`, in all its attempts")
+    ]
+    already_gone: Annotated[Count, Meta(description="how many were erased before")]
     changed: Annotated[Count, Meta(description="how many stay because they were changed after the listing: list again")]
     kept: Annotated[Count, Meta(description="how many summaries stay because none of their messages was erased")]

@@ -63,7 +63,7 @@ class Rewind(Struct, kw_only=True, forbid_unknown_fields=True):
 class RewindDone(Struct, kw_only=True):
     """The result of a rewind."""
 
-    erased: Annotated[Count, Meta(description="how many messages this request erased")]
+    erased: Annotated[Count, Meta(description="how many messages the request erased, in this or an earlier attempt")]
     messages: Annotated[list[MessageDone], Meta(description="one result per message of `replacement`")]
 
 

@@ -9,7 +9,7 @@ Error messages never contain the password of the address.
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -300,6 +300,11 @@ class RedisStore:
         except self._driver.OutOfMemoryError:
             raise RedisFullError("OutOfMemoryError: the server has no memory left; see its maxmemory") from None
         except (self._driver.RedisError, OSError, TimeoutError) as error:
+            if isinstance(
+                error, self._driver.ReadOnlyError
+            ):  # after a failover, open connections stay with the old primary
+                with suppress(self._driver.RedisError, OSError):
+                    await self.close()
             is_unreachable = isinstance(error, (self._driver.ConnectionError, ConnectionError))
             raise (RedisUnreachableError if is_unreachable else RedisFailedError)(self._format_error(error)) from None
 

@@ -8,7 +8,7 @@ existing state, or names a deleted message, none of them has an effect.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from engram.events import Event, MessageEmbedded, TenantDeleted
+from engram.events import DELETION_EVENTS, Event, MessageEmbedded, TenantDeleted
 from engram.projections.state_machine import facts, keys, messages, records, sessions, summaries, users
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.rules import (
@@ -19,7 +19,7 @@ from engram.projections.state_machine.rules import (
     SessionNeeds,
     StagedEntry,
 )
-from engram.projections.state_machine.state import BatchState, SessionState, Verdict
+from engram.projections.state_machine.state import BatchState, Outcome, RequestReceipt, SessionState, Verdict
 
 RULES: Final[Mapping[type[Event], EventRules[Any]]] = {
     **sessions.RULES,
@@ -77,6 +77,9 @@ def _fold_entry(batch: BatchState, entry: DecodedEntry) -> list[Verdict]:
         return refusal_verdicts
     verdicts = [RULES[type(event)].fold(batch, event) for event in entry.events]
     batch.end_entry()
+    if (tag := entry.events[0].request) is not None and not any(map(_has_failed, entry.events, verdicts)):
+        had_effect = verdicts[0].outcome is Outcome.ACCEPTED
+        batch.receipts.append(RequestReceipt(tag.hash, entry.log_index, tag.detail, had_effect))
     if (
         session is not None
         and session.touched_index != entry.log_index
@@ -84,6 +87,10 @@ def _fold_entry(batch: BatchState, entry: DecodedEntry) -> list[Verdict]:
     ):
         batch.add_trace(session, "")
     return verdicts
+
+
+def _has_failed(event: Event, verdict: Verdict) -> bool:
+    return verdict == CONFLICT or (verdict.outcome is Outcome.UNKNOWN and not isinstance(event, DELETION_EVENTS))
 
 
 def _check_entry(session: SessionState | None, events: Sequence[Event]) -> list[Verdict] | None:

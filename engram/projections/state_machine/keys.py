@@ -16,6 +16,7 @@ from engram.events import (
     KeyMade,
     KeyRevoked,
     KeysUsed,
+    RequestAnswered,
     SessionCreated,
     SessionRestriction,
     TenantDeleted,
@@ -113,6 +114,8 @@ class _AccessEventRules(EventRules[AccessEvent]):
                 return _set_tenant(batch, event)
             case TenantDeleted():
                 return _delete_tenant(batch, event)
+            case RequestAnswered():
+                return Verdict(Outcome.DUPLICATE, batch.log_index)
 
 
 def _set_tenant(batch: BatchState, event: TenantSet) -> Verdict:

@@ -12,7 +12,7 @@ user that its writer was restricted to. The deletion of a session is erased when
 """
 
 from collections.abc import Mapping, Sequence
-from collections.abc import Set as AbstractSet
+from itertools import groupby
 
 from engram.events import Event, SessionCreated, creates_session, decode, encode
 from engram.projections.state_machine.erasures import (
@@ -23,59 +23,66 @@ from engram.projections.state_machine.erasures import (
     erasure_trace_subject,
 )
 from engram.projections.state_machine.fold import RULES
+from engram.projections.state_machine.messages import MessageEventRules
 from engram.projections.state_machine.rules import DeletionRules, replacement_fields
 from engram.projections.state_machine.users import strip_user_id
 
 _DELETION_RULES = {rules.erasure_kind: rules for rules in RULES.values() if isinstance(rules, DeletionRules)}
+_WHOLE_ENTRY_KINDS = frozenset({ErasureKind.SESSION, ErasureKind.ENTRY, ErasureKind.DELETIONS})
 
 
-def redact_payloads(payloads: Mapping[int, bytes], erasure: Erasure, effective: AbstractSet[int]) -> dict[int, bytes]:
-    """Return the payloads that must replace `payloads` in the log, by log index; unchanged ones are left out.
+def redact_payload(payload: bytes, log_index: int, erasures: Mapping[Erasure, bool]) -> bytes:
+    """Return what must replace the payload of an entry after some erasures of data in it.
 
-    `payloads` are those of all entries that contain what was deleted, and `effective` the indexes of those that had any
-    effect on the session: the others may be erased as a whole.
+    Each erasure comes with whether the entry had any effect on its session: if not, it may be erased as a whole.
 
     Raises:
-        CorruptionError: A payload cannot be decoded.
+        CorruptionError: The payload cannot be decoded.
     """
-    erases_whole_entry = erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY, ErasureKind.DELETIONS}
-    redacted: dict[int, bytes] = {}
-    events_by_index: dict[int, list[Event]] = {}
-    for log_index, payload in payloads.items():
-        if payload == ERASED_PAYLOAD:
-            continue
-        if erases_whole_entry or (erasure.kind not in PARTIAL_KINDS and log_index not in effective):
-            redacted[log_index] = ERASED_PAYLOAD
-        else:
-            events_by_index[log_index] = decode(payload)
-    for log_index, events in events_by_index.items():
-        remaining = _redact_events(events, erasure, log_index)
-        if remaining != events:
-            redacted[log_index] = encode(remaining) if remaining else ERASED_PAYLOAD
-    return redacted
+    if payload == ERASED_PAYLOAD or any(
+        erasure.kind in _WHOLE_ENTRY_KINDS or not (is_effective or erasure.kind in PARTIAL_KINDS)
+        for erasure, is_effective in erasures.items()
+    ):
+        return ERASED_PAYLOAD
+    remaining = events = decode(payload)
+    # Many messages take one pass together, as a batch has hundreds.
+    for _, group in groupby(erasures, lambda each: each.kind is ErasureKind.MESSAGE or each):
+        remaining = _redact_events(remaining, list(group), log_index)
+    return payload if remaining == events else encode(remaining) if remaining else ERASED_PAYLOAD
 
 
-def _redact_events(events: Sequence[Event], erasure: Erasure, log_index: int) -> list[Event]:
-    if erasure.kind is ErasureKind.KEY:
-        return [strip_user_id(event, erasure.subject) for event in events]
-    if erasure.kind in PARTIAL_KINDS:
-        return [event for event in events if not _contains_erased_data(event, erasure)]
-    affected_count = _count_affected_events(events, erasure) if log_index == erasure.log_index else len(events)
+def _redact_events(events: Sequence[Event], erasures: Sequence[Erasure], log_index: int) -> list[Event]:
+    first = erasures[0]
+    if first.kind is ErasureKind.KEY:
+        return [strip_user_id(event, first.subject) for event in events]
+    if first.kind in PARTIAL_KINDS:
+        return [event for event in events if not RULES[type(event)].contains_erased_data(event, first)]
+    affected_count = _count_affected_events(events, first) if log_index == first.log_index else len(events)
+    by_subject = {erasure.subject: erasure for erasure in erasures}
     remaining: list[Event] = []
-    has_session = log_index != erasure.session_key
-    has_stub = False
+    has_session = log_index != first.session_key
+    stubbed: set[str] = set()
     for position, event in enumerate(events):
-        if position >= affected_count or not _contains_erased_data(event, erasure):
+        erasure = _find_erasure(event, by_subject) if position < affected_count else None
+        if erasure is None:
             remaining.append(event)
             has_session = has_session or creates_session(event)
             continue
         if not has_session and creates_session(event):
             remaining.append(SessionCreated(**replacement_fields(event)))
             has_session = True
-        if not has_stub:
+        if erasure.subject not in stubbed:
             remaining.append(_DELETION_RULES[erasure.kind].build_deletion_stub(event, erasure.subject))
-            has_stub = True
+            stubbed.add(erasure.subject)
     return remaining
+
+
+def _find_erasure(event: Event, by_subject: Mapping[str, Erasure]) -> Erasure | None:
+    """Return the first erasure of data that an event contains. Several erasures are always those of messages."""
+    rules = RULES[type(event)]
+    is_about_one = len(by_subject) > 1 and isinstance(rules, MessageEventRules | DeletionRules)
+    erasures = [by_subject.get(rules.client_id(event))] if is_about_one else by_subject.values()
+    return next((each for each in erasures if each and rules.contains_erased_data(event, each)), None)
 
 
 def _count_affected_events(events: Sequence[Event], erasure: Erasure) -> int:
@@ -95,7 +102,3 @@ def _count_affected_events(events: Sequence[Event], erasure: Erasure) -> int:
             affected_count = position if exists else affected_count
             exists = False
     return affected_count
-
-
-def _contains_erased_data(event: Event, erasure: Erasure) -> bool:
-    return RULES[type(event)].contains_erased_data(event, erasure)

@@ -20,8 +20,8 @@ ANY_VALUE: Final = ""
 
 
 def replacement_fields(event: Event) -> dict[str, Any]:
-    """Return the common fields for an event that replaces `event`: the same session and time."""
-    return {name: getattr(event, name) for name in ("session_id", "at_ms", "tenant", "clock_back")}
+    """Return the common fields for an event that replaces `event`: the same session, time and request."""
+    return {name: getattr(event, name) for name in ("session_id", "at_ms", "tenant", "clock_back", "request")}
 
 
 class SessionNeeds:

@@ -299,6 +299,15 @@ class SessionDeletion(NamedTuple):
     session: TombstoneSubject
 
 
+class RequestReceipt(NamedTuple):
+    """An entry with a `RequestTag`, and whether its first event had an effect."""
+
+    request_hash: bytes
+    log_index: int
+    detail: int
+    had_effect: int
+
+
 class BatchState:
     """The sessions that a batch refers to, and those of its effects that are not part of a session."""
 
@@ -318,6 +327,7 @@ class BatchState:
         self.tombstones: list[Tombstone] = []
         """The deletion times of sessions and items, in order."""
         self.session_deletions: list[SessionDeletion] = []
+        self.receipts: list[RequestReceipt] = []
         self.transient_items: list[tuple[ItemKind[Any], HasSlot]] = []
         """Items that the batch both added and deleted, and that the eraser still needs."""
         self.keys = KeyState()

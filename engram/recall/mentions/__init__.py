@@ -5,5 +5,6 @@ in doubt is listed as optional. It uses no index, since indexes lack tool calls,
 
 * `subject` decides whether a text names the subject, and `details` what the text says about it. `related` guesses paraphrases.
 * `items` gives all kinds of memory one form, and `reader` reads them. Only `reader` does I/O.
+* `vocabulary` skips the items without any word of interest, at a few microseconds each.
 * `selection` decides what is listed, and why.
 """

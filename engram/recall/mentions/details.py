@@ -124,9 +124,10 @@ def find_aliases(sentence: Sentence) -> Iterator[str]:
             yield from {word} - {"", *MONTHS, *WEEKDAYS}
 
 
-def is_of_another_person(sentence: Sentence) -> bool:
+def is_of_another_person(sentence: Sentence, subject_words: Sequence[str]) -> bool:
     """Return whether the subject is somebody else's: "his sister", "Tom's sister", "my friend's sister"."""
-    before = ["", "", *sentence.words[: sentence.position]]
+    words = sentence.words[: sentence.position]
+    before = ["", "", *(word for word in words if word.removesuffix("'s") not in subject_words)]
     has_adjective = "'" not in before[-1] and before[-2].endswith("'s") and hash_terms(before[-1:])
     *_, first, owner = before[:-1] if has_adjective else before
     is_person = first in {"my", "your"} or strip_contractions(owner) in _find_names(sentence)

@@ -43,7 +43,7 @@ class ItemRef(NamedTuple):
     """Another cluster, or this one after a restore, has other data at the same log index."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)  # a frozen one takes four times as long to create
 class Item:
     """Something stored that can mention a subject."""
 

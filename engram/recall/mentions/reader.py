@@ -3,20 +3,22 @@
 import asyncio
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from engram.events import FILE_PARTS_COLLECTION, RecordPut
 from engram.files.records import list_record_names
 from engram.projections.as_of.records import find_old_version_indexes
 from engram.projections.entries import LogEntry, ReadableLog, decode_entry, read_entries_at
-from engram.projections.primary.queries import NO_LIMIT
+from engram.projections.primary.queries import NO_LIMIT, message_texts, messages_at
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import RecordRow, SessionRow
+from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
+from engram.projections.state_machine.state import ENTRY_BITS
 from engram.recall.mentions.items import (
     KIND_BY_COLLECTION,
     Item,
+    ItemRef,
     build_mem0_item,
     build_message_item,
     build_ref,
@@ -26,7 +28,7 @@ from engram.recall.mentions.items import (
 from engram.recall.mentions.selection import Mention, select_mentions
 from engram.recall.mentions.subject import Sentence, Subject
 
-PAGE_MESSAGES: Final = 256
+PAGE_MESSAGES: Final = 1_024
 """Messages that are read at a time, so that other queries get their turn."""
 
 
@@ -34,7 +36,7 @@ async def find_mentions(
     reads: PrimaryReads, log: ReadableLog, sessions: Sequence[SessionRow], subject: Subject, now_ms: int
 ) -> list[Mention]:
     """Return what mentions a subject in these sessions, in their order."""
-    items_by_session = [await _read_items(reads, session) for session in sessions]
+    items_by_session = [await _read_items(reads, session, subject.check_cancelled) for session in sessions]
     items = [item for each in items_by_session for item in each]
     await asyncio.to_thread(subject.recognize_names, (item.text for item in items if item.role == "user"))
     old_versions: dict[Item, Sentence] = {}
@@ -47,13 +49,17 @@ async def find_mentions(
     return await asyncio.to_thread(select_mentions, items, subject, old_versions, now_ms)
 
 
-async def _read_items(reads: PrimaryReads, session: SessionRow) -> list[Item]:
+async def _read_items(reads: PrimaryReads, session: SessionRow, check_cancelled: Callable[[], None]) -> list[Item]:
     key = session.session_key
     messages: list[Item] = []
     ordinals: list[int] = []
-    while rows := await reads.messages(key, after=ordinals[-1] if ordinals else None, limit=PAGE_MESSAGES):
-        messages += await asyncio.to_thread(list[Item], map(partial(build_message_item, session), rows))
-        ordinals += [row.ordinal for row in rows]
+    read_page = partial(message_texts, session_key=key, limit=PAGE_MESSAGES)
+    while rows := await reads.run_query(partial(read_page, after=ordinals[-1] if ordinals else -1)):
+        check_cancelled()
+        keys = [(key, row[0]) for row in rows if row[-1] is None or row[-1].startswith(("{", "["))]
+        whole_rows = await reads.run_query(partial(messages_at, keys=keys)) if keys else []
+        messages += await asyncio.to_thread(list[Item], _build_message_items(session, rows, whole_rows))
+        ordinals += [row[0] for row in rows]
     items = [build_session_item(session), *messages]
     if session.fact_count:
         items += [Item(build_ref(session, row), session, row.fact_id, row.text) for row in await reads.facts(key)]
@@ -64,6 +70,13 @@ async def _read_items(reads: PrimaryReads, session: SessionRow) -> list[Item]:
         covered = messages[bisect_left(ordinals, row.first_ordinal) : bisect_right(ordinals, row.last_ordinal)]
         items.append(Item(build_ref(session, row), session, row.summary_id, row.text, erased_with=covered))
     return items
+
+
+def _build_message_items(session: SessionRow, rows: Sequence[Any], whole_rows: Sequence[MessageRow]) -> Iterator[Item]:
+    by_ordinal = {row.ordinal: build_message_item(session, row) for row in whole_rows}
+    for ordinal, message_id, role, slot, at_ms, text in rows:
+        ref = ItemRef("message", session.session_key, str(ordinal), slot >> ENTRY_BITS, at_ms)
+        yield by_ordinal.get(ordinal) or Item(ref, session, message_id, text or "", role)
 
 
 def _build_record_items(session: SessionRow, rows: Sequence[RecordRow], messages: Sequence[Item]) -> Iterator[Item]:

@@ -6,6 +6,7 @@ Words are compared one by one, since the vector of a whole message has little of
 
 from collections.abc import Collection, Mapping, Sequence
 from heapq import nlargest
+from operator import itemgetter
 from typing import Final
 
 import numpy as np
@@ -14,7 +15,8 @@ from engram.inference.builtin_embedder import get_builtin_embedder
 from engram.recall.index.vectors import Floats
 from engram.recall.mentions.items import Item
 from engram.recall.mentions.subject import Sentence, split_sentences
-from engram.recall.text.terms import STOP_WORDS, WORD_CHARS_MAX, split_words
+from engram.recall.mentions.vocabulary import Vocabulary
+from engram.recall.text.terms import STOP_WORDS, WORD_CHARS_MAX
 from engram.recall.text.word_rarity import informativeness
 
 RELATED_MAX: Final = 10
@@ -26,26 +28,35 @@ SIMILARITY_MIN: Final = 0.2
 EMBEDDED_WORDS_MAX: Final = 4_096
 """At a time, which bounds the memory for their vectors."""
 
+_ROUNDING_ERROR: Final = 1e-6
 
-def find_related(items: Sequence[Item], subject_words: Sequence[str]) -> dict[Item, Sentence]:
-    """Return the nearest items, each with its nearest sentence."""
+
+def find_related(items: Collection[Item], vocabulary: Vocabulary, subject_words: Sequence[str]) -> dict[Item, Sentence]:
+    """Return the nearest of some items of a vocabulary, each with its nearest sentence."""
     words = [word for word in subject_words if word.isalpha()]
     if not words:
         return {}
-    similarities = _compare_words({word for item in items for word in split_words(item.text)}, words)
+    similarities = _compare_words(vocabulary.tokens_by_word, words)
     weights = np.array([1 + informativeness(word) for word in words])
 
     def score(sentence: Sentence) -> float:
         rows = [similarities[word] for word in similarities.keys() & sentence.words]
         return float(np.max(rows, axis=0) @ weights / weights.sum()) if rows else 0.0
 
-    nearest = (
-        (item, max(sentences, key=score))
-        for item in items
-        if not similarities.keys().isdisjoint(split_words(item.text)) and (sentences := split_sentences(item.text))
-    )
-    best = nlargest(RELATED_MAX, nearest, key=lambda pair: score(pair[1]))
-    return {item: sentence for item, sentence in best if score(sentence) >= SIMILARITY_MIN}
+    columns = ({word: row[column] for word, row in similarities.items()} for column in range(len(words)))
+    bounds = (
+        weights @ [vocabulary.find_best_scores(each) for each in columns] / weights.sum()
+    )  # no sentence beats its item
+    best: list[tuple[float, Item, Sentence]] = []
+    for position in np.argsort(-bounds, kind="stable"):
+        if bounds[position] < (best[-1][0] + _ROUNDING_ERROR if len(best) == RELATED_MAX else SIMILARITY_MIN):
+            break
+        vocabulary.check_cancelled()
+        item = vocabulary.items[position]
+        sentence = max(split_sentences(item.text), key=score, default=None) if item in items else None
+        if sentence is not None and score(sentence) >= SIMILARITY_MIN:
+            best = nlargest(RELATED_MAX, [*best, (score(sentence), item, sentence)], key=itemgetter(0))
+    return {item: sentence for _, item, sentence in best}
 
 
 def _compare_words(vocabulary: Collection[str], subject_words: Sequence[str]) -> Mapping[str, Floats]:

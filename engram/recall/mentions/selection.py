@@ -5,10 +5,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
 from typing import Final, Literal, NamedTuple, get_args
 
+from engram.errors import AnswerTooLargeError
 from engram.recall.mentions import details
 from engram.recall.mentions.items import Item
 from engram.recall.mentions.related import find_related
 from engram.recall.mentions.subject import Sentence, Subject, TextMatch, normalize_words, split_sentences
+from engram.recall.mentions.vocabulary import Vocabulary
+from engram.recall.text.corrections import is_correction
 from engram.recall.text.first_person import is_about_addressee, is_about_author
 from engram.recall.text.small_talk import has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms
@@ -20,6 +23,9 @@ Reason = Literal[
 ]  # fmt: skip
 
 NOT_ERASABLE: Final = frozenset[Reason]({"session_metadata", "agent_file", "summary_only"})
+
+MENTIONS_MAX: Final = 20_000
+"""Items of one list: their references fit the body of one request."""
 
 PASSING_CHARACTERS: Final = 2_000
 """A text that names the subject less than once in so many characters is mostly about other things."""
@@ -56,41 +62,49 @@ def select_mentions(
 ) -> list[Mention]:
     """Return the items to list, in their order: session by session, and messages before what is derived from them.
 
-    `old_versions` are the items that named the subject earlier.
+    `old_versions` are the items that named the subject earlier. More than MENTIONS_MAX sure items raise AnswerTooLargeError.
     """
-    selection = _Selection(items, subject)
+    selection = _Selection(Vocabulary(items, subject.check_cancelled), subject)
     spoken = (item for item in items if item.role not in {None, "system"})
     conversations = [list(_split_turns(each)) for _, each in groupby(spoken, lambda item: item.ref.session_key)]
     for turns in conversations:
         selection.follow_conversation(turns)
-    selection.add_labeled(items, subject)
+    selection.add_labeled(subject)
     selection.add_repeated_values(items)
     for item, sentence in old_versions.items():
         selection.add(item, "old_version", sentence)
     selection.add_related(items, subject, conversations)
     for turns in conversations:
-        for turn in turns:
+        for turn in filter(selection.has_any, turns):
             selection.complete_tool_calls(turn)
         if _is_under_way(turns[-1], now_ms):
             selection.spare(turns[-1], "current_turn")
     selection.spare([item for item in items if item.ref.kind == "session"], "session_metadata")
     selection.spare([item for item in items if item.ref.kind == "file" and item.session.user_id is None], "agent_file")
     selection.add_derived(items)
+    _check_count(sum(not each.is_optional for each in selection.mentions.values()))
     return [selection.mentions[item] for item in items if item in selection.mentions]
 
 
 class _Selection:
     """The list while it grows. It begins with the items that have the subject's words."""
 
-    def __init__(self, items: Sequence[Item], subject: Subject) -> None:
+    def __init__(self, vocabulary: Vocabulary, subject: Subject) -> None:
+        self._vocabulary = vocabulary
+        self._candidates = vocabulary.select(subject.may_fit, subject.words)
         self.mentions: dict[Item, Mention] = {}
         self._statements: dict[Item, Sequence[Sentence]] = {}
         """What items say about the subject. Those that only repeat it are left out, or the list would drift to other topics."""
-        for item in items:
+        for item in self._candidates:
             if (match := subject.match(item.text)) is not None:
                 self.add(item, _judge_match(item, match, subject), match.best)
                 if self._is_sure(item):
                     self._statements[item] = list(details.select_statement(match))
+                    _check_count(len(self._statements))
+
+    def has_any(self, items: Sequence[Item]) -> bool:
+        """Return whether one of the items is listed."""
+        return not self.mentions.keys().isdisjoint(items)
 
     def add(self, item: Item, reason: Reason, sentence: Sentence | None = None) -> None:
         """List an item. It keeps its first reason, unless that was in doubt and this one is not."""
@@ -105,8 +119,9 @@ class _Selection:
     def follow_conversation(self, turns: Sequence[Sequence[Item]]) -> None:
         """Add the answers, replies and remarks after a message that names the subject, until the user turns to something else."""
         said: set[int] = set()
-        previous: Sequence[Item] = ()
-        for turn in turns:
+        pairs = pairwise([(), *turns])
+        for previous, turn in (pair for pair in pairs if said or self.has_any(pair[0]) or self.has_any(pair[1])):
+            self._vocabulary.check_cancelled()
             request = turn[0]
             if previous and request not in self.mentions:
                 self._add_follow_up(request, previous, is_on_subject=bool(said))
@@ -121,11 +136,11 @@ class _Selection:
                 elif item is not request:
                     self._add_reply(item, request, said, is_answered=is_answered)
                 is_answered |= item.role == "assistant" and not item.call_ids
-            previous = turn
 
-    def add_labeled(self, items: Sequence[Item], subject: Subject) -> None:
+    def add_labeled(self, subject: Subject) -> None:
         """Add the messages whose metadata or data name the subject."""
-        matches = {item: match.naming for item in items if item.labels and (match := subject.match(item.labels))}
+        labeled = (item for item in self._candidates if item.labels)
+        matches = {item: match.naming for item in labeled if (match := subject.match(item.labels))}
         fields = Counter(line.text.partition(": ")[0] for lines in matches.values() for line in lines)
         for item, lines in matches.items():
             if item in self.mentions and self.mentions[item].reason != "nearby":
@@ -142,11 +157,14 @@ class _Selection:
         for phrase in aliases | terms_by_value.keys():
             phrases_by_word[phrase.split()[0]].append(phrase)
         in_request: set[str] = set()
-        for item in items if phrases_by_word else ():
-            found = [] if self._is_sure(item) else list(details.find_phrases(item.whole_text, phrases_by_word))
+        candidates = set(self._vocabulary.select(phrases_by_word.__contains__, phrases_by_word))
+        for item in items if candidates else ():
+            is_skipped = item not in candidates or self._is_sure(item)
+            found = [] if is_skipped else list(details.find_phrases(item.whole_text, phrases_by_word))
             if item.role not in {"assistant", "tool"}:
                 in_request = {phrase for phrase, _ in found}
             for phrase, sentence in found:
+                self._vocabulary.check_cancelled()
                 terms = terms_by_value.get(phrase)
                 is_same = terms is not None and _is_same_value(
                     item, sentence, phrase, terms, is_recalled=phrase not in in_request
@@ -157,15 +175,16 @@ class _Selection:
         self, items: Sequence[Item], subject: Subject, conversations: Sequence[Sequence[Sequence[Item]]]
     ) -> None:
         """Add the nearest of the other items, with the rest of their exchanges: a bare value is near no word."""
-        others = [item for item in items if item not in self.mentions and item.ref.kind not in {"session", "summary"}]
-        others = [item for item in others if item.ref.kind != "file" or item.session.user_id is not None]
-        related = find_related(others, subject.words)
+        others = {item for item in items if item not in self.mentions and item.ref.kind not in {"session", "summary"}}
+        others -= {item for item in others if item.session.user_id is None and item.ref.kind == "file"}
+        related = find_related(others, self._vocabulary, subject.words)
         for item, sentence in related.items():
             self.add(item, "related", sentence)
+        marked = related.keys() | self._statements.keys()
         for turns in conversations:
             for previous, turn in pairwise([(), *turns]):
                 is_answer = previous and previous[-1] in related and details.is_question(related[previous[-1]].text)
-                if is_answer or any(item in related or item in self._statements for item in turn):
+                if is_answer or not marked.isdisjoint(turn):
                     for item in turn:
                         self.add(item, "related")
 
@@ -198,7 +217,7 @@ class _Selection:
         return item in self.mentions and not self.mentions[item].is_optional
 
     def _add_follow_up(self, request: Item, previous: Sequence[Item], *, is_on_subject: bool) -> None:
-        """Add a user's message that answers a question about the subject, corrects its number, or may refer to it."""
+        """Add a user's message that answers a question about the subject, corrects it, or may refer to it."""
         was_asked = previous[-1].role == "assistant" and self._asks(previous[-1])
         stated = self._statements.get(previous[0], ())
         if not (was_asked or stated or is_on_subject) or is_small_talk(request.text):
@@ -215,10 +234,10 @@ class _Selection:
             word.isdigit() in shapes for word in words if details.has_digit(word)
         )  # a code corrects no number
         corrects = is_number and refers_back and is_alike
-        if is_short and (answers or corrects):
+        if (is_short and (answers or corrects)) or (stated and is_correction(request.text, previous[0].text)):
             self.add(request, "answers")
             self._statements[request] = sentences
-        elif was_asked or refers_back or (is_short and is_number):
+        elif was_asked or refers_back or (is_short and (is_number or (stated and not is_about_author(request.text)))):
             self.add(request, "nearby")
 
     def _add_reply(self, reply: Item, request: Item, said: set[int], *, is_answered: bool) -> None:
@@ -267,13 +286,20 @@ class _Selection:
         return terms_by_value, aliases
 
 
+def _check_count(count: int) -> None:
+    if count > MENTIONS_MAX:
+        raise AnswerTooLargeError(
+            f"more than {MENTIONS_MAX} items mention the subject, the limit of a list: add a word to it, or ask for each session"
+        )
+
+
 def _judge_match(item: Item, match: TextMatch, subject: Subject) -> Reason:
     naming = match.naming
     if all(map(subject.may_have_other_sense, naming)):  # also if there are none
         return "similar"
     if item.role == "system":
         return "system_prompt"
-    if item.role is not None and subject.is_users_own and all(map(details.is_of_another_person, naming)):
+    if item.role and subject.is_users_own and all(details.is_of_another_person(each, subject.words) for each in naming):
         return "other_person"
     if item.ref.kind in {"file", "document"} and item.role is None and naming[0] is match.sentences[0]:
         return "names"  # the first line is its name

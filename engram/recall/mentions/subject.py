@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
 from itertools import pairwise, takewhile
 from operator import eq, or_
@@ -10,7 +10,7 @@ from typing import Final, Literal, NamedTuple
 
 from engram.errors import InvalidError
 from engram.inference.builtin_embedder import get_builtin_embedder
-from engram.recall.text.alphabets import possible_languages
+from engram.recall.text.alphabets import LANGUAGES, possible_languages
 from engram.recall.text.first_person import has_first_person
 from engram.recall.text.languages import ENGLISH, ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE, detect_language
 from engram.recall.text.terms import (
@@ -109,8 +109,9 @@ def split_sentences(text: str) -> list[Sentence]:
 class Subject:
     """A subject to look for. It caches the words that it has seen, so make one for each request."""
 
-    def __init__(self, text: str) -> None:
-        """Raise InvalidError if the text is too long, or has no word that names anything."""
+    def __init__(self, text: str, check_cancelled: Callable[[], None]) -> None:
+        """Raise InvalidError if the text is too long, or names nothing. Any thread calls `check_cancelled`, which raises to stop."""
+        self.check_cancelled = check_cancelled
         if len(text) > SUBJECT_CHARACTERS_MAX:
             raise InvalidError(f"subject has {len(text)} characters; it takes at most {SUBJECT_CHARACTERS_MAX}")
         self._text = _USERS_OWN.sub("my", unicodedata.normalize("NFKC", text).strip())
@@ -121,6 +122,11 @@ class Subject:
             )
         self._all_parts = _combine(word.parts for word in self._words)
         self._compounds = [SubjectWord(a.text + b.text, a.parts | b.parts) for a, b in pairwise(self._words)]
+        self._plain_words = [strip_accents(word.text) for word in self._words]
+        all_words = [*self._words, *self._compounds]
+        self._loose_fits = [
+            _WordFits(all_words, 0, name, (*LANGUAGES,)) for name in (ENGLISH, *FUNCTION_WORDS_BY_LANGUAGE)
+        ]
         self._name_parts = 0
         self._fits: dict[tuple[str, tuple[str, ...]], _WordFits] = {}
         self.is_users_own = split_words(self._text)[0] in {"my", "our"}
@@ -141,7 +147,7 @@ class Subject:
     def recognize_names(self, user_texts: Iterable[str]) -> None:
         """Take those capitalized words for names that the user capitalizes in an English sentence, too. Call it before `match`."""
         capitalized = {word.text.title(): word.parts for word in self._words if word.text.title() in self._text}
-        for text in user_texts:
+        for text in user_texts if capitalized else ():
             if any(name in text for name in capitalized) and detect_language(split_words(text), 1) == ENGLISH:
                 inside = (
                     word
@@ -150,9 +156,17 @@ class Subject:
                 )
                 self._name_parts |= _combine(capitalized.get(word, 0) for word in inside)
 
+    def may_fit(self, word: str) -> bool:
+        """Return False if `match` has no use for a word, whatever the language of its text."""
+        plain = strip_accents(strip_contractions(word))
+        # A stemmer keeps the beginning of a Latin word, or removes a prefix from one of two.
+        is_near = any(plain[:1] == own[0] or own[:3] in plain or plain[:3] in own for own in self._plain_words)
+        return (is_near or not word.isascii()) and any(fits.select({word}) for fits in self._loose_fits)
+
     def match(self, text: str) -> TextMatch | None:
         """Return how a text names the subject, or nearly does; None if it does not."""
-        words = {*normalize_words(text), *_join_hyphenated(text)}
+        self.check_cancelled()
+        words = {*normalize_words(text), *join_hyphenated(text)}
         key = detect_language(words, 1), possible_languages(words)
         fits = self._fits.get(key) or _WordFits([*self._words, *self._compounds], self._name_parts, *key)
         self._fits[key] = fits
@@ -206,7 +220,7 @@ class Subject:
         span = SPAN_WORDS_MAX * required.bit_count()
         names = {word for word in sentence.words if parts_by_word.get(word, 0) & self._name_parts}
         common_nouns = {word for word in names if _is_common_noun(word, sentence.text)}
-        joined = set(_join_hyphenated(sentence.text))
+        joined = set(join_hyphenated(sentence.text))
         for position, (previous, word) in enumerate(pairwise(["", *sentence.words])):
             parts = parts_by_word.get(word, 0) | (
                 parts_by_word.get(previous + word, 0) if previous + word in joined else 0
@@ -245,7 +259,7 @@ class _WordFits:
                 if fit == "same":
                     self.same[word] = self.same.get(word, 0) | own.parts
         self._seen |= words
-        return {word: self._same_or_similar[word] for word in self._same_or_similar.keys() & words}
+        return {word: self._same_or_similar[word] for word in words if word in self._same_or_similar}
 
     def _compare(self, own: SubjectWord, word: str, *, has_same_stem: bool) -> Fit | None:
         text = strip_accents(own.text)
@@ -297,7 +311,7 @@ def _parse_subject(text: str) -> Iterator[SubjectWord]:
             first += len(run)
 
 
-def _join_hyphenated(text: str) -> list[str]:
+def join_hyphenated(text: str) -> list[str]:
     """Return "wifi" for "Wi-Fi"."""
     return split_words(" ".join(word.replace("-", "") for word in text.split() if "-" in word)) if "-" in text else []
 

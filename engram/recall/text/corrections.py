@@ -5,6 +5,7 @@ one in a language or a form that is not known here may always be a correction. A
 people correct a fact by stating it anew in other words.
 """
 
+import re
 from typing import Final
 
 from engram.recall.text.first_person import has_first_person
@@ -31,6 +32,35 @@ _MARKERS_BY_LANGUAGE: Final = (
 )
 _MARKERS: Final = frozenset(word for words in _MARKERS_BY_LANGUAGE for word in words.split())
 """Words that deny, take back, or report a change."""
+
+CORRECTION_CHARACTERS_MAX: Final = 160
+FRAGMENT_WORDS_MAX: Final = 6
+
+_RETRACTION: Final = re.compile(
+    r"^\*[^\s*][^*]*$|^[^*]*[^\s*]\*$|\b(?:correction|typo|misspoke|mistyped|misremembered|my bad|my mistake|scratch that|make that"
+    r"|i meant?(?! to\b)|i should(?: have)? sa(?:y|id)|korrektur|vertippt|vertan|ich meinte|je voulais dire|quise decir|corrección"
+    r"|quis dizer|correção|volevo dire|correzione|ik bedoel(?:de)?)\b"
+)
+"""Says that the last message was wrong, or has an asterisk at one end, as in chats."""
+
+_DENIAL: Final = re.compile(
+    r"\b(?:no|not|nope|actually|rather|sorry|oops|whoops|wait|wrong|nein|nicht|sondern|eigentlich|falsch|entschuldigung|non|plutôt"
+    r"|pardon|désolée?|perdón|perdona|não|desculpa|anzi|scusa|nee)\b"
+)
+"""These also begin a new topic, so they count only in a fragment, or with a reference to what was said."""
+
+
+def is_correction(text: str, earlier: str) -> bool:
+    """Return whether `text` surely corrects the `earlier` message: it may be erased for that."""
+    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX:
+        return False
+    if _RETRACTION.search(text.strip().lower()):
+        return True
+    words = split_words(text)
+    is_fragment = len(words) <= FRAGMENT_WORDS_MAX and not has_first_person(words)
+    if not _DENIAL.search(text.lower()):
+        return is_fragment and any(map(str.isdigit, words[:1])) and any(map(str.isdigit, earlier))
+    return is_fragment or has_back_reference(" ".join(set(words[:FRAGMENT_WORDS_MAX]) - {"this", "that"}))
 
 
 def may_correct(text: str, earlier: str) -> bool:

@@ -79,6 +79,7 @@ async def test_an_edit_with_an_idempotency_key_needs_no_ids(http: ClientSession)
     ("to", "body", "error"),
     [
         ("q3", {}, (404, "message_not_found")),
+        ("q3", {"replacement": []}, (404, "message_not_found")),
         ("q3", {"replacement": [EDITED]}, (404, "message_not_found")),
         ("q2", {"replacement": [EDITED | {"id": "q2"}]}, (409, "message_conflict")),
         ("q2", {"replacement": [EDITED, EDITED | {"id": "q1"}]}, (409, "message_conflict")),

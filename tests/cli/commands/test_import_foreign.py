@@ -3,6 +3,8 @@
 import gzip
 import io
 import json
+import subprocess
+import sys
 import tarfile
 import zipfile
 from collections.abc import Callable
@@ -13,7 +15,7 @@ import pytest
 from engram.cli import archives
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
-from tests.server_process import ServerProcess, find_free_port
+from tests.server_process import ServerProcess, find_free_port, local_node_environ
 
 CHATGPT = [
     {
@@ -244,3 +246,21 @@ def test_no_temporary_files_are_left(
 
     assert run("import", "a.json").code == 0
     assert list((tmp_path / "scratch").iterdir()) == []
+
+
+@pytest.mark.slow
+def test_sigterm_leaves_no_temporary_file(tmp_path: Path) -> None:
+    messages = (
+        {"session_id": f"s{n // 50}", "role": "user", "content": f"Day {n} with sarcoidosis."} for n in range(100_000)
+    )
+    (tmp_path / "log.jsonl").write_text("\n".join(map(json.dumps, messages)))
+    (temporary := tmp_path / "tmp").mkdir()
+    command = [sys.executable, "-m", "engram", "import", "log.jsonl", "--user", "ann", "--data-dir", "data"]
+
+    with subprocess.Popen(command, cwd=tmp_path, env=local_node_environ() | {"TMPDIR": str(temporary)}) as process:
+        while not any(temporary.rglob("export.jsonl")):
+            with pytest.raises(subprocess.TimeoutExpired):
+                process.wait(0.02)
+        process.terminate()
+
+    assert (process.returncode, list(temporary.iterdir())) == (130, [])

@@ -34,7 +34,7 @@ class Chat(Provider):
     def say(self, prompt: str, answer: str = "Noted.", tool: str = "", **arguments: object) -> str:
         """Run a turn, and return its memories, or the result of its tool call."""
         self.on_turn_start(1, prompt)
-        block = self.prefetch(prompt)
+        block = "" if prompt in {"Yes", "No"} else self.prefetch(prompt)  # newer versions of Hermes skip it
         result = tool and self.handle_tool_call(f"engram_{tool}", arguments)
         self.messages.append({"role": "user"})
         self.sync_turn(prompt, answer, messages=self.messages)
@@ -150,6 +150,18 @@ def test_forgetting_erases_only_a_list_that_the_user_has_answered(connected: Hom
     chat.say("Yes", "Your sister is forgotten.", tool="forget", list_id=list_id)
 
     assert (connected.list_stored(), chat.warnings) == (["My brother Tom is allergic to cats."], [])
+
+
+@pytest.mark.parametrize("replies", [["No"], ["No", "Summarize this page."], ["Yes", "Summarize this page."]])
+def test_a_list_ends_with_a_refusal_and_after_the_next_turn(connected: Home, replies: list[str]) -> None:
+    Chat().say(SISTER, "")
+    chat = Chat()
+    list_id = json.loads(chat.say("Forget my sister", tool="forget", subject="sister"))["result"]["list_id"]
+    for reply in replies[:-1]:
+        chat.say(reply)
+
+    assert "error" in chat.say(replies[-1], tool="forget", list_id=list_id)
+    assert SISTER in connected.list_stored()
 
 
 @pytest.mark.parametrize("subject", [None, 7, " ", "that", "word " * 100])

@@ -164,9 +164,13 @@ class TestRequests:
                         with suppress(StrangerError):
                             engram.admin.take_snapshot()
 
-        # Connections of HTTP/1.1 are kept alive without a header.
+        # Connections of HTTP/1.1 are kept alive without a header, and each call has its own key.
         sent = [
-            (each.line, sorted(set(each.headers) - {("Connection", "keep-alive")}), each.body)
+            (
+                each.line,
+                {name: name == "Idempotency-Key" or value for name, value in each.headers if name != "Connection"},
+                each.body,
+            )
             for each in server.requests
         ]
         assert len(sent) == 8 * len(ids)

@@ -1,13 +1,15 @@
 """One transaction of the key space: under the state that was written last, or not at all."""
 
+import asyncio
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import pytest
 import pytest_asyncio
 
-from engram.projections.redis.client import RedisChangedError, RedisStore
+from engram.projections.redis.client import RedisChangedError, RedisFailedError, RedisStore
 from engram.projections.redis.layout import KeySpace, RedisState
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
@@ -53,3 +55,26 @@ async def test_nothing_is_written_to_a_server_that_has_another_state(
         await store.write(SECOND, THIRD)
 
     assert await store.read_state() == server_state
+
+
+async def test_connections_to_a_primary_that_became_a_replica_are_closed(
+    store: RedisStore, server: RedisServer
+) -> None:
+    """After a failover behind one address, only new connections reach the new primary."""
+
+    def run(*command: object) -> Any:
+        with server.client() as client:
+            return client.execute_command(*command)
+
+    await store.overwrite_state(FIRST)
+    await asyncio.to_thread(run, "REPLICAOF", "127.0.0.1", find_free_port())
+    before = await asyncio.to_thread(run, "INFO", "stats")
+
+    with pytest.raises(RedisFailedError, match="ReadOnly"):
+        await store.write(FIRST, SECOND)
+    await store.read_state()
+
+    after = await asyncio.to_thread(run, "INFO", "stats")
+    assert (
+        after["total_connections_received"] - before["total_connections_received"] == 2
+    )  # the store's, and this test's

@@ -1,16 +1,23 @@
 # ruff: noqa: RUF001 - other scripts
 """Whether a text names a subject. The texts are model-written."""
 
+from contextlib import suppress
+
 import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from engram.errors import InvalidError
+from engram.recall.mentions.items import Item
 from engram.recall.mentions.subject import Subject
+from engram.recall.mentions.vocabulary import Vocabulary
 
 
 def names(subject: str, text: str) -> bool:
-    return Subject(subject).is_named_by(text)
+    """Return whether a text names a subject; one that does, or nearly, must pass the vocabulary's quick test, too."""
+    parsed, item = Subject(subject, lambda: None), Item(None, None, "id", text)
+    assert parsed.match(text) is None or Vocabulary([item], lambda: None).select(parsed.may_fit, parsed.words) == [item]
+    return parsed.is_named_by(text)
 
 
 @pytest.mark.parametrize(
@@ -53,10 +60,18 @@ def test_a_subject_is_named_by_forms_of_its_words_and_not_by_related_ones(
 )
 def test_a_subject_that_names_nothing_is_refused(subject: str) -> None:
     with pytest.raises(InvalidError, match="subject"):
-        Subject(subject)
+        Subject(subject, lambda: None)
 
 
 @seed(1)
 @given(st.text(), st.text())
 def test_a_word_is_found_between_any_texts(before: str, after: str) -> None:
     assert names("sister", f"{before} sister {after}")
+
+
+@seed(2)
+@given(st.text("48 0,.k-aeéä", min_size=1, max_size=8), st.text("48 0,.k-aeéä'", max_size=20))
+def test_the_quick_test_passes_every_text_that_matches(subject: str, noise: str) -> None:
+    with suppress(InvalidError):
+        names(subject, f"{noise}{subject}")
+        names(subject, noise)

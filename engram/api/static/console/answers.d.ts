@@ -812,6 +812,7 @@ export interface Membership {
 export interface MentionList {
   mentions: MentionView[];
   optional: MentionView[];
+  optional_left_out?: number;
 }
 
 export interface MentionQuery {
