@@ -9,7 +9,9 @@ async function listHeaders(use) {
   const sent = [];
   const fetch = (_, { headers }) => {
     sent.push(new Headers(headers));
-    const [status, body] = sent.length % 2 ? [504, { code: "outcome_unknown", detail: "" }] : [200, { erased: 1, messages: [] }];
+    const [status, body] = sent.length % 2
+      ? [504, { code: "outcome_unknown", detail: "" }]
+      : [200, { erased: 1, messages: [] }];
     return Promise.resolve(Response.json(body, { status, headers: { "Engram-Index": "1" } }));
   };
   await use(new Engram({ url: "http://a", fetch }).session("s"));

@@ -8,7 +8,7 @@ from aiohttp import web
 from engram.errors import OverloadedError
 
 ENDLESS_STREAM_KEY = web.RequestKey("endless", bool)
-"""Marks a request whose answer lasts until its client disconnects."""
+"""Marks a request that ends when its client closes its side of the connection: a stream, or long work."""
 
 STREAMS_MAX = 64
 """Each holds a batch of the log, some 8 MiB at most, and reads every entry for itself."""

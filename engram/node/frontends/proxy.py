@@ -52,6 +52,8 @@ class ReverseProxy:
             ConnectionError: The client is gone, or the answer broke off.
         """
         reader, writer = await self._connect(is_secure=request.secure)
+        if request.path.endswith("/mentions/search"):  # like a stream, it ends when its client has gone
+            request[ENDLESS_STREAM_KEY] = True
         watcher = _DisconnectWatcher(request, writer)
         try:
             async with asyncio.TaskGroup() as tasks:

@@ -28,8 +28,6 @@ SIMILARITY_MIN: Final = 0.2
 EMBEDDED_WORDS_MAX: Final = 4_096
 """At a time, which bounds the memory for their vectors."""
 
-_ROUNDING_ERROR: Final = 1e-6
-
 
 def find_related(items: Collection[Item], vocabulary: Vocabulary, subject_words: Sequence[str]) -> dict[Item, Sentence]:
     """Return the nearest of some items of a vocabulary, each with its nearest sentence."""
@@ -49,8 +47,8 @@ def find_related(items: Collection[Item], vocabulary: Vocabulary, subject_words:
     )  # no sentence beats its item
     best: list[tuple[float, Item, Sentence]] = []
     for position in np.argsort(-bounds, kind="stable"):
-        if bounds[position] < (best[-1][0] + _ROUNDING_ERROR if len(best) == RELATED_MAX else SIMILARITY_MIN):
-            break
+        if bounds[position] < (best[-1][0] + 1e-6 if len(best) == RELATED_MAX else SIMILARITY_MIN):
+            break  # also at a tie, which rounding may hide
         vocabulary.check_cancelled()
         item = vocabulary.items[position]
         sentence = max(split_sentences(item.text), key=score, default=None) if item in items else None
