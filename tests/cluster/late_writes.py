@@ -17,7 +17,7 @@ import msgspec
 from benchmarks.measurement.http_connection import HttpResponse
 from tests.cluster.checks import fetch_page
 from tests.cluster.cluster_process import OPERATOR_KEY
-from tests.cluster.connections import Access, MemberConnections
+from tests.cluster.connections import Access, MemberConnections, SendResult
 from tests.cluster.http_requests import UnexpectedResponseError, format_response
 from tests.cluster.waiting import pause, wait_until
 
@@ -118,7 +118,7 @@ def _list_record_stories(name: str) -> Mapping[str, Story]:
             [other_put], Write("POST", "/documents/batch", {"ops": deletions}), [put("newer")], document
         ),
         "put file": Story([], upload, [newer_file], file),
-        "put file unchanged": Story([upload], upload, [newer_file], file),
+        "put file unchanged": Story([Write(*upload)], upload, [newer_file], file),
         "rename file": Story([upload], Write("PUT", f"{other_file}&old_name=a.txt", "older"), [newer_file], file),
         "delete file": Story([upload], Write("DELETE", file), [newer_file], file),
         "statement": Story([], state("older"), [state("newer")], knowledge, statement),
@@ -135,12 +135,28 @@ def _list_record_stories(name: str) -> Mapping[str, Story]:
     }
 
 
+class _Connections(MemberConnections):
+    """Sends requests about tenants with the operator's key."""
+
+    def __init__(self, ports: Mapping[int, int], access: Access, timeout_s: float) -> None:
+        super().__init__(ports, access, timeout_s)
+        self._operator = MemberConnections(ports, replace(access, key=OPERATOR_KEY), timeout_s)
+
+    async def send(self, node_id: int, request: bytes) -> SendResult:
+        is_for_operator = request.split()[1].startswith(b"/tenants/")
+        return await (self._operator if is_for_operator else super()).send(node_id, request)
+
+    def close(self) -> None:
+        super().close()
+        self._operator.close()
+
+
 class LateWrites:
     """Plays the stories through random members of a cluster, and checks every member afterwards."""
 
     def __init__(self, prefix: str, ports: Mapping[int, int], access: Access, rng: random.Random) -> None:
         self._ports, self._rng = ports, rng
-        self._access = replace(access, key=OPERATOR_KEY)
+        self._access = access
         self._names = (f"{prefix}-{number}" for number in itertools.count())
         self._kinds = itertools.cycle(rng.sample(list(list_stories("")), len(list_stories(""))))
         self._played: list[tuple[str, str, Story]] = []
@@ -149,7 +165,7 @@ class LateWrites:
     async def running(self) -> AsyncIterator[None]:
         """Play during the context, and at its end until each kind was played. Then deliver all their writes once more."""
         stopping = asyncio.Event()
-        with closing(MemberConnections(self._ports, self._access, ATTEMPT_S)) as connections:
+        with closing(_Connections(self._ports, self._access, ATTEMPT_S)) as connections:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._play(connections, stopping))
                 try:
@@ -162,7 +178,7 @@ class LateWrites:
     async def find_losses(self) -> list[str]:
         """Return the stories whose newer write a member does not have once."""
         losses = []
-        with closing(MemberConnections(self._ports, self._access, ACKNOWLEDGED_S_MAX)) as connections:
+        with closing(_Connections(self._ports, self._access, ACKNOWLEDGED_S_MAX)) as connections:
             # Tenants have no linearizable read, so they come after those that have one.
             for kind, name, story in sorted(self._played, key=lambda each: each[0] == "tenant"):
                 level = "" if kind == "tenant" else f"{'&' if '?' in story.read_path else '?'}consistency=linearizable"
