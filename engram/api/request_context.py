@@ -226,7 +226,7 @@ class RequestContext:
 
     def deduplicate(self, *part: str) -> AbstractAsyncContextManager[None]:
         """Return the context in which the request, or a part of it, counts once if it has an idempotency key."""
-        key, access = self.request.headers.get(IDEMPOTENCY_KEY), self.access
+        key, access = self._idempotency_key(), self.access
         name = (key, access.tenant, access.reach, self.request.method, self.request.path, self.raw_query, part)
         return self.attempt.deduplicate(json.dumps(msgspec.to_builtins(name)) if key else "")
 

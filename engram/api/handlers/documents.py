@@ -3,7 +3,6 @@
 import asyncio
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -249,7 +248,8 @@ async def _run_write_ops(context: RequestContext, labels: Labels, ops: Sequence[
             elif op.touch is not None:
                 last_writes |= await _build_touch_put(documents, op.touch, last_writes)
         deleted = {key: expected[key] for key, put in last_writes.items() if put is None}
-        async with context.deduplicate(*labels) if any(op.touch is None for op in ops) else nullcontext():
+        is_touch = all(op.touch is not None for op in ops)  # it changes no value
+        async with context.attempt.deduplicate("") if is_touch else context.deduplicate(*labels):
             return await documents.write(
                 labels, [put for put in last_writes.values() if put], deleted, context.wait_for_acknowledged_writes
             )
