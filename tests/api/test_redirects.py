@@ -139,7 +139,7 @@ async def test_a_read_is_served_locally(
             else:
                 response = await http.post(target(route), json=route.example, allow_redirects=False)
 
-            assert response.status in {200, 404}
+            assert response.status in {200, 204, 404}
             assert "Location" not in response.headers
 
 

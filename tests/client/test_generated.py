@@ -19,7 +19,7 @@ UNUSED = {
     *("HEALTH", "METRICS", "OPENAPI", "GET_USAGE"),
     *("CREATE_KEY", "LIST_KEYS", "GET_KEY", "REVOKE_KEY", "ROTATE_KEY", "GET_ME"),
     *("LIST_TENANTS", "PUT_TENANT", "GET_TENANT", "DELETE_TENANT", "LOG_IN", "LOG_OUT"),
-    *("GET_RECORD_EMBEDDING", "SEND_OLDER_RECORDS"),
+    *("GET_RECORD_EMBEDDING", "SEND_OLDER_RECORDS", "CONFIRM_CLOCK"),
     *(
         "ADD_USER_MESSAGES",
         "LIST_USER_MESSAGES",
@@ -29,7 +29,7 @@ UNUSED = {
         "GET_CHAT_CONTEXT",
     ),
 }
-"""Routes for pages, for orchestrators and Prometheus, and for who hands out keys or lets one node send older files, which commands do.
+"""Routes for pages, for orchestrators and Prometheus, and for operators, who hand out keys, confirm a clock or let a node send older files.
 The client has the chat loop through the routes of sessions, which older nodes have, too."""
 
 NOT_YET: set[str] = set()

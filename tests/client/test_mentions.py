@@ -48,7 +48,7 @@ def call_tools(**arguments_by_name: object) -> dict[str, Any]:
         ),
         ("my sister", "?Tom's sister is a vet.|Nice.|+Where does my sister live?"),
         ("colour", "+My colour is blue.|+Blue it is."),
-        ("address", "+My address is 12 Mill Lane.|?Fine.|Order 12 eggs for Monday morning.|+They go to 12 Mill Lane."),
+        ("address", "+My address is 12 Mill Lane.|?Fine.|I need 12 eggs for Monday morning.|+They go to 12 Mill Lane."),
         ("phone", "+My phone is 555-867-5309.|?Fine.|Who should the plumber call?|+555 867 5309"),
         ("my address", "?How was the crisis addressed?|With loans."),
         ("the user's weight", "?Which weight suits squats?|Twelve kilos.|+My weight is 81 kg."),
@@ -148,6 +148,7 @@ def test_every_kind_is_erased_from_disk_and_other_users_keep_theirs(
         ("I meant to ask you about trains.", False),
         ("Wait, is tomorrow a holiday?", False),
         ("No thanks", False),
+        ("No, thank you!", False),
         ("I keep bees.", False),
     ],
 )

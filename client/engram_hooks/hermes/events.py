@@ -119,8 +119,8 @@ class Event:
         """Let this turn, and no later one, erase the lists of the turn before, unless the user refuses."""
         turn = self._conversation.turn
         if turn.get("listed") or turn.get("agreed"):
-            listed = turn.pop("listed", {})
-            turn["agreed"] = listed if self._words and not _REFUSAL.match(self._words) else {}
+            listed = turn.pop("listed", {}) if self._words else {}  # a turn that Hermes began answers nothing
+            turn["agreed"] = {} if _REFUSAL.match(self._words) else listed
             self._conversation.save()
         return ""
 

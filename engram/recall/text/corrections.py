@@ -9,7 +9,7 @@ import re
 from typing import Final
 
 from engram.recall.text.first_person import has_first_person
-from engram.recall.text.small_talk import CHARACTERS_MAX, has_back_reference
+from engram.recall.text.small_talk import CHARACTERS_MAX, has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms, split_words, strip_contractions
 
 WORDS_MIN: Final = 3
@@ -52,7 +52,7 @@ _DENIAL: Final = re.compile(
 
 def is_correction(text: str, earlier: str) -> bool:
     """Return whether `text` surely corrects the `earlier` message: it may be erased for that."""
-    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX:
+    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX or is_small_talk(_DENIAL.sub("", text.lower())):
         return False
     if _RETRACTION.search(text.strip().lower()):
         return True
