@@ -56,5 +56,8 @@ async def test_a_list_waits_for_its_turn_and_ends_when_its_client_has_gone(
 
     slots.release()
 
-    await wait_until(lambda: asyncio.sleep(0, slots.in_use < MENTION_LISTS_MAX), "the list has ended", within_s=20)
+    async def has_free_slot() -> bool:
+        return slots.in_use < MENTION_LISTS_MAX
+
+    await wait_until(has_free_slot, "the list has ended", within_s=20)
     assert not selections
