@@ -9,7 +9,7 @@ from typing import get_args
 import msgspec
 from msgspec import inspect as types
 
-from engram.events import Chunk, Event, SessionRestriction, TenantLimits
+from engram.events import Chunk, Event, RequestTag, SessionRestriction, TenantLimits
 from tools.reference.markup import escape_markdown, join_page, render_table
 
 _INTRODUCTION = """\
@@ -37,7 +37,7 @@ in its entry is erased later. This page lists the fields as they are stored. The
 * Events without an effect (refused, duplicate or too late) appear only with `include=refused`.
 * Erased events are gone, so indexes without events are common. A deleted message leaves a `MessageDeleted` in its place, and a deleted
   session only its `SessionDeleted`. Reads wait for a pending erasure, and fail with 503 `not_ready` after 5 s.
-* The events of API keys and tenants are neither shown nor exported.
+* The events of API keys, tenants and requests are neither shown nor exported.
 
 ## The stream
 
@@ -74,6 +74,7 @@ _COMMON_FIELDS = {
     "clock_back": "Set if an earlier event has a later time, because a clock was ahead.",
     "by": "On the first event of an entry: the id of the API key that wrote it. Absent without a key, and for workers.",
     "reach": "On the same event: the [sessions](#sessionrestriction) to which the writer's token was restricted.",
+    "request": "On the same event: the [tag](#requesttag) of a request that counts once.",
 }
 
 _ADDED_TEXTS = {
@@ -108,7 +109,7 @@ def _render_blocks() -> Iterator[str]:
     for event in get_args(Event):
         yield from _render_struct(event)
     yield "## Nested types"
-    for struct in (Chunk, SessionRestriction, TenantLimits):
+    for struct in (Chunk, RequestTag, SessionRestriction, TenantLimits):
         yield from _render_struct(struct)
 
 
