@@ -164,7 +164,8 @@ def test_an_erased_memory_is_admitted(page: Page, node: ServerProcess, user: str
 def test_another_text_of_the_same_length_is_not_taken_for_it(page: Page, node: ServerProcess, user: str) -> None:
     for number in range(2):
         add(node, f"{user}-{number}", user, {"role": "user", "content": f"My locker is number {number}."})
-    path = f"/sessions/{user}/context?scope=user&query=locker&long_term_top_k=1"
+    add(node, user, user, {"role": "user", "content": "What is the number of my locker?"})
+    path = f"/sessions/{user}/context?scope=user&long_term_top_k=1"  # a trace with a query would go with the deletion
     got = call_api(node, "GET", path)
     link = answer(node, user)
     [memory] = next(section for section in got["sections"] if section["name"] == "memories")["items"]
