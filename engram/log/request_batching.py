@@ -34,7 +34,7 @@ class ProposalQueue:
     def __init__(self, clock: Clock, metrics: "Metrics") -> None:
         self._clock = clock
         self._metrics = metrics
-        self.payloads: list[bytes] = []
+        self._payloads: list[bytes] = []
         self._bytes = 0
         self._uncommitted: deque[tuple[int, float]] = deque()  # index, and when
 
@@ -48,17 +48,21 @@ class ProposalQueue:
         reason = self._find_drop_reason(raw, data)
         if reason is not None:
             raise ProposalDroppedError(reason)
-        self.payloads.append(data)
+        self._payloads.append(data)
         self._bytes += len(data)
-        log_index = raw.last_index + len(self.payloads)
+        log_index = self.last_index(raw)
         self._uncommitted.append((log_index, self._clock.monotonic_s()))
         return LogPosition(log_index, raft.term)
 
+    def last_index(self, raw: RawNode) -> int:
+        """Return the index that the log will end with once the queued proposals are appended."""
+        return raw.last_index + len(self._payloads)
+
     def flush(self, raw: RawNode) -> None:
         """Append the queued proposals. The core cannot refuse them: `add` checked that."""
-        if not self.payloads:
+        if not self._payloads:
             return
-        payloads, self.payloads, self._bytes = self.payloads, [], 0
+        payloads, self._payloads, self._bytes = self._payloads, [], 0
         last_index = raw.last_index + len(payloads)
         try:
             raw.propose(*payloads)

@@ -300,9 +300,8 @@ class RedisStore:
         except self._driver.OutOfMemoryError:
             raise RedisFullError("OutOfMemoryError: the server has no memory left; see its maxmemory") from None
         except (self._driver.RedisError, OSError, TimeoutError) as error:
-            if isinstance(
-                error, self._driver.ReadOnlyError
-            ):  # after a failover, open connections stay with the old primary
+            # After a failover, open connections stay with the old primary.
+            if isinstance(error, self._driver.ReadOnlyError):
                 with suppress(self._driver.RedisError, OSError):
                     await self.close()
             is_unreachable = isinstance(error, (self._driver.ConnectionError, ConnectionError))
