@@ -34,9 +34,14 @@ POLL_S = 0.01
 def local_node_environ() -> dict[str, str]:
     """Return the environment for a node of this checkout: one process, since on a busy machine frontends could start at any time.
 
-    `TEST_FRONTS=2` gives every node frontends, for example `make drill TEST_FRONTS=2`.
+    `TEST_FRONTS=2` gives every node frontends, for example `make drill TEST_FRONTS=2`. No node downloads the recall model,
+    unless `TEST_RECALL_MODEL=minilm` is set.
     """
-    return {"PYTHONPATH": str(PROJECT), "ENGRAM_FRONTS": os.environ.get("TEST_FRONTS", "0")}
+    return {
+        "PYTHONPATH": str(PROJECT),
+        "ENGRAM_FRONTS": os.environ.get("TEST_FRONTS", "0"),
+        "ENGRAM_RECALL_MODEL": os.environ.get("TEST_RECALL_MODEL", "off"),
+    }
 
 
 def coverage_environ() -> dict[str, str]:
@@ -79,6 +84,8 @@ class ServerProcess:
         self._log_path = folder / "server.log"
         self._python = str(python or sys.executable)
         self._environ = {**({} if python else local_node_environ()), **(environ or {})}
+        if str(PROJECT) not in self._environ.get("PYTHONPATH", "").split(os.pathsep):
+            self._environ.pop("ENGRAM_RECALL_MODEL", None)  # a released version would refuse the name
         self._process: subprocess.Popen[bytes] | ForkedProcess | None = None
 
     def __enter__(self) -> Self:

@@ -23,6 +23,7 @@ from engram.events import (
     MessageDeleted,
     MessageEmbedded,
     MessagesSummarized,
+    RecallVectorsAdded,
     RecordDeleted,
     RecordPut,
     RequestAnswered,
@@ -244,6 +245,18 @@ GOLDEN: dict[str, tuple[Event, str]] = {
     "keys_used": (
         KeysUsed(session_id="", tenant="acme", at_ms=1, key_ids=["4fVb0sK1aZ9q"]),
         "41c6408bbfe0b80fc28132bdb8d6468436b3b5b550c76ba1cfe9f7801caf9ace",
+    ),
+    "recall_vectors_added": (
+        RecallVectorsAdded(
+            session_id="s",
+            at_ms=1,
+            record="c2b1a0fe",
+            source_index=42,
+            first_passage=256,
+            is_last=False,
+            vectors=b"\x7f\x81",
+        ),
+        "fdb5d5b772d86546d97c82deef7b7ef37e89563a3019c5bf80df4cab43993bd1",
     ),
     "request_answered": (
         RequestAnswered(session_id="", at_ms=1, request=RequestTag(bytes(range(16)), 7)),

@@ -796,6 +796,8 @@ export interface ContextExplained {
   search: ScopeExplained | null;
   /** Milliseconds to `read` the session, to `search` and to `pack`. */
   took_ms: Record<string, number>;
+  /** The models whose vectors ranked the `messages` and the `files`. */
+  vectors?: Record<string, Array<string>>;
 }
 
 /** A message that the search offered as a memory. */
@@ -896,8 +898,8 @@ export interface ScopeExplained {
   /** The best hits that `min_score` left out. */
   below_min_score: number;
   /**
-   * Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `lines` (indexes
-   * of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`.
+   * Milliseconds per stage: `embed` (by a remote or pretrained model), `choose` (sessions), `load` (indexes),
+   * `lines` (indexes of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`.
    */
   took_ms: Record<string, number>;
   /** The best hits that `relevant_only` left out. */

@@ -852,6 +852,8 @@ class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What was searched; null if there was no query, or no room for memories."""
     took_ms: dict[str, float] = {}
     """Milliseconds to `read` the session, to `search` and to `pack`."""
+    vectors: dict[str, list[str]] = {}
+    """The models whose vectors ranked the `messages` and the `files`."""
 
 
 class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -947,8 +949,8 @@ class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     below_min_score: int
     """The best hits that `min_score` left out."""
     took_ms: dict[str, float] = {}
-    """Milliseconds per stage: `embed` (by a remote embedder), `choose` (sessions), `load` (indexes), `lines` (indexes
-    of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`."""
+    """Milliseconds per stage: `embed` (by a remote or pretrained model), `choose` (sessions), `load` (indexes), `lines`
+    (indexes of the other kinds), `filter`, `rank`, `fetch` (texts) and `rerank`."""
     not_relevant: int = 0
     """The best hits that `relevant_only` left out."""
     sessions_left_out: int = 0

@@ -92,7 +92,8 @@ def _read_config(arguments: argparse.Namespace) -> Config:
         return Config.from_env({})
     if arguments.command == "serve":
         return Config.from_env(_build_environment(arguments), DOTENV, host=arguments.host, port=arguments.port)
-    return Config.from_env(_build_environment(arguments), DOTENV)
+    # `engram reembed` is how a folder changes its embedder, also back to the default.
+    return Config.from_env(_build_environment(arguments), DOTENV, keeps_embedder=arguments.command != "reembed")
 
 
 def _configure_credentials(arguments: argparse.Namespace, config: Config) -> None:

@@ -39,7 +39,8 @@ def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutin
         parent_watch.stop_when_file_appears()
         stdin_closed = parent_watch.stop_when_stdin_closes() if arguments.while_stdin else None
         try:
-            await server.serve(config, _print_serving_address, arguments.idle_exit)
+            is_temporary = parent_watch.is_temporary_folder(config.data_dir)
+            await server.serve(config, _print_serving_address, arguments.idle_exit, is_temporary=is_temporary)
         except FatalError as error:
             fields: dict[str, object] = {"code": error.code}
             if isinstance(error, FolderLockedError):

@@ -13,7 +13,7 @@ from typing import Protocol
 import msgspec
 
 from engram.errors import NotReadyError, OverloadedError
-from engram.events import Event, UserForgotten
+from engram.events import Event, RecallVectorsAdded, UserForgotten
 from engram.import_export.backup_format import BackupHeader, BackupWriter
 from engram.import_export.export_format import ExportHeader, ExportWriter
 from engram.import_export.learning_plan import is_state_reset
@@ -160,7 +160,7 @@ def _select_entries(rows: Sequence[LogEntry], tenant: str, session_id: str | Non
         if first.tenant == tenant
         and session_id in {None, first.session_id}
         and (first.session_id or isinstance(first, UserForgotten))
-        and not is_state_reset(first)
+        and not (is_state_reset(first) or isinstance(first, RecallVectorsAdded))
     ]
 
 

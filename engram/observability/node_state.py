@@ -27,6 +27,7 @@ class NodeState(NamedTuple):
     """New messages that wait for the chat model."""
     embedding_pending_records: int = 0
     """Files and notes that wait for the embedder."""
+    recall_vectors_pending: int = 0
     reembedding_remaining: int = 0
     """Messages with vectors of another model than the one in use."""
     digest_index: int = 0

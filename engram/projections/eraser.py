@@ -168,6 +168,7 @@ class Eraser:
                 payloads, size_bytes = {}, 0
         # Also without changes: a crash may have come before the log dropped its old copies.
         await self._log.rewrite(payloads)
+        await self._store.blank_recall_vectors(erasures_by_entry)
 
     async def _redact_entry(self, log_index: int, erasures: Mapping[Erasure, bool]) -> bytes | None:
         """Return the payload of an entry after some erasures; None if it stays as it is."""

@@ -1,25 +1,22 @@
 """Builds the indexes of search keys away from the event loop, and keeps the latest one of each owner."""
 
 from collections.abc import Collection, Iterable, Sequence
-from itertools import groupby
-from operator import attrgetter
 from typing import Final, NamedTuple
 from weakref import ReferenceType, ref
 
 import msgspec
 import numpy as np
 
-from engram.events import NOTES_COLLECTION
 from engram.inference.embedder import l2_normalize
 from engram.learning.notes import Note
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.record_vectors import EmbeddedRecord
-from engram.projections.primary.rows import EmbeddingSpace, RecordRow
+from engram.projections.primary.rows import RecordRow
 from engram.recall.caches import RecallCache
 from engram.recall.index.builtin_vectors import LazyBuiltinEmbedder
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.index.vectors import Floats
 from engram.recall.ranking.search_keys import KEY_BYTES, KeyIndex, MessageKeys
+from engram.recall.record_vectors import VectorSource
 
 CACHE_SHARE: Final = 8
 """The limit of recall index memory divided by this is the limit for the indexes of keys."""
@@ -30,7 +27,9 @@ class _Entry(NamedTuple):
     """Weak, so that no text outlives its deletion here."""
     builtin: KeyIndex
     with_model: KeyIndex
-    """The same until the node's embedder has embedded all notes."""
+    """The same until another model has embedded all notes, ..."""
+    log_index: int = 0
+    """... and this entry has recorded the last vector."""
 
 
 class KeyIndexCache(RecallCache[tuple[str, str], _Entry]):
@@ -44,8 +43,8 @@ class KeyIndexCache(RecallCache[tuple[str, str], _Entry]):
         self._embedder = embedder
         super().__init__(cache_bytes_max)
 
-    async def load(self, tenant: str, keys: MessageKeys, space: EmbeddingSpace | None) -> KeyIndex:
-        """Return the index of `keys`, with the stored vectors of `space` if all their notes have them.
+    async def load(self, tenant: str, keys: MessageKeys, source: VectorSource | None) -> KeyIndex:
+        """Return the index of `keys`, with the stored vectors of `source` if all their notes have them.
 
         The built-in model embeds only the keys that the owner's previous index lacks.
         """
@@ -55,15 +54,15 @@ class KeyIndexCache(RecallCache[tuple[str, str], _Entry]):
         if entry is None or entry.source() is not keys:
             index = await self._thread.run([], KeyIndex, keys, await self._embedder.load(), entry and entry.builtin)
             entry = _Entry(ref(keys), index, index)
-        if space is not None and space not in entry.with_model.model_vectors:
-            notes = await self._reads.embedded_records(space, NOTES_COLLECTION, keys.notes)
-            vectors = None if notes is None else await self._thread.run([], _combine_vectors, keys, notes)
-            if vectors is not None:
-                entry = entry._replace(with_model=entry.builtin.with_model_vectors(space, vectors))
+        is_embedded = source and any(source.accepts(each, entry.log_index) for each in entry.with_model.model_vectors)
+        if source and not is_embedded and (stored := await source.read(self._reads, keys.notes)):
+            vectors = await self._thread.run([], _combine_vectors, keys, stored[0])
+            with_model, is_embedded = entry.builtin.with_model_vectors(source.space, vectors), True
+            entry = entry._replace(with_model=with_model, log_index=stored[1])
         if entry is not cached:
             model_bytes = sum(each.nbytes for each in entry.with_model.model_vectors.values())
             self._keep(key, build, entry, KEY_BYTES * len(keys.by_message) + model_bytes, tenant)
-        return entry.with_model if space in entry.with_model.model_vectors else entry.builtin
+        return entry.with_model if is_embedded else entry.builtin
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         return cache_bytes_max // CACHE_SHARE
@@ -82,13 +81,8 @@ def format_note_keys(record: RecordRow) -> str:
     return " ".join((note.text, *note.cues))
 
 
-def _combine_vectors(keys: MessageKeys, notes: Sequence[EmbeddedRecord]) -> Floats | None:
-    """Return the mean vector of each message's notes; None if one has another text by now."""
-    by_text = {format_note_keys(note.record): np.frombuffer(note.vectors, "<f2") for note in notes}
-    means = []
-    for of_message in keys.by_message.values():
-        texts = [" ".join(key.text for key in of_note) for _, of_note in groupby(of_message, attrgetter("note_id"))]
-        if not all(text in by_text for text in texts):
-            return None
-        means.append(l2_normalize(np.sum([by_text[text] for text in texts], axis=0, dtype=np.float32)))
-    return np.array(means)
+def _combine_vectors(keys: MessageKeys, vectors: Sequence[Floats]) -> Floats:
+    """Return the mean vector of each message's notes."""
+    by_note = dict(zip(keys.notes, vectors, strict=True))
+    notes = (dict.fromkeys(key.note for key in of_message) for of_message in keys.by_message.values())
+    return np.array([l2_normalize(np.sum([by_note[note][0] for note in each], axis=0)) for each in notes])

@@ -18,6 +18,7 @@ T = TypeVar("T")
 
 EmbedderChoice = Literal["auto", "builtin", "minilm", "multilingual", "openai"]
 RecallModeChoice = Literal["strict", "broad", "full"]
+RecallModelChoice = Literal["auto", "minilm", "off"]
 SummarizerChoice = Literal["extractive", "mock", "openai", "off"]
 RaftTls = Literal["off", "both", "required"]
 LogFormat = Literal["pretty", "json"]
@@ -87,6 +88,7 @@ EMBEDDERS: Mapping[str, EmbedderChoice] = {
     "openai": "openai",
 }
 RECALL_MODES: Final[Mapping[str, RecallModeChoice]] = {"strict": "strict", "broad": "broad", "full": "full"}
+RECALL_MODELS: Final[Mapping[str, RecallModelChoice]] = {"auto": "auto", "minilm": "minilm", "off": "off"}
 SUMMARIZERS: Mapping[str, SummarizerChoice] = {
     "extractive": "extractive",
     "mock": "mock",
@@ -416,7 +418,8 @@ EMBEDDER = Setting[EmbedderChoice](
     parsers.choice_parser(EMBEDDERS),
     group=Group.SEARCH,
     description="The [embedder](models.md), which turns texts into vectors for search.\n\n"
-    "* `auto`: `minilm` if `ENGRAM_EMBEDDER_MODEL` is set, else `openai` if `OPENAI_API_KEY` or "
+    "* `auto`: `minilm` if `ENGRAM_EMBEDDER_MODEL` is set, else the pretrained model that the data folder "
+    "[remembers](models.md#change-the-embedder), else `openai` if `OPENAI_API_KEY` or "
     "`OPENAI_BASE_URL` is set, else `builtin`.\n"
     "* `builtin`: ships with engram and needs no download.\n"
     "* `minilm`: a pretrained model for English that runs in the node.\n"
@@ -432,6 +435,18 @@ EMBEDDER_MODEL = Setting[str | None](
     description="For `minilm` and `multilingual`: [another pretrained model](models.md#use-another-pretrained-model). "
     "Give its folder, or its name on huggingface.co, such as `intfloat/e5-small-v2`. `name@revision` "
     "selects a branch, tag or commit.",
+)
+RECALL_MODEL = Setting[RecallModelChoice](
+    "ENGRAM_RECALL_MODEL",
+    "auto",
+    parsers.choice_parser(RECALL_MODELS),
+    group=Group.SEARCH,
+    description="The [model that ranks broad contexts](models.md#the-recall-model) of long histories, beside the built-in "
+    "embedder. The data folder remembers the choice.\n\n"
+    "* `auto`: what the folder remembers, else `minilm` for a new folder, unless that is temporary or served with `--idle-exit`. "
+    "Any other folder uses the model only if its memory has vectors of it.\n"
+    "* `minilm`: download it when it is first needed, 91 MB.\n"
+    "* `off`: download, embed and use nothing.",
 )
 RERANKER = Setting[str | None](
     "RERANKER",

@@ -17,6 +17,7 @@ from engram.settings.catalog import LogFormat, RaftTls, Setting, SummarizerChoic
 from engram.settings.cluster import read_member_settings
 from engram.settings.comparison import describe_settings
 from engram.settings.environment import EnvironmentReader
+from engram.settings.folder_models import apply_folder_models, save_folder_models
 from engram.settings.parsers import LogLevel
 from engram.util.addresses import Address
 
@@ -42,6 +43,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "openai_api_key": settings.OPENAI_API_KEY,
     "openai_base_url": settings.OPENAI_BASE_URL,
     "embedder_model": settings.EMBEDDER_MODEL,
+    "recall_model": settings.RECALL_MODEL,
     "reranker": settings.RERANKER,
     "embedding_model": settings.EMBEDDING_MODEL,
     "embedding_query_prefix": settings.EMBEDDING_QUERY_PREFIX,
@@ -157,6 +159,8 @@ class Config:
     """May carry a user name and a password."""
     embedder_model: str | None
     """For `minilm` and `multilingual`: name on the hub, or folder, of another pretrained model."""
+    recall_model: settings.RecallModelChoice
+    """auto: it is used if the memory has vectors of it."""
     reranker: str | None
     """`minilm`, or name or folder of another cross-encoder; None: none."""
     embedding_model: str
@@ -250,6 +254,7 @@ class Config:
         *,
         host: str | None = None,
         port: int | None = None,
+        keeps_embedder: bool = True,
     ) -> "Config":
         """Return the settings in `environ`, and in the file `dotenv` where that exists; `host` and `port` win over both.
 
@@ -259,11 +264,10 @@ class Config:
             ConfigError: Something is wrong; the message lists every problem.
         """
         reader = EnvironmentReader(environ, dotenv)
-        bind = _read_bind_address(reader, host, port)
-        data_dir = reader.get(settings.DATA_DIR)
+        bind, data_dir = _read_bind_address(reader, host, port), reader.get(settings.DATA_DIR)
+        apply_folder_models(reader, data_dir, keeps_embedder=keeps_embedder)
         ignore_app_variables(reader, data_dir)
-        embedder = _resolve_embedder(reader)
-        member_settings = read_member_settings(reader, bind)
+        embedder, member_settings = _resolve_embedder(reader), read_member_settings(reader, bind)
         config = cls(
             bind_host=bind.host,
             bind_port=bind.port,
@@ -293,6 +297,31 @@ class Config:
             **{name: reader.get(setting) for name, setting in SETTINGS_BY_FIELD.items()},
         )
         return _validate_and_complete(reader, config, exports=dotenv is not None)
+
+    def remember_models(self, *, is_new_folder: bool) -> Self:
+        """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""
+        is_default = is_new_folder and self.recall_model == "auto" and self.embedder == "builtin"
+        config = replace(self, recall_model="minilm") if is_default else self
+        values: dict[str, str | None] = {
+            settings.RECALL_MODEL.name: None if config.recall_model == "auto" else config.recall_model
+        }
+        if self.embedder in PRETRAINED_EMBEDDERS:
+            embedder = {
+                settings.EMBEDDER.name: self.embedder,
+                settings.EMBEDDER_MODEL.name: _resolve_location(self.embedder_model),
+            }
+            prefixes = {
+                settings.EMBEDDING_QUERY_PREFIX.name: self.embedding_query_prefix,
+                settings.EMBEDDING_TEXT_PREFIX.name: self.embedding_text_prefix,
+            }
+            values |= embedder | (prefixes if self.embedder_model else {})
+        save_folder_models(self.data_dir, {name: value for name, value in values.items() if value})
+        return config
+
+
+def _resolve_location(model: str | None) -> str | None:
+    """The next start may be in another folder."""
+    return str(Path(model).absolute()) if model and Path(model).is_dir() else model
 
 
 def _validate_and_complete(reader: EnvironmentReader, config: Config, *, exports: bool) -> Config:

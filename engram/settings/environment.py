@@ -98,6 +98,11 @@ class EnvironmentReader:
         """Return whether it is set."""
         return setting.name in self._values
 
+    def update(self, values: Mapping[str, str]) -> None:
+        """Set variables."""
+        self._values.update(values)
+        self._raw_values.update(values)
+
     def ignore(self, *names: str) -> None:
         """Treat variables as unset, unless the app passed them."""
         for name in set(names).difference(self.given_names):

@@ -5,7 +5,7 @@ The versions themselves stay, because a later put may name one as expected. So t
 
 import asyncio
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, Never
 
@@ -15,8 +15,10 @@ from engram.events import RecordPut, decode, encode
 from engram.observability.metrics import Metrics
 from engram.projections.entries import read_entries_at
 from engram.projections.eraser import REWRITE_BYTES_MAX, RewritableLog, wait_until_rewritable
-from engram.projections.primary import old_versions
+from engram.projections.primary import old_versions, recall_vectors
+from engram.projections.primary.record_vectors import RecordVersion
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD
 from engram.util.clock import DAY_MS, Clock
 
 CHECK_INTERVAL_S: Final = 60.0
@@ -64,9 +66,15 @@ class VersionExpiryWorker:
             for version in versions:
                 names_by_index.setdefault(version.log_index, set()).add(version.name)
             await self._remove_values(log, names_by_index)
+            await self._remove_vectors(log, [(each.session_key, each.name, each.log_index) for each in versions])
             await self._store.complete_expiry(versions)
             _log.info("replaced versions have expired", extra={"versions": len(versions)})
         return len(versions)
+
+    async def _remove_vectors(self, log: RewritableLog, versions: Sequence[RecordVersion]) -> None:
+        if indexes := await self._store.run_query(partial(recall_vectors.find_entries, versions=versions)):
+            await log.rewrite(dict.fromkeys(indexes, ERASED_PAYLOAD))
+            await self._store.blank_recall_vectors(indexes)
 
     async def _remove_values(self, log: RewritableLog, names_by_index: Mapping[int, Collection[str]]) -> None:
         payloads: dict[int, bytes] = {}

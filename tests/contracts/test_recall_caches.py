@@ -6,8 +6,9 @@ from functools import partial
 import pytest
 
 from engram.commands import put_records
-from engram.events import MessageAppended, RecordPut, SessionDeleted
+from engram.events import MessageAppended, RecallVectorsAdded, RecordPut, SessionDeleted
 from engram.files.records import FileContent, build_file_drafts
+from engram.projections.state_machine.state import PRESENT
 from engram.recall.caches import RecallCache
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
 from engram.recall.files import cache as file_cache
@@ -17,6 +18,7 @@ from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
 from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
+from engram.recall.recall_model import RecallModel
 from engram.recall.search_types import Line, SessionLines
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S
@@ -34,6 +36,7 @@ LOADERS = {
     KeyIndexCache: lambda cache, session: cache.load(
         session.tenant, MessageKeys(session.session_id, {(session.session_key, 0): [SearchKey("n", TEXT)]}), None
     ),
+    RecallModel: lambda cache, session: cache.read_vectors([session], PRESENT, 0),
 }
 
 
@@ -58,7 +61,12 @@ async def write_session(node, cache, session_id: str):
             MessageAppended(session_id=session_id, at_ms=1, message_id="m", role="user", text=TEXT, tokens=8),
             RecordPut(session_id=session_id, at_ms=1, key="k", value=f'{{"text":"{TEXT}"}}'),
         ]
-    await node.services().recorder.record(events)
+    receipt = await node.services().recorder.record(events)
+    if isinstance(cache, RecallModel):
+        vectors = RecallVectorsAdded(
+            session_id=session_id, at_ms=1, message_id="m", source_index=receipt.log_index, vectors=b"\1" * 384
+        )
+        await node.services().recorder.record([vectors])
     return await node.store.session(session_id, "default")
 
 
@@ -102,6 +110,8 @@ async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, 
 
     for name in ("recall_delta", "message_labels", "record_changes", "file_head_changes"):
         monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
+    if isinstance(cache, RecallModel):
+        monkeypatch.setattr(node.store, "run_query", partial(hold_first_result, node.store.run_query))
     if isinstance(cache, LineIndexCache | KeyIndexCache):  # they are given their data
         monkeypatch.setattr(node.searcher.indexes, "run", partial(hold_first_result, node.searcher.indexes.run))
     async with asyncio.TaskGroup() as tasks:

@@ -14,7 +14,6 @@ from engram.inference.builtin_embedder import get_builtin_embedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram.inference.tokens import TokenCounter
 from engram.limits import FILE_TEXT_BYTES_MAX
-from engram.projections.primary.record_vectors import EmbeddedRecord
 from engram.projections.primary.rows import EmbeddingSpace, RecordChanges, RecordRow
 from engram.recall.files.index import BLOCK_PASSAGES, FileIndex, IndexTools, apply_changes, build_model_rows
 from engram.recall.files.selection import FileScope, PassageQuery, _score_passages, select_passages
@@ -167,9 +166,8 @@ def test_in_a_broad_context_a_chance_word_does_not_outrank_the_meaning() -> None
 def test_a_model_ranks_alone_only_in_a_language_that_it_knows(model: str, *, takes_turns: bool) -> None:
     text = build_sections("Drucker, Fach {}.", 100) + "# Tiere\nKatzen sind in der Wohnung erlaubt."
     [block], space = put(FileIndex(), {"haus.md": text}).blocks, EmbeddingSpace(model, 1)
-    head = RecordRow(1, 1, "", "", "", "", (), None, None, 0, 1, 0, 0, 0)
-    vectors = np.array([1] * 100 + [-1], "<f2").tobytes()
-    block = block._replace(model_rows=build_model_rows(block, space, [EmbeddedRecord(head, vectors)]))
+    vectors = np.array([[1]] * 100 + [[-1]], np.float32)
+    block = block._replace(model_rows=build_model_rows(block, space, [vectors], 0))
     query = PassageQuery("Sind Katzen in der Wohnung erlaubt?", DECEMBER_MS, 2000, is_broad=True)
 
     selection = select_passages(

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.events import RecordDeleted, RecordPut, SessionDeleted, decode, record_name
+from engram.events import RecallVectorsAdded, RecordDeleted, RecordPut, SessionDeleted, decode, record_name
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.records import find_old_version_indexes
 from engram.projections.eraser import Eraser
@@ -63,6 +63,23 @@ async def test_a_version_ages_from_its_replacement_whatever_stands_before_it(sto
     await apply(rebuilt, log.committed)
     assert (await rebuilt.digest(), await read_usage(rebuilt)) == (await store.digest(), 2)
     await rebuilt.close()
+
+
+async def test_the_recall_models_vectors_of_a_version_expire_with_it(store) -> None:
+    def vectors(index: int) -> RecallVectorsAdded:
+        return RecallVectorsAdded(
+            session_id="s", at_ms=1, record=record_name("", "a"), source_index=index, vectors=b"v%d" % index
+        )
+
+    log = await fold(store, [put("a", "a1"), vectors(1), put("a", "a2"), vectors(3)])
+
+    await VersionExpiryWorker(store, Clock(31), Metrics(version="test"), days=30).expire_batch(log)
+
+    assert [bool(entry.data) for entry in log.committed] == [True, False, True, True]
+    stored = await store.run_query(
+        lambda connection: connection.execute("SELECT vectors FROM recall_vectors").fetchall()
+    )
+    assert stored == [(b"",), (b"v3",)]
 
 
 async def test_expired_versions_are_not_read_from_the_log(store) -> None:

@@ -37,7 +37,7 @@ in its entry is erased later. This page lists the fields as they are stored. The
 * Events without an effect (refused, duplicate or too late) appear only with `include=refused`.
 * Erased events are gone, so indexes without events are common. A deleted message leaves a `MessageDeleted` in its place, and a deleted
   session only its `SessionDeleted`. Reads wait for a pending erasure, and fail with 503 `not_ready` after 5 s.
-* The events of API keys, tenants and requests are neither shown nor exported.
+* The events of API keys, tenants, requests and the recall model are neither shown nor exported.
 
 ## The stream
 

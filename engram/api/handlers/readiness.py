@@ -15,6 +15,7 @@ from engram.projections.redis.projection import RedisProjection
 from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
 from engram.workers.consolidation import ConsolidationWorker
+from engram.workers.embedding.recall_vectors import RecallVectorWorker
 from engram.workers.learning.worker import LearningWorker
 
 LAG_READY_ENTRIES: Final = 1000
@@ -93,6 +94,16 @@ def embedder_status(embedder: Embedder, outage: EmbedderError | None) -> Depende
     return DependencyStatus(
         "embedder", ready=outage is None, detail=detail, required=not isinstance(embedder, OpenAIEmbedder)
     )
+
+
+async def recall_model_status(worker: RecallVectorWorker | None) -> Sequence[DependencyStatus]:
+    """Return the state of the recall model, if it is in use. Without it the built-in vectors rank."""
+    if worker is None or not await worker.is_in_use():
+        return ()
+    is_done, downloaded_bytes, error = worker.status
+    detail = "cannot be downloaded: the log has the reason" if error else "for long histories"
+    detail = detail if is_done else f"loading, {downloaded_bytes // 10**6} of 91 MB"
+    return [DependencyStatus("recall_model", ready=not error, detail=f"minilm: {detail}", required=False)]
 
 
 def summarizer_status(worker: ConsolidationWorker | None) -> DependencyStatus:

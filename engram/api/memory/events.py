@@ -8,7 +8,7 @@ from engram.api.auth.rights import Access
 from engram.api.schemas.events import EventPosition, LoggedEvent
 from engram.api.services import NodeServices
 from engram.errors import NotReadyError
-from engram.events import UserForgotten
+from engram.events import RecallVectorsAdded, UserForgotten
 from engram.projections.entries import LogEntry, decode_entry, has_events
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.fold import DecodedEntry
@@ -158,8 +158,10 @@ class TenantEvents:
             type(event).__name__ in event_filter.types for event in entry.events
         ):
             return False
-        # Keys and tenants have routes of their own.
-        is_memory = bool(first.session_id) or isinstance(first, UserForgotten)
+        # Keys and tenants have routes of their own. Clients of released versions know no event of the recall model.
+        is_memory = (bool(first.session_id) or isinstance(first, UserForgotten)) and type(
+            first
+        ) is not RecallVectorsAdded
         return is_memory and first.tenant == self._access.tenant and event_filter.session_id in {None, first.session_id}
 
 

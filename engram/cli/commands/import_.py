@@ -51,6 +51,7 @@ async def run(config: Config, options: ImportOptions, progress: ProgressReporter
     node_id = config.node_id or STANDALONE_ID
     async with aclosing(_batch_entries(importer, options.files, progress)) as entries:
         state = await create_log_file(config.log_path, entries, node_id=node_id)
+    await asyncio.to_thread(config.remember_models, is_new_folder=True)
     progress.report(
         f"{config.log_path} has {importer.events} events, up to entry {state.last_index}, as store {state.store_id} of "
         f"node {node_id}, in no cluster; the next start builds the read models{format_not_taken_over(importer.not_taken_over)}"

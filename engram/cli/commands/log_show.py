@@ -98,6 +98,8 @@ def _visible_fields(event: Event, *, with_text: bool) -> dict[str, object]:
             continue
         if name == "chunks":
             fields[name] = [_chunk_span(chunk) for chunk in value]
+        elif name == "vectors":
+            fields["vector_bytes"] = len(value)
         elif name not in PRIVATE_FIELDS or with_text:
             fields[name] = value
         elif isinstance(value, str):

@@ -126,6 +126,7 @@ async def _reembed_offline(config: Config, progress: ProgressReporter) -> int:
         await storage.wait_caught_up()
         result = await _embed_messages(config, storage, progress, metrics)
         await storage.wait_caught_up()
+        await asyncio.to_thread(config.remember_models, is_new_folder=False)
         progress.report(f"{result.embedded} messages embedded, {result.refused} refused by the embedder")
         await rebuild_lancedb(config, storage.log, storage.store, progress)
     return 1 if result.refused else 0

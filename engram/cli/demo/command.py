@@ -87,7 +87,9 @@ async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) 
             Thread(target=webbrowser.open, args=(_link_to(url, TOUR[0], now_ms),), daemon=True).start()
 
     with TemporaryDirectory(prefix="engram-demo-") as folder:
-        config = Config.from_env({"ENGRAM_DATA_DIR": folder}, host="127.0.0.1", port=options.port)
+        config = Config.from_env(
+            {"ENGRAM_DATA_DIR": folder, "ENGRAM_RECALL_MODEL": "off"}, host="127.0.0.1", port=options.port
+        )
         await _write_log(config, entries)
         try:
             async with asyncio.TaskGroup() as group:

@@ -14,16 +14,21 @@ from engram.inference.pretrained.tensors import Tensor, TensorFile
 
 RowIndexes = NDArray[np.intp]
 
+FEW_ROWS_MAX = 128
+"""With the weights as the left factor, BLAS multiplies so few rows in half the time."""
+
 
 class Linear:
     """A linear layer: weights and bias."""
 
     def __init__(self, tensors: TensorFile, name: str, out_features: int, in_features: int) -> None:
-        self._weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array().T
+        self._weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array()
         self._bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()
 
     def __call__(self, rows: Tensor) -> Tensor:
-        result = rows @ self._weight
+        if len(rows) <= FEW_ROWS_MAX:
+            return np.add((self._weight @ rows.T).T, self._bias, order="C")  # type: ignore[no-any-return]
+        result = rows @ self._weight.T
         result += self._bias
         return result
 

@@ -14,6 +14,7 @@ class PretrainedEmbedder:
 
     def __init__(self, sentence_model: SentenceModel) -> None:
         self._sentence_model = sentence_model
+        self.release_memory = sentence_model.release_memory
         self._message_executor = ThreadPoolExecutor(1, "pretrained")
         self._query_executor = ThreadPoolExecutor(1, "pretrained-query")
 

@@ -51,6 +51,8 @@ def resolve_model_folder(
     required_files: Sequence[str],
     weights: Sequence[str] = (),
     check: Callable[[Path], object] = lambda _: None,
+    *,
+    downloads: bool = True,
 ) -> Path:
     """Return the folder with a model's files: `location` is its path, or the model's name on the hub, with `@revision` or without.
 
@@ -73,11 +75,23 @@ def resolve_model_folder(
             cached = _get_hub_snapshot(name, revision, DOWNLOAD_PATTERNS, downloads=False)
             if not _missing_files(cached, required_files, weights):
                 return cached
+    if not downloads:
+        raise ConfigError(f"the pretrained model {location} is not on this machine")
     _log.info("downloading a pretrained model", extra={"model": location})
     for revision in revisions[:-1]:
         with suppress(ConfigError):
             return _download(name, revision, required_files, weights, check)
     return _download(name, revisions[-1], required_files, weights, check)
+
+
+def count_downloaded_bytes(name: str) -> int:
+    """Return how much of a model the cache of the hub's client has, complete or not."""
+    from huggingface_hub import constants  # noqa: PLC0415 - as below
+
+    with suppress(OSError):  # a file is renamed when it is complete
+        blobs = Path(constants.HF_HUB_CACHE, f"models--{name.replace('/', '--')}", "blobs")
+        return sum(path.stat().st_size for path in blobs.iterdir())
+    return 0
 
 
 def model_name(folder: Path, location: str) -> str:

@@ -20,7 +20,7 @@ from engram.inference.pretrained.model_settings import (
     read_pooling_config,
     uses_cls_pooling,
 )
-from engram.inference.pretrained.tensors import Tensor
+from engram.inference.pretrained.tensors import SafetensorsFile, Tensor
 
 MINILM: Final = "sentence-transformers/all-MiniLM-L6-v2"
 MINILM_NAME: Final = "all-MiniLM-L6-v2-int8"
@@ -155,6 +155,11 @@ class SentenceModel:
         words = [*words[: len(input_ids) - 1], ""]
         output_count = 1 if self._pooling.uses_cls_pooling else len(input_ids)
         return QueryTokens(words[:output_count], outputs[:output_count].astype(np.float16))
+
+    def release_memory(self) -> None:
+        """Give back the memory of the weights until they are used again."""
+        if isinstance(self._model.tensors, SafetensorsFile):
+            self._model.tensors.release_memory()
 
     def _tokenize(self, text: str) -> list[int]:
         return self._encode(text)[1:-1]

@@ -1,8 +1,9 @@
 """Reads the tensors of a safetensors file. `onnx.py` implements the same interface for ONNX files."""
 
 import json
+import mmap
+import sys
 from collections.abc import Mapping
-from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -93,8 +94,13 @@ class SafetensorsFile:
     def __contains__(self, name: str) -> bool:
         return name in self._entries
 
+    def release_memory(self) -> None:
+        """Give back the pages that were read; they return when they are used. Windows does that by itself."""
+        if sys.platform != "win32":
+            self._data.madvise(mmap.MADV_DONTNEED)
 
-def mmap_file(path: Path) -> mmap:
+
+def mmap_file(path: Path) -> mmap.mmap:
     """Memory-map a file, read-only."""
     with path.open("rb") as file:
-        return mmap(file.fileno(), 0, access=ACCESS_READ)
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)

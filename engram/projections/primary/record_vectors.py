@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.events import FILES_COLLECTION, NOTES_COLLECTION, record_name
+from engram.events import FILES_COLLECTION, NOTES_COLLECTION
 from engram.projections.primary import record_queries
 from engram.projections.primary.queries import snapshot
-from engram.projections.primary.rows import EmbeddingSpace, RecordRow
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.schema import FORGET_RECORD_VECTORS
 from engram.projections.state_machine.state import PRESENT
 
@@ -64,12 +64,19 @@ class TextPlace(NamedTuple):
     is_last: bool
 
 
-class EmbeddedRecord(NamedTuple):
-    """A record with all its vectors."""
+RecordVersion = tuple[int, str, int]
+"""The session key, the name and the log index of a record."""
 
-    record: RecordRow
-    vectors: bytes
-    """Rows of little-endian float16; zeros for a text that the embedder refused."""
+
+class RecordVectors(NamedTuple):
+    """All vectors of some records."""
+
+    by_record: Sequence[bytes]
+    """Rows of numbers; zeros for a text that has no vector."""
+    number_type: str
+    """As numpy names it."""
+    log_index: int = 0
+    """The last entry that recorded one."""
 
 
 def scan_unembedded(connection: Connection, space: EmbeddingSpace, *, after: int, limit: int) -> UnembeddedPage | None:
@@ -107,21 +114,26 @@ def save_vectors(connection: Connection, space: EmbeddingSpace, vectors: Sequenc
 
 
 def read_embedded(
-    connection: Connection, space: EmbeddingSpace, collection: str, keys: Sequence[tuple[int, str]]
-) -> list[EmbeddedRecord] | None:
-    """Return the present versions of records, given by session key and key, oldest first; None unless all have all their vectors."""
-    records: list[RecordRow] = []
+    connection: Connection, versions: Sequence[RecordVersion], space: EmbeddingSpace
+) -> RecordVectors | None:
+    """Return the vectors of records, given oldest first; None unless these are the present versions, and have all their vectors."""
+    slots: list[int] = []
     with snapshot(connection):
-        for session_key, key in [*keys[-1:], *keys]:  # if any lacks them, it is usually the newest or the oldest
-            record = record_queries.record(connection, PRESENT, session_key, record_name(collection, key))
+        for session_key, name, log_index in [
+            *versions[-1:],
+            *versions,
+        ]:  # if any lacks them, it is usually the newest or the oldest
+            record = record_queries.record(connection, PRESENT, session_key, name)
             latest = None if record is None else connection.execute(_LATEST, (record.slot,)).fetchone()
-            if record is None or latest is None or latest[:2] != space or not latest[-1]:
+            if (
+                record is None
+                or record.log_index != log_index
+                or latest is None
+                or latest[:2] != space
+                or not latest[-1]
+            ):
                 return None
-            records.append(record)
+            slots.append(record.slot)
         zeros = bytes(2 * space.dimension)
-        return [
-            EmbeddedRecord(
-                record, b"".join([vector or zeros for (vector,) in connection.execute(_VECTORS, (record.slot,))])
-            )
-            for record in records[1:]
-        ]
+        vectors = [b"".join([each or zeros for (each,) in connection.execute(_VECTORS, (slot,))]) for slot in slots[1:]]
+    return RecordVectors(vectors, "<f2")

@@ -77,6 +77,11 @@ def _split_columns(text: str) -> Sequence[str]:
 _SESSION_EXISTS: Final = "+session_key IN (SELECT session_key FROM sessions)"
 """Messages of a session that ended may wait for the eraser, on each node for another time. The plus keeps the order of the slots cheap."""
 
+_TEXT_EXISTS: Final = f"""source_index = iif(v.name = '',
+  (SELECT m.slot FROM messages m WHERE m.session_key = v.session_key AND ordinal = number),
+  (SELECT r.slot FROM records r WHERE r.session_key = v.session_key AND r.session_key > 0 AND r.name = v.name)) >> {ENTRY_BITS}"""
+"""The same for the recall model's vectors of a text that was deleted or replaced."""
+
 READ_MODELS: Final[Collection[ReadModel]] = (
     ReadModel(
         "sessions",
@@ -136,6 +141,15 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         ),
         RECORDS.identity_columns,
         added_column_count=2,
+        is_new_table=True,
+    ),
+    ReadModel(
+        "recall_vectors",
+        "recall_vectors v",
+        f"v.session_key > 0 AND {_SESSION_EXISTS} AND {_TEXT_EXISTS}",
+        (SLOT,),
+        _split_columns("session_key name number source_index is_last vectors"),
+        (),
         is_new_table=True,
     ),
     ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.events import DELETION_EVENTS, Event, MessageEmbedded, TenantDeleted
-from engram.projections.state_machine import facts, keys, messages, records, sessions, summaries, users
+from engram.projections.state_machine import facts, keys, messages, recall_vectors, records, sessions, summaries, users
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.rules import (
     CONFLICT,
@@ -27,6 +27,7 @@ RULES: Final[Mapping[type[Event], EventRules[Any]]] = {
     **facts.RULES,
     **summaries.RULES,
     **records.RULES,
+    **recall_vectors.RULES,
     **users.RULES,
     **keys.RULES,
 }

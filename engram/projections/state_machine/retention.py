@@ -22,6 +22,7 @@ import msgspec
 from engram.events import (
     Event,
     MessageEmbedded,
+    RecallVectorsAdded,
     RecordPut,
     SessionDeleted,
     WorkAbandoned,
@@ -65,7 +66,7 @@ def _prune_events(entry: DecodedEntry, effects: CurrentEffects, horizon_index: i
     if session is None or session.key > entry.log_index or any(isinstance(event, SessionDeleted) for event in events):
         return events
     if (session.key, entry.log_index) not in effects.effective:
-        return []
+        return [event for event in events if isinstance(event, RecallVectorsAdded)]  # they are in no timeline
     # None (unknown) is kept: what the event is about was deleted, and is left to the eraser.
     effective_events = [
         event for event in events if RULES[type(event)].had_effect(session, event, entry.log_index) is not False

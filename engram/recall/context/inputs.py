@@ -114,6 +114,8 @@ class ContextInputs(NamedTuple):
     count_tokens: Callable[[str], int]
     guess_tokens: int = 0
     """As in the request; 0 also if the question is one that gets no guesses."""
+    recall_horizon: int = 0
+    """The log index that the context is of, if the recall model may rank it; else 0."""
 
     @property
     def question_text(self) -> str:

@@ -6,17 +6,18 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from engram.events import FILES_COLLECTION
+from engram.events import FILES_COLLECTION, record_name
 from engram.files.names import normalize_name
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary import record_queries
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import EmbeddingSpace, SessionRow
+from engram.projections.primary.rows import SessionRow
 from engram.recall.caches import Build, SessionCache
 from engram.recall.files.builder import FileIndexBuilder
 from engram.recall.files.index import FileIndex, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.files.turns import finish_steps
+from engram.recall.record_vectors import VectorSource
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
 """Room for the largest indexes of a user and an agent. With less, each context could push out the one to build the other."""
@@ -73,23 +74,24 @@ class FileIndexCache(SessionCache[FileIndex]):
         sessions: Sequence[SessionRow],
         wait_s: float,
         past: PastReads | None = None,
-        space: EmbeddingSpace | None = None,
+        source: VectorSource | None = None,
     ) -> FileScope:
         """Return the files of these sessions, at least as recent as their rows, or as of `past`.
 
         An index that is not ready within `wait_s` is left out. Its building goes on, unless it is of the past.
-        The scope has the vectors of `space` if all its files have them.
+        The scope has the vectors of `source` if all its files have them; those of the recall model if all of one owner's have.
         """
         indexes = {session.session_key: self._get_if_current(session, past) for session in sessions}
         if None in indexes.values():
             await self._load_missing(sessions, indexes, wait_s, past)
         ready = [(session, index) for session in sessions if (index := indexes[session.session_key]) is not None]
         degraded = len(ready) < len(sessions) or any(index.unreadable for _, index in ready)
-        if space is not None:
-            ready = [(session, await self._add_model_rows(session, index, space)) for session, index in ready]
-        blocks = [(session, block) for session, index in ready for block in index.blocks]
-        is_complete = blocks and all(block.model_rows and block.model_rows.space == space for _, block in blocks)
-        return FileScope(blocks, degraded, space if is_complete else None)
+        if source is None:
+            return FileScope([(session, block) for session, index in ready for block in index.blocks], degraded)
+        owners = [(session, await self._add_model_rows(session, index, source)) for session, index in ready]
+        blocks = [(session, block) for session, index in owners for block in index.blocks]
+        is_usable = blocks and (any if source.horizon else all)(block.model_rows for _, block in blocks)
+        return FileScope(blocks, degraded, source.space if is_usable else None)
 
     async def find_spellings(self, session_key: int, normalized_name: str) -> list[str]:
         """Return the stored names of a session's files that have this normal form but differ from it; perhaps deleted ones, too."""
@@ -119,18 +121,18 @@ class FileIndexCache(SessionCache[FileIndex]):
 
         await asyncio.gather(*(load_one(session) for session in sessions if indexes[session.session_key] is None))
 
-    async def _add_model_rows(self, session: SessionRow, index: FileIndex, space: EmbeddingSpace) -> FileIndex:
-        """Return the index with the stored vectors of `space`, up to the first block that lacks some."""
+    async def _add_model_rows(self, session: SessionRow, index: FileIndex, source: VectorSource) -> FileIndex:
+        """Return the index with the stored vectors of `source` in all its blocks, or in none."""
         key = session.session_key
         for position, block in enumerate(index.blocks):
-            if block.model_rows is not None and block.model_rows.space == space:
+            if block.model_rows is not None and source.accepts(block.model_rows.space, block.model_rows.log_index):
                 continue
-            heads = await self._reads.embedded_records(
-                space, FILES_COLLECTION, [(key, name) for name in block.file_spans]
-            )
-            rows = None if heads is None else await asyncio.to_thread(build_model_rows, block, space, heads)
+            firsts = [block.passages[span.start] for span in block.file_spans.values()]
+            versions = [(key, record_name(FILES_COLLECTION, each.file), each.log_index) for each in firsts]
+            stored = await source.read(self._reads, versions)
+            rows = await asyncio.to_thread(build_model_rows, block, source.space, *stored) if stored else None
             if rows is None:
-                break
+                return index._replace(blocks=[each._replace(model_rows=None) for each in index.blocks])
             is_cached = self.get(key) is index  # else it is of the past, or may have what was deleted meanwhile
             blocks = list(index.blocks)
             blocks[position] = block._replace(model_rows=rows)

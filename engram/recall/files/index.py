@@ -15,14 +15,14 @@ from engram.files.passages import format_searched_text, split_passages
 from engram.files.records import StoredFile, join_parts, parse_file
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.projections.primary.record_vectors import EmbeddedRecord
 from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges, RecordRow
 from engram.recall.files.turns import Steps
 from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.concatenation import concatenate_indexes
+from engram.recall.index.embedding_spaces import MultiModelVectors
 from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
-from engram.recall.index.vectors import RowVectors
+from engram.recall.index.vectors import Floats
 from engram.recall.line_rows import seal_line_index, view_as_message
 from engram.recall.search_types import ModelRows, Passage
 
@@ -165,16 +165,20 @@ def apply_changes(index: FileIndex, changes: RecordChanges, tools: IndexTools) -
     return (yield from add_files(index, heads, files))
 
 
-def build_model_rows(block: PassageBlock, space: EmbeddingSpace, heads: Sequence[EmbeddedRecord]) -> ModelRows | None:
-    """Return a block's index with the vectors of its files; None if one of `heads` is of another version than the block has."""
-    vectors = RowVectors.empty(space.dimension)
-    for span, head in zip(block.file_spans.values(), heads, strict=True):
-        matrix = np.frombuffer(head.vectors, "<f2").reshape(-1, space.dimension)
-        if (head.record.log_index, len(matrix)) != (block.passages[span.start].log_index, len(span)):
-            return None
-        vectors.replace(matrix.astype(np.float32), np.array(span))
-    rows = block.rows
-    return ModelRows(space, SessionIndex(rows.rows, rows.seal_postings(), {space: vectors.chunks}, list(rows.speakers)))
+def build_model_rows(
+    block: PassageBlock, space: EmbeddingSpace, matrices: Sequence[Floats], log_index: int
+) -> ModelRows | None:
+    """Return a block's index with the vectors of its files; None if they were cut into other passages.
+
+    A passage that the recall model has left out keeps its built-in vector.
+    """
+    if list(map(len, matrices)) != block.file_sizes.tolist():
+        return None
+    rows, matrix = block.rows, np.concatenate(matrices)
+    vectors, embedded = MultiModelVectors(rows.chunks if log_index else {}), np.flatnonzero(matrix.any(axis=1))
+    vectors.replace(space, matrix[embedded], embedded)
+    index = SessionIndex(rows.rows, rows.seal_postings(), vectors.by_space, list(rows.speakers))
+    return ModelRows(space, index, log_index)
 
 
 def build_passages(head: RecordRow, fields: Iterable[PassageFields], first_number: int = 0) -> list[Passage]:

@@ -3,7 +3,7 @@
 Passages are ranked by words and meaning, with the statistics of the files alone. A ranking always has a first place, so a passage must
 also *fit* the question: by its cosine and that of its whole file, and by the share and the rarity of the question's words that it has.
 A strict context has only such passages. A broad one has the best of a ranking that trusts words less, and those that do not fit are guesses.
-Only that ranking uses the vectors of the node's embedder: the fit is calibrated on the built-in ones.
+Only that ranking uses the vectors of another model: the fit is calibrated on the built-in ones.
 """
 
 import re
@@ -71,7 +71,7 @@ class FileScope(NamedTuple):
     degraded: bool = False
     """Whether files are missing: their index was not ready, or their text of that time is not kept any more."""
     space: EmbeddingSpace | None = None
-    """Set if all blocks have `model_rows` of this space."""
+    """Set if the `model_rows` of the blocks, which are of this space, are to rank."""
 
     @property
     def lines(self) -> list[SessionLines]:
@@ -104,6 +104,9 @@ class PassageQuery(NamedTuple):
     """The user's last words, if `text` has earlier turns, too."""
     topic_index: int = 0
     """The conversation has moved on from the files that were added up to this log index: "this" means none of them."""
+    recall_horizon: int = 0
+    """As in a search request."""
+    explain: bool = False
 
 
 class ChosenPassage(NamedTuple):
@@ -122,6 +125,8 @@ class PassageSelection(NamedTuple):
     names_file: bool = False
     """Whether the question names a file."""
     degraded: bool = False
+    models: Sequence[str] = ()
+    """Those whose vectors ranked."""
 
 
 class _Scores(NamedTuple):
@@ -171,7 +176,9 @@ def select_passages(
             chosen.setdefault(position, ChosenPassage(position, session, passage, not (named or is_match[position])))
             if (tokens := tokens + passage.tokens) > tokens_max:
                 break
-    return PassageSelection(list(chosen.values()), bool(named), scope.degraded)
+    indexes = [(block.model_rows or block).rows if vectors_of else block.rows for block in blocks]
+    models = sorted({space.model for index in indexes for space in index.chunks}) if query.explain else ()
+    return PassageSelection(list(chosen.values()), bool(named), scope.degraded, models)
 
 
 def _score_passages(
@@ -201,7 +208,7 @@ def _score_passages(
     if vectors_of is not None:
         models = {block.model_rows.space.model for block in blocks if block.model_rows}
         has_better_model = is_english_query(query) or ENGLISH_MODELS.isdisjoint(models)
-        model_indexes = [block.model_rows.rows for block in blocks if block.model_rows]
+        model_indexes = [(block.model_rows or block).rows for block in blocks]
         _, meanings = fuse_scores(
             bm25, compute_dense_similarities(model_indexes, vectors_of(word_idf), size), (0.0, 1.0)
         )

@@ -14,11 +14,21 @@ from engram.recall.index.vectors import QuantizedVectors, Similarities
 from engram.recall.text import neighbour_turns
 
 
-class RecallIndex(Protocol):
-    """A session's recall index, current or as of an earlier log index."""
+class VectorIndex(Protocol):
+    """The vectors of some rows."""
 
     def __len__(self) -> int:
         """Return how many rows there are."""
+
+    def compute_similarities(self, query: VectorsBySpace, into: Similarities) -> None:
+        """Write each row's best cosine with the query's vector of the same model to the row's position in `into`."""
+
+    def vectors_in_space(self, space: EmbeddingSpace) -> QuantizedVectors | None:
+        """Return the vectors of one model, if there are any; not to be written to."""
+
+
+class RecallIndex(VectorIndex, Protocol):
+    """A session's recall index, current or as of an earlier log index."""
 
     @property
     def generation(self) -> Hashable:
@@ -42,12 +52,6 @@ class RecallIndex(Protocol):
 
     def find_matches(self, query: Uint32s) -> TermMatches:
         """Return the postings of the terms of `query`, which are distinct."""
-
-    def compute_similarities(self, query: VectorsBySpace, into: Similarities) -> None:
-        """Write each row's best cosine with the query's vector of the same model to the row's position in `into`."""
-
-    def vectors_in_space(self, space: EmbeddingSpace) -> QuantizedVectors | None:
-        """Return the vectors of one model, if there are any; not to be written to."""
 
     def speaker_mask(self, name: str) -> npt.NDArray[np.bool_]:
         """Return which rows a speaker said."""

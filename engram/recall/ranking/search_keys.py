@@ -14,17 +14,16 @@ import numpy.typing as npt
 
 from engram.inference import builtin_embedder
 from engram.inference.embedder import LocalEmbedder
+from engram.projections.primary.record_vectors import RecordVersion
 from engram.projections.primary.rows import EmbeddingSpace, MessageKey
 from engram.recall.index.embedding_spaces import VectorsBySpace
-from engram.recall.index.protocol import RecallIndex
+from engram.recall.index.recall_vectors import ORDINAL_BITS
 from engram.recall.index.vectors import Floats, Similarities
 from engram.recall.ranking.bm25 import QueryPostings, merge_word_forms
 from engram.recall.ranking.scope_rows import Booleans, Numbers
 from engram.recall.text.terms import count_terms, split_words
 
 KEY_SPACE: Final = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
-
-_ORDINAL_BITS: Final = 32
 
 KEY_BYTES: Final = 2 * 4 * builtin_embedder.DIMENSION + 1_500
 """About what a message's keys take in a `KeyIndex`: their vector twice, and their terms."""
@@ -35,6 +34,7 @@ class SearchKey(NamedTuple):
 
     note_id: str
     text: str
+    note: RecordVersion = (0, "", 0)
 
 
 class MessageKeys:
@@ -44,10 +44,7 @@ class MessageKeys:
         self.owner = owner
         """Tells owners apart within a tenant."""
         self.by_message = by_message
-        self.notes = list(
-            dict.fromkeys((session_key, key.note_id) for (session_key, _), keys in by_message.items() for key in keys)
-        )
-        """The session key and the id of each note."""
+        self.notes = list(dict.fromkeys(key.note for keys in by_message.values() for key in keys))
 
 
 class _IndexedText(NamedTuple):
@@ -78,7 +75,7 @@ class KeyIndex:
                 positions_by_term[term].append(position)
         self.positions_by_term: Mapping[int, Sequence[int]] = dict(positions_by_term)
         self.vectors: Floats = np.array([each.vector for each in indexed])
-        self.messages = np.array([key << _ORDINAL_BITS | ordinal for key, ordinal in keys.by_message], np.int64)
+        self.messages = np.array([key << ORDINAL_BITS | ordinal for key, ordinal in keys.by_message], np.int64)
         """Session key and ordinal in one number."""
         self.model_vectors: Mapping[EmbeddingSpace, Floats] = {}
         """Like `vectors`, by the node's embedder."""
@@ -91,19 +88,15 @@ class KeyIndex:
 
     def has_any_session(self, session_keys: Iterable[int]) -> bool:
         """Return whether any of its messages is in one of these sessions."""
-        return bool(np.isin(self.messages >> _ORDINAL_BITS, list(session_keys)).any())
+        return bool(np.isin(self.messages >> ORDINAL_BITS, list(session_keys)).any())
 
 
 class KeyedRows:
     """The keys of the rows of a scope, during one search."""
 
-    def __init__(
-        self, keys: KeyIndex, session_keys: Sequence[int], indexes: Sequence[RecallIndex], row_count: int
-    ) -> None:
-        """`indexes` are those of the scope's first rows, in ascending order of their `session_keys`."""
+    def __init__(self, keys: KeyIndex, messages: Numbers, row_count: int) -> None:
+        """`messages` has session key and ordinal of the scope's first rows, each in one number, in ascending order."""
         self._keys = keys
-        messages = np.repeat(np.array(session_keys, np.int64) << _ORDINAL_BITS, [len(index) for index in indexes])
-        messages |= np.concatenate([index.rows.ordinals for index in indexes])
         rows = np.minimum(messages.searchsorted(keys.messages), len(messages) - 1)
         self._rows: Numbers = np.where(messages[rows] == keys.messages, rows, -1)
         """For each message of the keys; -1 if it is not in the scope."""

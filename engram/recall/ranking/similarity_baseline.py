@@ -9,10 +9,11 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from engram.projections.primary.rows import EmbeddingSpace
-from engram.recall.index.protocol import RecallIndex
+from engram.recall.index.protocol import VectorIndex
 from engram.recall.index.session import NUMBERS_BITS
-from engram.recall.index.vectors import Floats, QuantizedVectors
+from engram.recall.index.vectors import Floats
 from engram.recall.ranking.scope_rows import Booleans, Numbers
+from engram.recall.ranking.scope_vectors import gather_vectors, take_first_vectors
 from engram.recall.ranking.timeline import Timeline
 
 LATEST_ROWS: Final = 1_024
@@ -35,6 +36,8 @@ class Baseline(NamedTuple):
     typicality: Floats
     """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
     space: EmbeddingSpace
+    indexes: Sequence[VectorIndex]
+    """Those of all rows."""
 
     def find_most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
         """Return the marked rows that resemble `row` most, each with its cosine, measured from the mean."""
@@ -65,14 +68,14 @@ def select_baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
 
 
 def build_baseline(
-    indexes: Sequence[RecallIndex], timeline: Timeline, space: EmbeddingSpace, compared: Booleans, candidates: Numbers
+    indexes: Sequence[VectorIndex], space: EmbeddingSpace, compared: Booleans, candidates: Numbers
 ) -> Baseline | None:
     """Return the vectors of the `candidates` and of the rows that are `compared` with; None if none has one of this model."""
     needed = compared.copy()
     needed[candidates] = True
-    chunks = _gather_vectors(indexes, timeline.starts, space, needed)
-    if chunks is None:
+    if (chunks := gather_vectors(indexes, space, needed)) is None:
         return None
+    chunks = take_first_vectors(chunks)
     vectors = chunks.numbers.astype(np.float32)
     vectors *= chunks.scales[:, None]
     weights = compared[chunks.owners].astype(np.float32)
@@ -82,7 +85,7 @@ def build_baseline(
     # Stored vectors have length 1, and the mean is shorter.
     distances = np.sqrt(np.maximum(1.0 + mean @ mean - 2.0 * typicality, np.finfo(np.float32).eps))
     typicality -= float(weights @ typicality) / max(count, 1.0)
-    return Baseline(chunks.owners, vectors, mean, distances, typicality, space)
+    return Baseline(chunks.owners, vectors, mean, distances, typicality, space, indexes)
 
 
 def compute_redundancy(baseline: Baseline, timeline: Timeline, rows: Numbers, count: int) -> Floats:
@@ -92,11 +95,10 @@ def compute_redundancy(baseline: Baseline, timeline: Timeline, rows: Numbers, co
     """
     needed = np.zeros(timeline.starts[-1], np.bool_)
     needed[rows] = True
-    sessions = np.unique(np.searchsorted(timeline.starts, rows, "right") - 1).tolist()
-    indexes, starts = [timeline.indexes[each] for each in sessions], [timeline.starts[each] for each in sessions]
-    chunks = _gather_vectors(indexes, starts, baseline.space, needed)
+    chunks = gather_vectors(baseline.indexes, baseline.space, needed)
     if chunks is None or len(baseline.rows) <= count:
         return np.zeros(len(rows), np.float32)
+    chunks = take_first_vectors(chunks)
     centred = chunks.numbers * chunks.scales[:, None] - baseline.mean
     cosines = centred @ baseline.vectors.T
     cosines -= (centred @ baseline.mean)[:, None]
@@ -107,31 +109,3 @@ def compute_redundancy(baseline: Baseline, timeline: Timeline, rows: Numbers, co
     redundancy = np.full(len(rows), known.mean(), np.float32)
     redundancy[rows.searchsorted(chunks.owners)] = known
     return redundancy
-
-
-def _gather_vectors(
-    indexes: Sequence[RecallIndex], starts: Sequence[int], space: EmbeddingSpace, needed: Booleans
-) -> QuantizedVectors | None:
-    """Return the first vector of each needed row, with rows counted through the scope."""
-    parts: list[QuantizedVectors] = []
-    offsets: list[int] = []
-    is_large = len(needed) > 2 * LATEST_ROWS
-    for index, start in zip(indexes, starts, strict=False):
-        chunks = index.vectors_in_space(space)
-        if chunks is None:
-            continue
-        if is_large:  # in a small scope it takes less time to copy all vectors than to select within each session
-            (positions,) = needed[start:][chunks.owners].nonzero()
-            chunks = QuantizedVectors._make(array[positions] for array in chunks)
-        parts.append(chunks)
-        offsets.append(start)
-    if not parts:
-        return None
-    numbers, scales, owners = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
-    rows = owners + np.array(offsets).repeat([len(part.owners) for part in parts])
-    is_kept = needed[rows]
-    is_kept[1:] &= rows[1:] != rows[:-1]
-    (kept,) = is_kept.nonzero()
-    if len(kept) < len(rows):
-        numbers, scales, rows = numbers.take(kept, axis=0), scales[kept], rows[kept]
-    return QuantizedVectors(numbers, scales, rows) if len(kept) else None

@@ -214,9 +214,7 @@ class RecordEmbeddingWorker:
 
     async def _embed_file(self, embedder: RemoteEmbedder, record: UnembeddedRecord) -> None:
         for head in await self._store.records_at([record.slot]):
-            file = parse_file(head)
-            parts = [await self._store.record_row(head.session_key, name) for name in (file.part_names if file else ())]
-            texts = await asyncio.to_thread(_list_passages, head, list(filter(None, parts)), record.next_number)
+            texts = await read_passages(self._store, head, record.next_number)
             for start in range(0, len(texts), BATCH_TEXTS):
                 if not await self._embed_batch(embedder, texts[start : start + BATCH_TEXTS]):
                     return
@@ -255,8 +253,14 @@ def _is_server(embedder: Embedder) -> bool:
     return is_remote(embedder) and not isinstance(embedder, PretrainedEmbedder)
 
 
-def _list_passages(head: RecordRow, parts: Sequence[RecordRow], first: int) -> list[_PlacedText]:
+async def read_passages(store: PrimaryStore, head: RecordRow, first: int) -> list[_PlacedText]:
     """Return a file's texts for one pass. A file without any has an empty one, which marks it as done."""
+    file = parse_file(head)
+    parts = [await store.record_row(head.session_key, name) for name in (file.part_names if file else ())]
+    return await asyncio.to_thread(_list_passages, head, list(filter(None, parts)), first)
+
+
+def _list_passages(head: RecordRow, parts: Sequence[RecordRow], first: int) -> list[_PlacedText]:
     texts: list[str] = []
     if (file := parse_file(head)) and (text := join_parts(file, {part.name: part for part in parts})):
         passages = islice(split_passages(file.name, text, file.head), first, first + PASS_PASSAGES + 1)

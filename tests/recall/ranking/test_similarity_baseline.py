@@ -34,7 +34,7 @@ def make_timeline(*indexes: SessionIndex) -> Timeline:
 def make_baseline(*indexes: SessionIndex, candidates: Sequence[int] = (0,), model: str = "") -> Baseline | None:
     timeline = make_timeline(*indexes)
     compared = select_baseline_rows(timeline, timeline.by_user)
-    return build_baseline(indexes, timeline, EmbeddingSpace(model, 2), compared, np.array(candidates))
+    return build_baseline(indexes, EmbeddingSpace(model, 2), compared, np.array(candidates))
 
 
 def test_a_message_like_most_others_is_typical() -> None:

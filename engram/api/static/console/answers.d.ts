@@ -167,6 +167,7 @@ export interface ContextExplained {
   candidates: CandidateExplained[];
   search: ScopeExplained | null;
   took_ms: Record<string, number>;
+  vectors?: Record<string, string[]>;
 }
 
 export interface ContextTurns {

@@ -41,6 +41,7 @@ class FilesSection(NamedTuple):
 
     sections: tuple[ListSection, ...] = ()
     degraded: bool = False
+    models: Sequence[str] = ()
 
 
 class _PassagePiece(NamedTuple):
@@ -73,10 +74,12 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         is_broad=inputs.guess_tokens > 0,
         request=inputs.question.own_text,
         topic_index=_find_topic_index(inputs.sources.recent),
+        recall_horizon=inputs.recall_horizon,
+        explain=request.explain,
     )
     selection = await searcher.select_passages(sessions, query)
     if not selection.passages:
-        return FilesSection(degraded=selection.degraded)
+        return FilesSection((), selection.degraded, selection.models)
     pieces = [
         _PassagePiece(each.passage.text, each.passage.tokens, each.passage.log_index, each)
         for each in selection.passages
@@ -96,7 +99,7 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
     )
-    return FilesSection((section,), selection.degraded)
+    return FilesSection((section,), selection.degraded, selection.models)
 
 
 def _find_topic_index(recent: Sequence[MessageRow]) -> int:

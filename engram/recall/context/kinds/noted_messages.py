@@ -44,7 +44,8 @@ class NotedMessages:
             if note.kind == "wish" and (note.ends or successor is not None):
                 self._ended_wishes[key] += len(note.quote)
             if successor is None and note.kind != "wish":  # wishes have a section of their own
-                keys[key] += (SearchKey(stored.note_id, text) for text in (note.text, *note.cues))
+                version = (stored.record.session_key, stored.record.name, stored.record.log_index)
+                keys[key] += (SearchKey(stored.note_id, text, version) for text in (note.text, *note.cues))
             if successor is None and note.kind == "other":
                 self._unlisted[key].append(note.text)
             elif successor is not None and message_key(successor.message) != key:

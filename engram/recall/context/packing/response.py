@@ -101,6 +101,9 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
     took_ms: Annotated[
         dict[str, float], Meta(description="milliseconds to `read` the session, to `search` and to `pack`")
     ]
+    vectors: Annotated[
+        dict[str, Sequence[str]], Meta(description="the models whose vectors ranked the `messages` and the `files`")
+    ] = {}
 
 
 def explain_candidates(

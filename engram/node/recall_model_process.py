@@ -1,0 +1,45 @@
+"""The separate process that downloads the recall model and embeds texts with it. It keeps none of them, and ends when it is idle."""
+
+import asyncio
+import os
+import socket
+from collections.abc import Sequence
+from functools import cache, partial
+from typing import Final
+
+from engram.errors import ConfigError
+from engram.inference.pretrained.model_files import count_downloaded_bytes
+from engram.inference.pretrained.recall_model import embed_compactly, load_recall_model
+from engram.inference.pretrained.sentence_model import MINILM
+from engram.processes.on_demand import READY
+from engram.processes.rpc import open_channel
+from engram.util import system
+from engram.util.allocator import configure_malloc
+from engram.workers.embedding.recall_vectors import EMBED, PREPARE, ModelStatus
+
+NICENESS: Final = 10
+
+
+async def serve(sockets: Sequence[socket.socket]) -> None:
+    """Answer the process at the other end of the socket, one request at a time, until that process ends."""
+    system.lower_priority(NICENESS)
+    configure_malloc()
+    os.environ.update(HF_HUB_DISABLE_PROGRESS_BARS="1", HF_HUB_VERBOSITY="critical")  # the node reports both
+    get_model = cache(partial(load_recall_model, downloads=True))
+    start_loading = cache(lambda: asyncio.get_running_loop().run_in_executor(None, get_model))
+
+    def prepare() -> ModelStatus:
+        if not (loading := start_loading()).done():
+            return ModelStatus(is_done=False, downloaded_bytes=count_downloaded_bytes(MINILM))
+        try:
+            loading.result()
+        except ConfigError as error:
+            start_loading.cache_clear()
+            return ModelStatus(is_done=True, error=str(error).partition(". Where there is no network")[0])
+        return ModelStatus(is_done=True)
+
+    embed = EMBED.bind_handler(lambda texts: embed_compactly(get_model(), texts))
+    async with open_channel(
+        sockets[0], [READY.bind_handler(lambda: None), PREPARE.bind_handler(prepare), embed]
+    ) as channel:
+        await channel.ended.wait()

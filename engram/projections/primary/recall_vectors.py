@@ -1,0 +1,149 @@
+"""The vectors of the recall model, one row for each log entry, and the texts that lack them.
+
+A row is blanked when its entry is erased, so a replaced file keeps its vectors for `as_of` as long as it keeps its text. The messages of
+a session get theirs in order: those after the last row are pending.
+"""
+
+# ruff: noqa: S608 - statements are put together from this module's own constants; values are always bound
+
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
+
+from engram.disk.bulk import select_by_keys
+from engram.disk.database import Connection
+from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES
+from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
+from engram.projections.state_machine.state import ENTRY_BITS
+
+_OF_SESSION: Final = "v.session_key = s.session_key AND v.session_key > 0"
+_OF_MESSAGES: Final = f"""
+WITH s (session_key, first) AS (VALUES (?,?))
+SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, vectors
+FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= first
+CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number
+"""
+_OF_VERSION: Final = "FROM recall_vectors WHERE session_key = ? AND session_key > 0 AND name = ? AND source_index = ?"
+_PENDING_MESSAGES: Final = f"""
+m.session_key = s.session_key AND m.tokens > 0
+AND m.ordinal > coalesce((SELECT max(number) FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = ''), -1)
+"""
+_OF_RECORD: Final = (
+    f"FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = r.name AND source_index = r.slot >> {ENTRY_BITS}"
+)
+_PENDING_RECORDS: Final = f"""
+r.session_key = s.session_key AND collection IN ('{FILES_COLLECTION}', '{NOTES_COLLECTION}') AND collection <> ''
+AND NOT EXISTS (SELECT 1 {_OF_RECORD} AND is_last)
+"""
+_COUNT_PENDING: Final = f"""
+WITH s (session_key) AS (VALUES (?))
+SELECT session_key, (SELECT count(*) FROM messages m WHERE {_PENDING_MESSAGES})
+  + (SELECT count(*) FROM records r INDEXED BY records_by_collection WHERE {_PENDING_RECORDS}) FROM s
+"""
+_NEXT_MESSAGES: Final = f"""
+SELECT tenant, session_id, m.slot, message_id, substr(text, 1, ?3), 0
+FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
+WHERE s.session_key = ?1 ORDER BY m.ordinal LIMIT ?2
+"""
+_NEXT_RECORDS: Final = f"""
+SELECT tenant, session_id, r.slot, '', '', (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
+FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
+"""
+_OWNERS: Final = """
+WITH wanted (tenant, session_id) AS (VALUES (?,?))
+SELECT session_key, tenant, CASE WHEN user_hash NOTNULL THEN 'user_hash' WHEN agent_hash NOTNULL THEN 'agent_hash' ELSE 'session_key' END,
+  coalesce(user_hash, agent_hash, session_key) FROM wanted CROSS JOIN sessions USING (tenant, session_id)
+"""
+
+
+class Owner(NamedTuple):
+    """A user; for sessions without one, an agent; else a session."""
+
+    tenant: str
+    column: str
+    value: int
+
+
+class PendingText(NamedTuple):
+    """A message without vectors, or, without a message id, a note or a file."""
+
+    tenant: str
+    session_id: str
+    slot: int
+    message_id: str
+    text: str
+    first_passage: int
+
+
+def has_any(connection: Connection) -> bool:
+    """Return whether this memory has any such vectors."""
+    return connection.execute("SELECT 1 FROM recall_vectors WHERE session_key > 0 LIMIT 1").fetchone() is not None
+
+
+def read_message_vectors(
+    connection: Connection, firsts: Sequence[tuple[int, int]]
+) -> list[tuple[int, int, int, bytes]]:
+    """Return session key, ordinal, log index and vectors of messages, in order; `firsts` are session keys with the first ordinal."""
+    return sorted(select_by_keys(connection, _OF_MESSAGES, firsts))
+
+
+def read_record_vectors(connection: Connection, versions: Sequence[RecordVersion]) -> RecordVectors | None:
+    """Return the vectors of these versions of notes or files; None unless all have all of theirs."""
+    query = f"SELECT slot >> {ENTRY_BITS}, is_last, vectors {_OF_VERSION} ORDER BY number"
+    vectors, log_index = [], 0
+    for version in reversed(versions):  # if any lacks them, it is usually the newest
+        rows = connection.execute(query, version).fetchall()
+        if not rows or not rows[-1][1]:
+            return None
+        vectors.append(b"".join(row[2] for row in rows))
+        log_index = max(log_index, rows[-1][0])
+    return RecordVectors(vectors[::-1], "i1", log_index)
+
+
+def find_entries(connection: Connection, versions: Sequence[RecordVersion]) -> list[int]:
+    """Return the log indexes of the vectors of these versions."""
+    return [
+        row[0] for each in versions for row in connection.execute(f"SELECT slot >> {ENTRY_BITS} {_OF_VERSION}", each)
+    ]
+
+
+def blank(connection: Connection, log_indexes: Collection[int]) -> None:
+    """Blank the rows of those erased entries that have one, in the caller's transaction."""
+    connection.execute(
+        "UPDATE recall_vectors SET session_key = 0, name = '', vectors = x''"
+        f" WHERE slot IN (SELECT value << {ENTRY_BITS} FROM json_each(?))",
+        (str(sorted(log_indexes)),),
+    )
+
+
+def list_sessions(connection: Connection, after: int, limit: int) -> list[tuple[int, str, str]]:
+    """Return key, tenant and id of the sessions after a key."""
+    query = "SELECT session_key, tenant, session_id FROM sessions WHERE session_key > ? ORDER BY session_key LIMIT ?"
+    return connection.execute(query, (after, limit)).fetchall()
+
+
+def find_owners(connection: Connection, names: Sequence[tuple[str, str]]) -> dict[int, Owner]:
+    """Return the owners of sessions, given by tenant and id, by session key."""
+    return {row[0]: Owner(*row[1:]) for row in select_by_keys(connection, _OWNERS, names)}
+
+
+def find_large_owners(connection: Connection, owners: Collection[Owner], tokens_min: int) -> dict[Owner, list[int]]:
+    """Return those owners who have more tokens than that, with the keys of their sessions. Records count by their bytes."""
+    large = {}
+    for owner in owners:
+        query = f"SELECT session_key, max(token_count, text_bytes / 4) FROM sessions WHERE tenant = ? AND {owner.column} = ?"
+        query += "" if owner.column == "user_hash" else " AND +user_hash IS NULL"
+        tokens = dict(connection.execute(query, (owner.tenant, owner.value)).fetchall())
+        if sum(tokens.values()) > tokens_min:
+            large[owner] = list(tokens)
+    return large
+
+
+def count_pending(connection: Connection, session_keys: Collection[int]) -> dict[int, int]:
+    """Return how many messages, notes and files lack vectors, by session key."""
+    return dict(select_by_keys(connection, _COUNT_PENDING, [(key,) for key in session_keys]))
+
+
+def list_pending(connection: Connection, session_key: int, limit: int, characters_max: int) -> list[PendingText]:
+    """Return the next messages of a session that lack vectors; if there are none, such notes and files."""
+    rows = connection.execute(_NEXT_MESSAGES, (session_key, limit, characters_max)).fetchall()
+    return list(map(PendingText._make, rows or connection.execute(_NEXT_RECORDS, (session_key, limit)).fetchall()))

@@ -1,0 +1,86 @@
+"""What a broad context needs of the recall model in one process: its vectors of the query, and the stored ones of the messages."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
+from typing import Final
+
+from engram.errors import ConfigError
+from engram.inference.pretrained.embedder import PretrainedEmbedder
+from engram.inference.pretrained.recall_model import load_recall_model
+from engram.projections.primary import recall_vectors
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import SessionRow
+from engram.recall.caches import SessionCache
+from engram.recall.index.recall_vectors import NO_VECTORS, MessageVectors
+from engram.recall.ranking.query_vectors import FAILED_REMOTE_EMBEDDINGS, QueryEmbedder, RemoteEmbeddings
+
+COVERAGE_MIN: Final = 0.75
+"""The model ranks once it has read this share of the messages outside the conversation. The others keep their built-in vectors."""
+
+IDLE_S: Final = 60.0
+"""After so long without a query, the memory of its weights is given back."""
+
+CACHE_SHARE: Final = 2
+"""The limit of recall index memory divided by this is the limit for its vectors."""
+
+
+class RecallModel(SessionCache[MessageVectors]):
+    """Only the event loop may use it. It downloads nothing."""
+
+    def __init__(self, reads: PrimaryReads, cache_bytes_max: int) -> None:
+        super().__init__(cache_bytes_max)
+        self._reads = reads
+        self._has_vectors = False
+        self._embedder: PretrainedEmbedder | None = None
+        self._load_lock = asyncio.Lock()
+        self._idle_timer: asyncio.TimerHandle | None = None
+        self.queries: Final = QueryEmbedder([])
+
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return cache_bytes_max // CACHE_SHARE
+
+    async def has_vectors(self) -> bool:
+        """Return whether this memory has had any vectors of the model."""
+        self._has_vectors = self._has_vectors or await self._reads.run_query(recall_vectors.has_any, is_small=True)
+        return self._has_vectors
+
+    async def load(self) -> bool:
+        """Load the model unless that is done; return whether this machine has it."""
+        async with self._load_lock:
+            if self._embedder is None:
+                with suppress(ConfigError):
+                    self._embedder = PretrainedEmbedder(await asyncio.to_thread(load_recall_model, downloads=False))
+                    self._embedder.release_memory()
+                    self.queries.set_embedders([self._embedder])
+        return self._embedder is not None
+
+    async def embed_query(self, query: str, tenant: str) -> RemoteEmbeddings:
+        """Return the tokens of a query; degraded if the model is missing, or too slow."""
+        if not await self.load() or self._embedder is None:
+            return FAILED_REMOTE_EMBEDDINGS
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
+        self._idle_timer = asyncio.get_running_loop().call_later(IDLE_S, self._embedder.release_memory)
+        return await self.queries.embed_remotely(query, tenant)
+
+    async def read_vectors(
+        self, sessions: Sequence[SessionRow], horizon: int, conversation_count: int
+    ) -> Sequence[MessageVectors]:
+        """Return the vectors that the messages of these sessions had at a log index; none if too few had them."""
+        current = {row.session_key: self.get(row.session_key) or NO_VECTORS for row in sessions}
+        firsts = [
+            (row.session_key, first) for row in sessions if (first := current[row.session_key].end) < row.next_ordinal
+        ]
+        builds = {key: self._begin_build(key) for key, _ in firsts}
+        query = partial(recall_vectors.read_message_vectors, firsts=firsts)
+        for key, rows in groupby(await self._reads.run_query(query, is_small=True) if firsts else (), itemgetter(0)):
+            current[key] = vectors = current[key].extend(list(rows))
+            self._keep(key, builds[key], vectors, vectors.size_bytes, sessions[0].tenant)
+        visible = [each.as_of(horizon) for each in current.values()]
+        total = sum([row.next_ordinal for row in sessions]) - conversation_count
+        is_covered = sum([each.end for each in visible]) >= COVERAGE_MIN * total
+        return [each for each in visible if len(each.scales)] if is_covered else ()

@@ -1,0 +1,74 @@
+"""Which sessions have texts that wait for the recall model. It is found again from the read models after each start or election."""
+
+import asyncio
+from collections.abc import Collection
+from functools import partial
+from typing import Final
+
+from engram.projections.primary import recall_vectors
+from engram.projections.primary.recall_vectors import Owner
+from engram.projections.primary.store import PrimaryStore
+from engram.recall.context.request import BROAD_TOKENS
+from engram.util.lru import LRU
+
+PAGE_SESSIONS: Final = 256
+"""Looked at in one step: some milliseconds."""
+
+OWNERS_MAX: Final = 10_000
+
+
+class RecallBacklog:
+    """Only owners with more than a broad context can show are in it."""
+
+    def __init__(self, store: PrimaryStore) -> None:
+        self._store = store
+        self._lock = asyncio.Lock()
+        self.pending: dict[int, int] = {}
+        """Texts by session key, in the order of their turns."""
+        self._changed: set[tuple[str, str]] = set()
+        self._large_owners: LRU[Owner, bool] = LRU(OWNERS_MAX)
+        """All sessions of these were counted, so only the changed ones need to be counted again."""
+        self._scanned_key: int | None = 0
+        """All sessions are looked at once, in order; None: that is done."""
+        store.add_watcher(self._note_changes)
+
+    def _note_changes(self, touched: Collection[tuple[str, str]], *_: object) -> None:
+        if self._scanned_key != 0:
+            self._changed.update(touched)
+
+    async def reset(self) -> None:
+        """Forget everything, and collect nothing until the next `refresh`."""
+        async with self._lock:
+            self.pending, self._changed, self._scanned_key = {}, set(), 0
+            self._large_owners.clear()
+
+    async def refresh(self) -> int:
+        """Look at some sessions; return the number of waiting texts, plus one for each session that is still to be looked at."""
+        async with self._lock:
+            if self._scanned_key is not None and len(self._changed) < PAGE_SESSIONS:
+                query = partial(recall_vectors.list_sessions, after=self._scanned_key, limit=PAGE_SESSIONS)
+                self._scanned_key = self._scanned_key or -1
+                rows = await self._store.run_query(query)
+                self._changed.update(row[1:] for row in rows)
+                self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
+            if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
+                await self.recount(await self._find_sessions_of_large_owners(names))
+            return sum(self.pending.values()) + len(self._changed) + (self._scanned_key is not None)
+
+    async def recount(self, session_keys: Collection[int]) -> None:
+        """Count the waiting texts of sessions, whose turns then come last."""
+        counts = await self._store.run_query(partial(recall_vectors.count_pending, session_keys=session_keys))
+        for key, count in counts.items():
+            self.pending.pop(key, None)
+            if count:
+                self.pending[key] = count
+
+    async def _find_sessions_of_large_owners(self, names: list[tuple[str, str]]) -> set[int]:
+        owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names))
+        unknown = {owner for owner in owners.values() if not self._large_owners.get(owner)}
+        keys = {key for key, owner in owners.items() if owner not in unknown}
+        query = partial(recall_vectors.find_large_owners, owners=unknown, tokens_min=BROAD_TOKENS)
+        for owner, session_keys in (await self._store.run_query(query)).items():
+            self._large_owners.put(owner, True)  # noqa: FBT003 - a set
+            keys.update(session_keys)
+        return keys

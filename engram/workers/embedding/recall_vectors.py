@@ -1,0 +1,176 @@
+"""Gets the recall model on every node that needs it, and on the leader records its vectors of messages, notes and files."""
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+from types import NoneType
+from typing import Final, NamedTuple, Never
+
+from engram.events import NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallVectorsAdded
+from engram.inference.chunking import split_text
+from engram.inference.lexicon import get_lexicon
+from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
+from engram.processes.on_demand import OnDemandProcess
+from engram.processes.rpc_method import RpcMethod
+from engram.projections.primary import recall_vectors
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import slot_log_index
+from engram.recall.key_cache import format_note_keys
+from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
+from engram.recall.recall_model import RecallModel
+from engram.workers.embedding.recall_backlog import RecallBacklog
+from engram.workers.embedding.records import BATCH_TEXTS, read_passages
+from engram.writes.recorder import Recorder
+
+ENTRY_POINT: Final = "engram.node.recall_model_process:serve"
+
+POLL_S: Final = 0.5
+PROGRESS_BYTES: Final = 20_000_000
+"""A download is logged after each so many."""
+
+WRITE_RETRY_S: Final = 5.0
+DOWNLOAD_RETRY_S: Final = 3_600.0
+
+MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
+"""The rest of a longer message is found by its words."""
+
+PAUSE_FACTOR: Final = 20
+"""While the node is fully busy, the model rests so many times as long as it has worked: a low priority does not spare the CPU's caches."""
+
+PAUSE_S_MAX: Final = 20.0
+"""Less than the time after which the idle process ends."""
+
+_log = logging.getLogger(__name__)
+
+
+class ModelStatus(NamedTuple):
+    """How far the process has loaded the model."""
+
+    is_done: bool
+    downloaded_bytes: int = 0
+    error: str = ""
+
+
+PREPARE: Final = RpcMethod("prepare", NoneType, ModelStatus)
+EMBED: Final = RpcMethod("embed", list[str], list[bytes])
+
+
+class RecallVectorWorker:
+    """`is_requested`: the settings ask for vectors; else only a memory that has some gets more. `may_record`: this node may do so now."""
+
+    def __init__(
+        self,
+        store: PrimaryStore,
+        recorder: Recorder,
+        model: RecallModel,
+        process: OnDemandProcess,
+        *,
+        is_requested: bool,
+        may_record: Callable[[], bool],
+    ) -> None:
+        self._store, self._recorder, self._model, self._process = store, recorder, model, process
+        self._is_requested, self._may_record = is_requested, may_record
+        self._backlog = RecallBacklog(store)
+        self.status = ModelStatus(is_done=True)
+
+    async def is_in_use(self) -> bool:
+        """Return whether this memory has or gets vectors of the model."""
+        return self._is_requested or await self._model.has_vectors()
+
+    async def count_pending(self) -> int:
+        """Return the number of texts that this node is going to embed."""
+        if not self.status.error and self._may_record() and await self.is_in_use():
+            return await self._backlog.refresh()
+        await self._backlog.reset()
+        return 0
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._process.run())
+            await self._work()
+
+    async def _work(self) -> Never:
+        while True:
+            await asyncio.sleep(POLL_S)
+            if await self._model.has_vectors() and not await self._model.load():
+                await self._prepare_model()
+            while await self.count_pending() and self._backlog.pending:
+                await self._embed_next(next(iter(self._backlog.pending)))
+
+    async def _prepare_model(self) -> None:
+        """Return once the process has the model, however long that takes."""
+        logged_bytes = 0
+        while True:
+            status, has_failed = await self._process.call(PREPARE, None), bool(self.status.error)
+            if status is not None and (status.is_done or status.downloaded_bytes or not has_failed):
+                self.status = status
+                if status.is_done and not status.error:
+                    return
+                if status.error and not has_failed:
+                    _log.warning("long histories are ranked by the built-in vectors for now: %s", status.error)
+                if status.downloaded_bytes >= logged_bytes + PROGRESS_BYTES:
+                    logged_bytes = status.downloaded_bytes
+                    _log.info("downloading the recall model", extra={"model": MINILM, "mb": logged_bytes // 10**6})
+            await asyncio.sleep(DOWNLOAD_RETRY_S if status is not None and status.error else POLL_S)
+
+    async def _embed_next(self, session_key: int) -> None:
+        """Give a session its turn: some messages, some notes, or a part of a file."""
+        await self._prepare_model()
+        query = partial(
+            recall_vectors.list_pending,
+            session_key=session_key,
+            limit=BATCH_TEXTS,
+            characters_max=MESSAGE_CHARACTERS_MAX,
+        )
+        events: list[partial[RecallVectorsAdded]] = []
+        groups: list[Sequence[str]] = []
+        for each in await self._store.run_query(query):
+            name, texts, is_last = await self._read_texts(each)
+            groups.append(texts)
+            events.append(
+                partial(
+                    RecallVectorsAdded, tenant=each.tenant, session_id=each.session_id, message_id=each.message_id, record=name,
+                    source_index=slot_log_index(each.slot), first_passage=each.first_passage, is_last=is_last,
+                )
+            )  # fmt: skip
+            if sum(map(len, groups)) >= BATCH_TEXTS:
+                break
+        if (vectors := await self._embed([text for texts in groups for text in texts])) is None:
+            return
+        at_ms = self._recorder.next_timestamp_ms()
+        entries = [
+            [build_event(at_ms=at_ms, vectors=b"".join(vectors[text] for text in texts))]
+            for build_event, texts in zip(events, groups, strict=True)
+        ]
+        if (error := (await self._recorder.record_in_order(entries)).error) is not None:
+            _log.info("vectors of the recall model were not recorded: %s", error)
+            await asyncio.sleep(WRITE_RETRY_S)
+        await self._backlog.recount([session_key])
+
+    async def _read_texts(self, pending: recall_vectors.PendingText) -> tuple[str, Sequence[str], bool]:
+        """Return the name of its record, the texts that get a vector each, and whether those are the last."""
+        if pending.message_id:
+            return "", [pending.text[start:end] for start, end in split_text(pending.text, CHUNK_BYTES_MAX)], True
+        for record in await self._store.records_at([pending.slot]):
+            if record.collection == NOTES_COLLECTION:
+                return record.name, [format_note_keys(record)], True
+            passages = await read_passages(self._store, record, pending.first_passage)
+            return record.name, [text for _, text in passages], passages[-1][0].is_last
+        return "", (), True  # it was deleted, so the fold refuses the event
+
+    async def _embed(self, texts: Sequence[str]) -> dict[str, bytes] | None:
+        """Return the vector of each text, zeros for one in another language than English; None if the process has ended."""
+        vectors = dict.fromkeys(texts, bytes(RECALL_VECTOR_BYTES))
+        english = [text for text in vectors if get_lexicon().foreign_language_score(text) < FOREIGN_WORDS_MIN]
+        for start in range(0, len(english), BATCH_TEXTS):
+            batch, began_s, began_cpu_s = english[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
+            if (embedded := await self._process.call(EMBED, batch)) is None:
+                return None
+            vectors.update(zip(batch, embedded, strict=True))
+            took_s = time.perf_counter() - began_s
+            load = min(1.0, (time.process_time() - began_cpu_s) / took_s)
+            await asyncio.sleep(min(PAUSE_FACTOR * load**2 * took_s, PAUSE_S_MAX))
+        return vectors
