@@ -4,8 +4,8 @@
     python -m benchmarks.recall.baselines --budget 8000
 
 Each public conversation is one user's history, and each question the `query` of that user's context. The baselines fill the budget with lines of engram's
-form: the newest messages, or the nearest ones by the cosine of the same vectors (top-k). A figure is the share of questions with all
-their evidence shown. A message counts if at least half of it is shown. LongMemEval names only sessions, so there any user message of
+form: the newest messages, the best by BM25, or the nearest by the cosine of the same vectors (top-k). The recall model is not used. A figure is the
+share of questions with all their evidence shown. A message counts if at least half of it is shown. LongMemEval names only sessions, so there any user message of
 each counts.
 """
 
@@ -21,6 +21,7 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
+from benchmarks.recall import plain_contexts
 from benchmarks.recall.context_quality import CACHE_BYTES, SHORT_TERM_COUNT, InMemorySessionStore
 from benchmarks.recall.datasets import FILES, MORE_FILES, Conversation, Question, load_conversations
 from engram.events import TENANT_DEFAULT, SessionRestriction
@@ -32,7 +33,7 @@ from engram.recall.context.request import ContextOwner, ContextRequest, RecallMo
 from engram.recall.search import NO_DEPENDENCIES, Searcher
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
-METHODS: Final = ("newest", "top-k", *get_args(RecallMode))
+METHODS: Final = (*plain_contexts.METHODS, *get_args(RecallMode))
 
 
 async def measure(
@@ -55,18 +56,16 @@ async def _build_contexts(
     """Yield the ids of the messages that each method shows for each question."""
     messages, store = conversation.messages, InMemorySessionStore(conversation.messages, embedder, tokens)
     vectors = embedder.embed([each.text for each in messages])
-    lines = [
-        (each.message_id, tokens.count(f"- [{each.when:%Y-%m-%d}] {each.role}: {each.text}\n")) for each in messages
-    ]
+    costs = tokens.count_all([f"- [{each.when:%Y-%m-%d}] {each.role}: {each.text}\n" for each in messages])
+    plain = plain_contexts.PlainContexts([each.text for each in messages], costs, list(vectors))
     searcher = Searcher(
         store, embedder, dependencies=NO_DEPENDENCIES, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0")
     )
     reader = ContextReader(store, searcher, tokens, short_term_count=SHORT_TERM_COUNT)
     try:
         for question in conversation.questions:
-            nearest = (vectors @ -embedder.embed([question.text])[0]).argsort(kind="stable")
-            yield "newest", question, _fill_budget(reversed(lines), budget)
-            yield "top-k", question, _fill_budget((lines[position] for position in nearest), budget)
+            for method, positions in plain.fill(question.text, embedder.embed([question.text])[0], budget):
+                yield method, question, {messages[position].message_id for position in positions}
             for mode in get_args(RecallMode):
                 request = ContextRequest(ContextOwner("ann"), budget, question.text, question.now_ms, recall=mode)
                 context = await reader.read(request, TENANT_DEFAULT, SessionRestriction())
@@ -74,15 +73,6 @@ async def _build_contexts(
                 yield mode, question, {item.id for item in items if (item.left_out_tokens or 0) <= item.tokens}
     finally:
         searcher.close()
-
-
-def _fill_budget(lines: Iterable[tuple[str, int]], budget: int) -> set[str]:
-    shown = set()
-    for message_id, cost in lines:
-        if cost <= budget:
-            budget -= cost
-            shown.add(message_id)
-    return shown
 
 
 def main(arguments: Sequence[str]) -> int:

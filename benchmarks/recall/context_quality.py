@@ -15,9 +15,9 @@ import asyncio
 import statistics
 import sys
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 from rich import box
@@ -38,6 +38,7 @@ from engram.events import TENANT_DEFAULT, SessionRestriction
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
+from engram.projections.primary import recall_vectors
 from engram.projections.primary.conversation import Conversation as Recent
 from engram.projections.primary.rows import (
     FactRow,
@@ -100,6 +101,10 @@ class InMemorySessionStore(PrimaryStore):
     async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
         assert session is self.row
         return self._rows[-limit:]
+
+    async def run_query(self, query: Callable[..., Any], *, is_small: bool = False) -> Any:  # noqa: ARG002
+        assert query is recall_vectors.has_any
+        return False
 
     async def derive_from_notes(self, *_: object, **__: object) -> None:
         return None

@@ -124,12 +124,15 @@ class Evidence:
         )
 
     def allows_cue(self, cue: str, text: str, turn_index: int) -> bool:
-        """Return whether a cue takes no name, number or address from anywhere but the note with this text, and its message."""
+        """Return whether a cue takes no name, number or address from anywhere but the note with this text, and its message.
+
+        A capital alone, as in "update my CV", is no reason: a cue is only searched, and never shown to a model.
+        """
         own, note = self._messages[Source(turn_index, "user")], Vocabulary(text)
         is_german = _is_german(note.words)
         names = frozenset() if is_german else self._names
         return self._has_addresses(cue, turn_index) and not any(
-            (word.key in names or self._needs_source(word, is_german=is_german))
+            (word.key in names or self._is_borrowed(word, is_german=is_german))
             and not (own.has(word) or note.has(word))
             for word in split_words(cue)
         )
@@ -165,6 +168,13 @@ class Evidence:
             if word.form == "lower" and self._known_names.has_exactly(word) and not _is_common(word.key)
             else word
         )
+
+    def _is_borrowed(self, word: Word, *, is_german: bool) -> bool:
+        if word.form == "capitalized" and not is_german:
+            return any(word in each.words for each in (*self._messages.values(), self._known)) or self._known_names.has(
+                word
+            )
+        return self._needs_source(word, is_german=is_german)
 
     def _needs_source(self, word: Word, *, is_german: bool) -> bool:
         if word.form == "caseless" or (word.form == "capitalized" and is_german):

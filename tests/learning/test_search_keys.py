@@ -7,11 +7,9 @@ import numpy as np
 import pytest
 
 from engram.inference.builtin_embedder import BuiltinEmbedder
-from engram.projections.primary.rows import EmbeddingSpace, RecallDelta
-from engram.recall.index.session import SessionIndex
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.index.vectors import Similarities
 from engram.recall.ranking.search_keys import KEY_SPACE, KeyedRows, KeyIndex, MessageKeys, SearchKey
-from tests.recall.rows import message
 
 pytestmark = pytest.mark.slow
 
@@ -63,6 +61,19 @@ async def test_a_context_gets_the_exchange_and_never_the_cue(api, note):
     assert all("key" not in each["search"] for each in without_notes["explain"]["candidates"])
 
 
+async def test_a_noted_message_is_the_first_guess_for_a_request_that_resembles_nothing(api, model):
+    fields = {"message": 1, "quote": "went well", "text": "It went well.", "kind": "other"}
+    model.override = lambda prompt: json.dumps({"notes": [fields]}) if "went well" in prompt else None
+    for day, text in enumerate(["went well", *(f"I heard that {each} on the long way home" for each in OTHERS)], 1):
+        await api.say(f"chat-{day}", text, day=day)
+    await api.learn()
+
+    context = await api.context(query="query=jazz+quiz+xbox+fjj+zzz&recall=broad&max_tokens=70")
+
+    assert "user: went well" in context
+    assert sum(text in context for text in OTHERS) < len(OTHERS)
+
+
 async def test_a_context_with_one_agent_has_the_notes_of_the_users_other_sessions(api, model):
     fields = {"message": 1, "quote": "I am allergic to nuts", "text": "The user is allergic to nuts.", "kind": "health"}
     model.override = lambda prompt: json.dumps({"notes": [fields]}) if fields["quote"] in prompt else None
@@ -98,10 +109,8 @@ def test_with_another_model_a_near_key_ranks_high_and_an_unrelated_one_does_not(
     vectors = {KEY_SPACE: embedder.embed(["computer repair"])[0], other: np.ones(4, np.float32)}
     cosines = np.array([0.75, 0.75, 0.76, 0.77, 0.78, 0.79], np.float32)
     spaces = np.full(6, sorted(vectors).index(other), np.uint8)
-    index = SessionIndex.empty()
-    index.fold(RecallDelta([message(ordinal, "text") for ordinal in range(6)], []))
 
-    KeyedRows(keys, [1], [index], 6).raise_cosines(Similarities(cosines, np.ones(6, bool), spaces), vectors)
+    KeyedRows(keys, 2**32 + np.arange(6), 6).raise_cosines(Similarities(cosines, np.ones(6, bool), spaces), vectors)
 
     assert cosines[0] > 0.79 > cosines[1]
 

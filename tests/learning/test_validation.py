@@ -161,7 +161,7 @@ def test_check_passes_right_notes_and_fails_none_and_all():
 
 
 def test_cues_are_checked_like_the_text():
-    cues = ["find a  dentist", "trains to Bergen", "my password", "", "x" * 101, "find a dentist", "weather in Oslo"]
+    cues = ["find a  dentist", "charge a Tesla", "my password", "", "x" * 101, "find a dentist", "weather in Oslo"]
 
     assert validate(cues=cues).notes[0].note.cues == ("find a dentist", "weather in Oslo")
 
@@ -325,6 +325,15 @@ def test_any_note_is_kept_within_its_limits_or_counted(said, asked, text, kind):
 
     assert len(validated.notes) + sum(reason != "cue" for reason in validated.dropped) == 1
     assert all(0 < len(valid.note.text) <= 300 for valid in validated.notes)
+
+
+def test_cue_may_have_a_capital_but_no_name_of_another_message():
+    batch = Batch([Turn("I am looking for a new job"), Turn("Lunch with Will was nice")])
+    cues = ["update my CV", "an interview on Saturday", "ask Will for a reference"]
+
+    validated = validate(batch, quote="looking for a new job", text="The user is looking for a job.", cues=cues)
+
+    assert (validated.notes[0].note.cues, validated.dropped) == (tuple(cues[:2]), ["cue"])
 
 
 def test_german_cues_may_have_nouns_and_dropped_cues_are_counted():

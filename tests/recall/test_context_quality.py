@@ -32,4 +32,4 @@ def test_the_evidence_is_shown(name: str) -> None:
 
     assert line.shown >= AIMS[name]
     shares = asyncio.run(baselines.measure(talks, AIM_TOKENS, BuiltinEmbedder(), TOKENS))
-    assert shares["broad"] >= max(shares["newest"], shares["top-k"], shares["strict"])
+    assert shares["broad"] >= max(shares["newest"], shares["BM25"], shares["top-k"], shares["strict"])

@@ -26,6 +26,9 @@ TYPICALITY_WEIGHT: Final = 10.0
 EPISODE_WEIGHT: Final = 4.0
 """Of the nearness of the episode's nearest message: a fact is often said in passing, near the words that lead to it."""
 
+NOTED_GAIN: Final = 3.0
+"""A model has found something in the message that is worth remembering."""
+
 REDUNDANCY_WEIGHT: Final = 12.0
 REDUNDANCY_NEIGHBOURS: Final = 10
 LEADING_ROWS: Final = 256
@@ -127,6 +130,8 @@ def _score_rows(candidates: RankedCandidates, rows: Numbers, terms: Floats) -> F
         + EPISODE_WEIGHT * nearest[episodes]
         - TYPICALITY_WEIGHT * fits.typicality[rows]
     )
+    if candidates.scope.keyed is not None:
+        scores += NOTED_GAIN * candidates.scope.keyed.has_keys[rows]
     if candidates.baseline is not None and len(rows) >= LONG_HISTORY_ROWS:
         leading = np.sort(top_k_positions(scores, LEADING_ROWS))
         redundancy = compute_redundancy(candidates.baseline, candidates.timeline, rows[leading], REDUNDANCY_NEIGHBOURS)
