@@ -2,6 +2,7 @@
 
     python -m benchmarks.speed.bench_revision --against REV                   five rounds, ten minutes; writes nothing
     python -m benchmarks.speed.bench_revision --against REV --only context    the lines that have this in their name
+    TEST_RECALL_MODEL=minilm python -m benchmarks.speed.bench_revision ...    this checkout uses the recall model
     python -m benchmarks.speed.bench_revision --against REV --quick           one small round, which leaves out deferred work
 
 A node of this checkout and one of the other revision run side by side and are measured in short alternating turns, so that changes in
@@ -43,6 +44,8 @@ T = TypeVar("T")
 
 SEED = 20260601
 READER = "reader"
+TALKER = "talker"
+SESSION_MESSAGES = 6
 
 TURN_REQUESTS = 50
 """Requests that one server gets before the other one gets the same: they take a fraction of a second."""
@@ -187,7 +190,7 @@ def _prepare(revisions: Sequence[Revision], sizes: RunSizes) -> None:
     turns = list(generator.turns(sizes.stored))
     texts, queries = [turn["content"] for turn in turns], [generator.query()]
     for revision in revisions:
-        revision.send([_build_batches(READER, turns)])
+        revision.send([_build_batches(READER, turns), _build_conversations(turns)])
         for name in ("write", "mem0 add"):
             revision.call(name, READER, texts)
         for name in ("search", "mem0 search", "context"):
@@ -237,6 +240,7 @@ def _build_workloads(number: int, sizes: RunSizes) -> list[Workload]:
         _plan_requests("write of a hundred", _build_batches(f"batches-{number}", list(generator.turns(sizes.stored))), is_writing=True),
         _plan_requests("search", [build_request("POST", session_path(READER, "/search"), {"query": query, "top_k": 10}) for query in queries]),
         _plan_requests("context", [build_request("GET", f"{context}&query={_quote_query(query)}") for query in queries]),
+        _plan_requests("context of many sessions", [build_request("GET", f"/context?user_id={TALKER}&query={_quote_query(query)}") for query in queries]),
         _plan_requests("context without a query", [build_request("GET", context)] * requests),
         _plan_calls("write", f"writer-{number}", texts, is_writing=True),
         _plan_calls("search", READER, queries),
@@ -270,6 +274,18 @@ def _plan_concurrent_writes(generator: ConversationGenerator, number: int, messa
 def _build_batches(session: str, turns: Sequence[dict[str, str]]) -> list[bytes]:
     return [
         build_request("POST", session_path(session, "/messages"), {"messages": each}) for each in _split(turns, 100)
+    ]
+
+
+def _build_conversations(turns: Sequence[dict[str, str]]) -> list[bytes]:
+    """Return the writes of a user's history in short sessions."""
+    return [
+        build_request(
+            "POST",
+            session_path(f"{TALKER}-past-{number}", "/messages"),
+            {"messages": each, "session": {"user_id": TALKER}},
+        )
+        for number, each in enumerate(_split(turns, SESSION_MESSAGES))
     ]
 
 

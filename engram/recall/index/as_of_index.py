@@ -70,6 +70,9 @@ class AsOfIndex:
         is_present = postings.rows < self._size
         return TermMatches._make(array[is_present] for array in postings)
 
+    def get_short_tail(self) -> None:
+        return None
+
     def compute_similarities(self, query: VectorsBySpace, into: Similarities) -> None:
         self._vectors.compute_similarities(query, into)
 

@@ -67,7 +67,7 @@ TAIL_SHARE = 16
 """The tail may also grow to 1/16 of the sealed postings, so that sealing stays cheap per posting."""
 
 SHORT_TAIL_MAX = 2048
-"""A session with no more postings is compared with all terms in one step: a user has many such, and each step has its overhead."""
+"""All sessions with no more postings are compared with the terms in one step: a user has many such, and each step has its overhead."""
 
 COMPARISONS_MAX = 128 * 1024
 """Pairs of a query's term and a posting of the tail that are compared at once, a byte each: they fit into the CPU cache."""
@@ -138,12 +138,15 @@ class Postings:
             self._reset_tail()
         return self._sealed
 
+    def get_short_tail(self) -> tuple[Uint32s, Uint32s, Uint8s] | None:
+        """Return the terms, rows and counts of all postings, if they are few and none is sealed."""
+        terms = self._tail_terms.array
+        is_short = len(terms) <= SHORT_TAIL_MAX and not len(self._sealed.terms)
+        return (terms, self._tail_rows.array, self._tail_counts.array) if is_short else None
+
     def find_matches(self, query: Uint32s) -> TermMatches:
         """Return the postings of the terms of `query`, which are distinct."""
         tail_terms, tail_rows, tail_counts = self._tail_terms.array, self._tail_rows.array, self._tail_counts.array
-        if not len(self._sealed.terms) and len(tail_terms) <= SHORT_TAIL_MAX:
-            slots, positions = _find_in_tail(query, tail_terms)
-            return TermMatches(slots, tail_rows[positions], tail_counts[positions])
         terms, offsets, rows, counts = self._sealed
         firsts, lasts = offsets[terms.searchsorted(query)], offsets[terms.searchsorted(query, side="right")]
         sizes = (lasts - firsts).astype(np.intp)

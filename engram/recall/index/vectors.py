@@ -87,11 +87,6 @@ class RowVectors:
         """Memory held."""
         return self._numbers.size_bytes + self._scales.size_bytes + self._owners.size_bytes
 
-    @property
-    def chunks(self) -> QuantizedVectors:
-        """The stored vectors; not to be written to."""
-        return QuantizedVectors(self._numbers.array, self._scales.array, self._owners.array)
-
     def replace(self, vectors: Floats, owners: Numbers) -> None:
         """Give rows their vectors, in place of those they had. Vectors of another dimension replace all that are there.
 
@@ -162,8 +157,13 @@ class RowVectors:
         self._numbers = GrowableArray(chunks.numbers)
         self._scales = GrowableArray(chunks.scales)
         self._owners = GrowableArray(chunks.owners)
-        self._is_one_per_row: bool | None = None
         self.drop_cached_floats()
+        self._refresh_views()
+
+    def _refresh_views(self) -> None:
+        self.chunks = QuantizedVectors(self._numbers.array, self._scales.array, self._owners.array)
+        """The stored vectors; not to be written to."""
+        self._is_one_per_row: bool | None = None
 
     def _has_one_vector_per_row(self) -> bool:
         """Whether no row has several vectors: then as many vectors as rows means one for each row."""
@@ -176,7 +176,7 @@ class RowVectors:
         self._numbers.extend(added.numbers)
         self._scales.extend(added.scales)
         self._owners.extend(added.owners)
-        self._is_one_per_row = None
+        self._refresh_views()
 
     def _try_overwrite(self, added: QuantizedVectors, rows: Numbers) -> bool:
         """Overwrite in place if each row had and gets one vector, else return False. So a delta that is read twice costs little."""

@@ -6,7 +6,6 @@ engine cannot replace this index: its best hits do not say how far above the res
 
 import math
 from collections.abc import Mapping, Sequence
-from itertools import accumulate
 from typing import NamedTuple
 
 import numpy as np
@@ -43,13 +42,26 @@ class QueryPostings(NamedTuple):
 def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> QueryPostings:
     """Return the postings of `terms`, which are distinct, in all of the indexes."""
     query = np.array(terms, np.uint32)
-    parts = [index.find_matches(query) for index in indexes]
+    starts = np.cumsum([0, *map(len, indexes)])
+    tails = {number: tail for number, index in enumerate(indexes) if (tail := index.get_short_tail())}
+    parts = [
+        (matches.slots, matches.rows + starts[number], matches.counts)
+        for number, index in enumerate(indexes)
+        if number not in tails and (matches := index.find_matches(query))
+    ]
+    if tails:
+        tail_terms, rows, counts = map(np.concatenate, zip(*tails.values(), strict=True))
+        offsets = starts[list(tails)].repeat([len(tail[0]) for tail in tails.values()])
+        (found,) = np.isin(tail_terms, query).nonzero()
+        order = query.argsort()
+        parts.append(
+            (order[query.searchsorted(tail_terms[found], sorter=order)], rows[found] + offsets[found], counts[found])
+        )
     slots, rows, counts = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
-    rows = rows.astype(np.intp)
-    if len(parts) > 1:
-        firsts = accumulate((len(index) for index in indexes[:-1]), initial=0)
-        rows += np.repeat(list(firsts), [len(part.rows) for part in parts])
-    return QueryPostings(slots, rows, np.divide(counts, FULL_WEIGHT, dtype=np.float64))
+    if tails:
+        order = np.lexsort((rows, slots, starts.searchsorted(rows, "right")))
+        slots, rows, counts = slots[order], rows[order], counts[order]
+    return QueryPostings(slots, rows.astype(np.intp, copy=False), np.divide(counts, FULL_WEIGHT, dtype=np.float64))
 
 
 def split_postings(postings: QueryPostings, slot: int) -> tuple[QueryPostings, QueryPostings]:

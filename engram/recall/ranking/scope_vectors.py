@@ -1,6 +1,6 @@
 """The vectors of all sessions of a scope in one table. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
@@ -16,6 +16,10 @@ from engram.recall.ranking.search_keys import KEY_SPACE
 
 SMALL_ROWS: Final = 2_048
 """In a scope of up to so many rows it takes less time to copy all vectors than to work on those of each session."""
+
+SESSION_ROWS_MAX: Final = 64
+MERGED_ROWS_MAX: Final = 16_384
+"""Sessions are merged up to this mean size, and this total."""
 
 
 class ScopeVectors:
@@ -33,6 +37,14 @@ class ScopeVectors:
 
     def vectors_in_space(self, space: EmbeddingSpace) -> QuantizedVectors | None:
         return self._vectors.for_space(space)
+
+
+def merge_small_sessions(indexes: Sequence[VectorIndex], spaces: Iterable[EmbeddingSpace]) -> Sequence[VectorIndex]:
+    """Return the vectors of many small sessions as one index: a step for each of them takes longer than the copy."""
+    size = sum(map(len, indexes))
+    if len(indexes) == 1 or size > min(SESSION_ROWS_MAX * len(indexes), MERGED_ROWS_MAX):
+        return indexes
+    return [ScopeVectors(size, {space: gather_vectors(indexes, space, None) for space in spaces})]
 
 
 def overlay_recall_vectors(

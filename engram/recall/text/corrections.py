@@ -11,6 +11,7 @@ from typing import Final
 from engram.recall.text.first_person import has_first_person
 from engram.recall.text.small_talk import CHARACTERS_MAX, has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms, split_words, strip_contractions
+from engram.recall.text.text_cache import cache_by_text
 
 WORDS_MIN: Final = 3
 
@@ -63,6 +64,7 @@ def is_correction(text: str, earlier: str) -> bool:
     return is_fragment or has_back_reference(" ".join(set(words[:FRAGMENT_WORDS_MAX]) - {"this", "that"}))
 
 
+@cache_by_text
 def may_correct(text: str, earlier: str) -> bool:
     """Return whether `text` has a sign of correcting the `earlier` message: it is a fragment, denies, refers back, or shares a word."""
     words = split_words(text)

@@ -9,6 +9,7 @@ from engram.inference.lexicon import find_letter_runs, get_lexicon
 from engram.recall.text.first_person import is_about_author
 from engram.recall.text.languages import ENGLISH, FUNCTION_WORDS_BY_LANGUAGE
 from engram.recall.text.terms import STOP_WORDS, split_words, strip_contractions
+from engram.recall.text.text_cache import cache_by_text
 from engram.recall.text.word_rarity import informativeness
 
 SHORT_WORDS: Final = 2
@@ -91,6 +92,7 @@ _YES_AND_NO = frozenset(_AGREEING.split())
 _polite_words = _YES_AND_NO | _greetings | {"you", "bitte", "por", "favor", "do", "go", "ahead"}
 
 
+@cache_by_text
 def is_small_talk(text: str) -> bool:
     """Return whether a message only greets, thanks or says goodbye: no memory is wanted for that."""
     if len(text) > CHARACTERS_MAX:
@@ -173,6 +175,7 @@ def is_mere_reply(text: str) -> bool:
     return bool(words) and "?" not in text and (not others or (words[0] in _YES_AND_NO and is_short))
 
 
+@cache_by_text
 def compute_specificity(text: str) -> float:
     """Return how much of a subject a text has: the sum of the rarities of its words. A long one has enough."""
     if len(text) > CHARACTERS_MAX:
@@ -189,6 +192,7 @@ def is_pleasantry(text: str) -> bool:
     return len(text) <= CHARACTERS_MAX and _pleasantries.issuperset(split_words(text))
 
 
+@cache_by_text
 def has_back_reference(text: str) -> bool:
     """Return whether a text has a word that points at something said before."""
     return not _BACK_REFERENCES.isdisjoint(map(strip_contractions, split_words(text)))

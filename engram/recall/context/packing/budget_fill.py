@@ -135,8 +135,10 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
     """Return a finished allocation with whole long answers, for `spent_max` at most. Only memories that fit better come before one."""
     candidates, tokens_left = allocation.candidates, allocation.candidates.long_answer_tokens
     groups = [(hit, group) for group in candidates.guesses for hit in group if hit.characters_max is None]
-    hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)} if groups else {}
-    matches = {key: hits[key] for key in allocation.memories if groups}
+    if not groups:
+        return allocation
+    hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)}
+    matches = {key: hits[key] for key in allocation.memories}
     texts = allocation.included_texts - {hit.message.text.strip() for hit in matches.values()}
     spent = allocation.spent - allocation.memory_tokens
     spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)

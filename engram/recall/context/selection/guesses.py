@@ -32,6 +32,11 @@ class GuessFilter(NamedTuple):
 
     def apply(self, group: Sequence[SearchHit], count_tokens: Callable[[str], int]) -> Sequence[SearchHit]:
         """Return what may be shown of a guess: no instruction, as it may be withdrawn, and no short answer to one."""
+        first = group[0] if len(group) == 1 else None
+        if first and not (first.flags & HAS_INSTRUCTION or self.wish_quotes or self._withholds(first)):
+            alone = self.privacy.filter_guess(group)
+            if len(alone) == 1 and first.message.text:  # most guesses: there is nothing to cut or to add
+                return self.without.filter_hits(alone)
         allowed = () if any(map(self._withholds, group)) else self.privacy.filter_guess(group)
         shown, whole = [], [hit for hit in group if hit.characters_max is None]
         for hit in allowed or [each for each in whole if message_key(each.message) in self.matches]:

@@ -25,6 +25,8 @@ def rank_long_answers(candidates: RankedCandidates, is_eligible: Booleans) -> li
     """Return the long answers that fit, or whose requests do, the best first. Each has the fit that a match needs to come before it."""
     frame, scope, compute_fits = candidates.timeline.frame, candidates.scope, candidates.fits.compute
     is_long = is_eligible & frame.by_assistant & ((terms := candidates.timeline.term_counts) >= TERMS_MIN)
+    if not is_long.any():
+        return []
     rows = np.flatnonzero(is_long)[top_k_positions(scope.scores[is_long], RANKED_ROWS)]
     fits = np.maximum(compute_fits(rows), compute_fits(np.where(frame.requests[rows] < 0, rows, frame.requests[rows])))
     fit_min = min(SUBJECT_FIT + PER_LOG_MESSAGES * np.log1p(is_long.sum()), CONFIDENT_FIT)

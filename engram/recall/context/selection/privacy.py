@@ -18,6 +18,7 @@ from engram.recall.search_types import SearchHit
 from engram.recall.text.pleas import CERTAIN, NEUTRAL, OFF_THE_RECORD, POSSIBLE
 from engram.recall.text.small_talk import CHARACTERS_MAX, compute_specificity, has_back_reference
 from engram.recall.text.terms import STOP_WORDS, split_words, strip_contractions
+from engram.recall.text.text_cache import cache_by_text
 
 READ_MAX: Final = 64
 """So many of the latest secrets are read, to find their repeats; and so many pleas, the certain ones first."""
@@ -75,6 +76,8 @@ class PrivacyFilter:
         texts = {message_key(hit.message): hit.message.text for hit in hits if hit.flags & HAS_SECRET}
         self._secrets = {(key[0], secret) for key, text in texts.items() for secret in find_secrets(text)}
         self._pleas = [_read_plea(hit, hits) for hit in hits if hit.anchor is None and hit.fit]
+        self._covered_keys = {key for plea in self._pleas for key in plea.keys}
+        self._covered_stems = {stem for plea in self._pleas for stem in plea.stems}
         # What an earlier turn names is asked for only if the user agrees to it.
         self._question = "" if question is None else question.text if question.is_mere_reply else question.own_text
         self._question_stems = _cut_to_stems(self._question) if self._pleas else set()
@@ -112,19 +115,23 @@ class PrivacyFilter:
         return shown
 
     def _has_secret(self, hit: SearchHit) -> bool:
+        if not self._secrets:
+            return bool(hit.flags & HAS_SECRET)
         found = ((key, secret) for key, secret in self._secrets if secret in hit.message.text)
         is_repeat = any(key == hit.message.session_key or not _is_plain(secret) for key, secret in found)
         return bool(hit.flags & HAS_SECRET) or is_repeat
 
     def _find_pleas(self, hit: SearchHit) -> list[_Plea]:
-        pleas = [plea for plea in self._pleas if plea.is_certain or hit.message.when_ms <= plea.hit.message.when_ms]
-        stems = _cut_to_stems(hit.message.text) if any(plea.stems for plea in pleas) else ()
-        return [plea for plea in pleas if message_key(hit.message) in plea.keys or not plea.stems.isdisjoint(stems)]
+        key, stems = message_key(hit.message), _cut_to_stems(hit.message.text) if self._covered_stems else ()
+        if key not in self._covered_keys and self._covered_stems.isdisjoint(stems):
+            return []
+        pleas = [plea for plea in self._pleas if key in plea.keys or not plea.stems.isdisjoint(stems)]
+        return [plea for plea in pleas if plea.is_certain or hit.message.when_ms <= plea.hit.message.when_ms]
 
 
 def _read_plea(plea: SearchHit, hits: Sequence[SearchHit]) -> _Plea:
     key, is_certain = message_key(plea.message), (plea.fit or 0) >= CERTAIN
-    words = _find_subject(plea.message.text, is_certain=is_certain)
+    words = list(_find_subject(plea.message.text, is_certain=is_certain))
     refers_back = has_back_reference(plea.message.text) or not (words or OFF_THE_RECORD.search(plea.message.text))
     covered = [hit for hit in hits if hit.anchor == key and (refers_back or not hit.is_mere_neighbour)]
     for reply in (hit.message.text for hit in covered if is_certain and hit.message.role == "assistant"):
@@ -136,6 +143,7 @@ def _read_plea(plea: SearchHit, hits: Sequence[SearchHit]) -> _Plea:
     return _Plea(replace(plea, fit=None), is_certain, keys, _cut_to_stems(" ".join(words)))
 
 
+@cache_by_text
 def _find_subject(text: str, *, is_certain: bool) -> list[str]:
     """Return the rarer of the two words after "the" and the like. It must be rare, unless it follows "my" in a certain plea."""
     places = [(one.lower(), sorted(set(split_words(two)) - _NO_SUBJECTS)) for one, two in _SUBJECT.findall(text)[:3]]
@@ -143,6 +151,7 @@ def _find_subject(text: str, *, is_certain: bool) -> list[str]:
     return [word for is_own, word in words if is_own or compute_specificity(word) >= RARITY_MIN]
 
 
+@cache_by_text
 def _cut_to_stems(text: str) -> set[str]:
     """Unlike terms, the beginnings of words do not depend on which language a short text is taken for."""
     return {strip_contractions(word).removesuffix("s")[:6] for word in split_words(text)}
