@@ -1,4 +1,4 @@
-"""The recall model on real nodes. These tests download MiniLM once; no other test needs it."""
+"""The recall model on real nodes. These tests need MiniLM from the hub."""
 
 import json
 import os
@@ -12,14 +12,13 @@ from urllib.parse import urlencode
 
 import pytest
 
-from engram.errors import ConfigError
 from engram.inference.builtin_embedder import MODEL as BUILTIN
-from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from tests.cluster import waiting
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.deadlines import DEADLINE_S, wait_until
 from tests.fake_note_taker import FakeNoteTaker
+from tests.inference.pretrained.hub import minilm
 from tests.inference.pretrained.tiny import write_model
 from tests.node.frontends.test_frontends import FRONTENDS, Client, client_per_frontend, frontend_pids
 from tests.server_process import ServerProcess, find_free_port, local_node_environ
@@ -45,10 +44,7 @@ CHORES = [
 
 @pytest.fixture(scope="module")
 def model() -> None:
-    try:
-        load_recall_model(downloads=True)
-    except ConfigError as error:
-        pytest.skip(str(error))
+    minilm()
 
 
 def call(node: ServerProcess, method: str, path: str, body: object = None):

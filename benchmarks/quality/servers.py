@@ -56,7 +56,8 @@ def _run_engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iter
     with tempfile.TemporaryDirectory(prefix="engram-quality-") as folder:
         settings = {
             "ENGRAM_BIND_ADDR": f"{address.hostname}:{address.port or 80}",
-            "ENGRAM_DATA_DIR": str(Path(folder) / "data"),
+            # As a temporary folder it gets no recall model, whose progress would change the contexts during a run.
+            **dict.fromkeys(("ENGRAM_DATA_DIR", "TEMPORARY_ENGRAM_FOLDER"), str(Path(folder) / "data")),
             **({} if options.embedder is None else {"EMBEDDER": options.embedder}),
             **({"RERANKER": options.reranker} if options.reranker else {}),
             **({} if options.lance_db_path is None else {"LANCE_DB_PATH": options.lance_db_path}),

@@ -82,5 +82,5 @@ class RecallModel(SessionCache[MessageVectors]):
             self._keep(key, builds[key], vectors, vectors.size_bytes, sessions[0].tenant)
         visible = [each.as_of(horizon) for each in current.values()]
         total = sum([row.next_ordinal for row in sessions]) - conversation_count
-        is_covered = sum([each.end for each in visible]) >= COVERAGE_MIN * total
+        is_covered = sum([each.end for each in visible]) >= COVERAGE_MIN * total > 0
         return [each for each in visible if len(each.scales)] if is_covered else ()

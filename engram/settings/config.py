@@ -301,7 +301,8 @@ class Config:
     def remember_models(self, *, is_new_folder: bool) -> Self:
         """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""
         is_default = is_new_folder and self.recall_model == "auto" and self.embedder == "builtin"
-        config = replace(self, recall_model="minilm") if is_default else self
+        descriptions = {**self.descriptions, settings.RECALL_MODEL.name: repr("minilm")}
+        config = replace(self, recall_model="minilm", descriptions=descriptions) if is_default else self
         values: dict[str, str | None] = {
             settings.RECALL_MODEL.name: None if config.recall_model == "auto" else config.recall_model
         }
@@ -407,6 +408,8 @@ def _resolve_embedder(reader: EnvironmentReader) -> EmbedderKind:
             reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, whose model takes no prefix")
     if choice != "openai" and reader.is_set(settings.EMBEDDING_CHUNK_BYTES):
         reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which uses no server")
+    if choice != "builtin" and reader.get(settings.RECALL_MODEL) == "minilm":
+        reader.warnings.append(f"ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is {choice!r}, which ranks alone")
     if choice not in PRETRAINED_EMBEDDERS and reader.is_set(settings.EMBEDDER_MODEL):
         reader.warnings.append(
             f"ENGRAM_EMBEDDER_MODEL is set, but EMBEDDER is {choice!r}: memory can be moved to that model"

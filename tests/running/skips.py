@@ -7,7 +7,6 @@ import pytest
 
 ALLOWED: Final = {
     "tests/api/openapi/test_other_languages.py": "it needs openapi-generator, Go and TypeScript's compiler",
-    "tests/test_recall_model_node.py": "it needs the model hub, or a copy of MiniLM",
 }
 """The modules and tests that may skip in CI, each with the reason."""
 

@@ -15,7 +15,7 @@ from engram.inference.pretrained.tensors import Tensor, TensorFile
 RowIndexes = NDArray[np.intp]
 
 FEW_ROWS_MAX = 128
-"""With the weights as the left factor, BLAS multiplies so few rows in half the time."""
+"""With the weights as the left factor, BLAS multiplies so few rows up to twice as fast."""
 
 
 class Linear:

@@ -32,6 +32,11 @@ class RecallBacklog:
         """All sessions are looked at once, in order; None: that is done."""
         store.add_watcher(self._note_changes)
 
+    @property
+    def is_behind(self) -> bool:
+        """Whether a whole step's worth of sessions is still to be looked at."""
+        return bool(self._scanned_key) or len(self._changed) >= PAGE_SESSIONS
+
     def _note_changes(self, touched: Collection[tuple[str, str]], *_: object) -> None:
         if self._scanned_key != 0:
             self._changed.update(touched)

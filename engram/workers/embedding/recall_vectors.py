@@ -94,7 +94,7 @@ class RecallVectorWorker:
 
     async def _work(self) -> Never:
         while True:
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(POLL_S / 10 if self._backlog.is_behind else POLL_S)
             if await self._model.has_vectors() and not await self._model.load():
                 await self._prepare_model()
             while await self.count_pending() and self._backlog.pending:
@@ -102,15 +102,16 @@ class RecallVectorWorker:
 
     async def _prepare_model(self) -> None:
         """Return once the process has the model, however long that takes."""
-        logged_bytes = 0
+        logged_bytes: int | None = None
         while True:
-            status, has_failed = await self._process.call(PREPARE, None), bool(self.status.error)
-            if status is not None and (status.is_done or status.downloaded_bytes or not has_failed):
-                self.status = status
+            if (status := await self._process.call(PREPARE, None)) is not None:
+                if status.error and not self.status.error:
+                    _log.warning("long histories are ranked by the built-in vectors for now: %s", status.error)
+                if status.is_done or not self.status.error:  # a failure stands until a retry succeeds
+                    self.status = status
                 if status.is_done and not status.error:
                     return
-                if status.error and not has_failed:
-                    _log.warning("long histories are ranked by the built-in vectors for now: %s", status.error)
+                logged_bytes = status.downloaded_bytes if logged_bytes is None else logged_bytes
                 if status.downloaded_bytes >= logged_bytes + PROGRESS_BYTES:
                     logged_bytes = status.downloaded_bytes
                     _log.info("downloading the recall model", extra={"model": MINILM, "mb": logged_bytes // 10**6})
