@@ -147,6 +147,19 @@ def test_a_new_folder_ranks_only_broad_english_contexts_of_long_histories_by_it(
     assert "RecallVectorsAdded" not in str(call(node, "GET", "/sessions/past/history?include=refused&order=desc"))
 
 
+def test_many_short_messages_are_too_large_to_be_shown_whole_although_their_texts_are_not(node: ServerProcess) -> None:
+    for number in range(2):
+        write(
+            node,
+            f"brief-{number}",
+            [f"I {deed} the {thing} on day {number}." for thing in THINGS for deed in DEEDS],
+            user="bob",
+        )
+    settle(node)
+
+    assert get_models(read(node, user="bob")) == {MINILM_NAME}
+
+
 def test_a_new_message_and_one_in_another_language_are_found_by_their_built_in_vectors(node: ServerProcess) -> None:
     write(node, "german", ["Meine Katze frisst die Blätter von allen Pflanzen in der Wohnung."])
     settle(node)

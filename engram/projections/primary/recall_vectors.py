@@ -15,6 +15,9 @@ from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTE
 from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
 from engram.projections.state_machine.state import ENTRY_BITS
 
+_LINE_TOKENS: Final = 8
+"""About what the date and the speaker add to a message in a context."""
+
 _OF_SESSION: Final = "v.session_key = s.session_key AND v.session_key > 0"
 _OF_MESSAGES: Final = f"""
 WITH s (session_key, first) AS (VALUES (?,?))
@@ -127,10 +130,10 @@ def find_owners(connection: Connection, names: Sequence[tuple[str, str]]) -> dic
 
 
 def find_large_owners(connection: Connection, owners: Collection[Owner], tokens_min: int) -> dict[Owner, list[int]]:
-    """Return those owners who have more tokens than that, with the keys of their sessions. Records count by their bytes."""
+    """Return those owners whose lines have more tokens than that, with the keys of their sessions. Records count by their bytes."""
     large = {}
     for owner in owners:
-        query = f"SELECT session_key, max(token_count, text_bytes / 4) FROM sessions WHERE tenant = ? AND {owner.column} = ?"
+        query = f"SELECT session_key, max(token_count, text_bytes / 4) + {_LINE_TOKENS} * message_count FROM sessions WHERE tenant = ? AND {owner.column} = ?"
         query += "" if owner.column == "user_hash" else " AND +user_hash IS NULL"
         tokens = dict(connection.execute(query, (owner.tenant, owner.value)).fetchall())
         if sum(tokens.values()) > tokens_min:

@@ -110,6 +110,7 @@ class RecallVectorWorker:
                 if status.is_done or not self.status.error:  # a failure stands until a retry succeeds
                     self.status = status
                 if status.is_done and not status.error:
+                    await self._model.load()  # or the first context would wait a second for it
                     return
                 logged_bytes = status.downloaded_bytes if logged_bytes is None else logged_bytes
                 if status.downloaded_bytes >= logged_bytes + PROGRESS_BYTES:
