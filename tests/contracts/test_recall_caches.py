@@ -20,6 +20,7 @@ from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
 from engram.recall.recall_model import RecallModel
 from engram.recall.search_types import Line, SessionLines
+from engram.recall.text.text_cache import cache_by_text
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S
 
@@ -139,3 +140,17 @@ async def test_it_shrinks_with_the_limit_unless_its_size_is_fixed(node, cache, m
     node.searcher.caches.resize(0)
 
     assert (cache.size_bytes == size) == isinstance(cache, LabelCache)
+
+
+async def test_what_is_derived_from_a_short_text_is_cached_until_any_erasure(node) -> None:
+    calls = []
+    measure = cache_by_text(calls.append)
+    await write_session(node, None, "s")
+    texts = [TEXT, TEXT * 100]
+
+    for text in texts * 2:
+        measure(text)
+    await erase(node, "s")
+    measure(TEXT)
+
+    assert calls == [*texts, texts[1], TEXT]
