@@ -103,6 +103,7 @@ PASSING = {
     "engram_verify_findings",
     "engram_spans_dropped_total",
     "engram_fronts",
+    "engram_recall_vectors_pending",  # test_recall_model_node.py
     "engram_http_keyless_total",
     "engram_http_at_work",
     "engram_http_turned_away_total",

@@ -19,7 +19,7 @@ HIDE_FOLDERS = 'mount -t tmpfs none /proc && mount -t tmpfs none /sys && exec "$
 
 WAIT_FOR_LANCE = """
 import pathlib, threading
-with Engram.local("memory") as engram:
+with Engram.local("memory", ENGRAM_RECALL_MODEL="off") as engram:
     engram.user("ann").add("long " * 20_000)
     while not any(pathlib.Path("memory").glob("lancedb/*/data/*")):
         threading.Event().wait(0.05)

@@ -1,9 +1,8 @@
 """Reads the tensors of a safetensors file. `onnx.py` implements the same interface for ONNX files."""
 
 import json
-import mmap
-import sys
 from collections.abc import Mapping
+from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -11,6 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
+from engram.util.system import release_mapped_pages
 
 TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
 """NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
@@ -95,12 +95,11 @@ class SafetensorsFile:
         return name in self._entries
 
     def release_memory(self) -> None:
-        """Give back the pages that were read; they return when they are used. Windows does that by itself."""
-        if sys.platform != "win32":
-            self._data.madvise(mmap.MADV_DONTNEED)
+        """Give back the pages that were read; they return when they are used."""
+        release_mapped_pages(self._data)
 
 
-def mmap_file(path: Path) -> mmap.mmap:
+def mmap_file(path: Path) -> mmap:
     """Memory-map a file, read-only."""
     with path.open("rb") as file:
-        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        return mmap(file.fileno(), 0, access=ACCESS_READ)
