@@ -39,7 +39,7 @@ class PlainContexts:
             for bag, norm in zip(self._bags, self._norms, strict=True)
         ]
         cosines = np.maximum.reduceat(self._vectors @ query_vector, self._starts)
-        for method, scores in zip(METHODS, (np.arange(len(bm25)), bm25, cosines), strict=True):
+        for method, scores in zip(METHODS, (np.arange(len(bm25)), np.array(bm25), cosines), strict=True):
             shown, remaining = [], budget
             for position in np.argsort(scores, kind="stable")[::-1].tolist():
                 if self._costs[position] <= remaining:

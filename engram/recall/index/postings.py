@@ -158,8 +158,8 @@ class Postings:
             return parts[0]
         step = max(1, COMPARISONS_MAX // len(tail_terms))
         for first in range(0, len(query), step):
-            slots, positions = _find_in_tail(query[first : first + step], tail_terms)
-            parts.append(TermMatches(slots + first, tail_rows[positions], tail_counts[positions]))
+            tail_slots, found = _find_in_tail(query[first : first + step], tail_terms)
+            parts.append(TermMatches(tail_slots + first, tail_rows[found], tail_counts[found]))
         slots, rows, counts = map(np.concatenate, zip(*parts, strict=True))
         order = slots.argsort(kind="stable")
         return TermMatches(slots[order], rows[order], counts[order])
