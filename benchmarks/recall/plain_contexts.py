@@ -1,15 +1,14 @@
 """What engram's contexts are compared with: the newest lines, the best by BM25, or the nearest by cosine, as many as fit."""
 
 import math
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from statistics import fmean
 from typing import Final
 
 import numpy as np
 
 from engram.recall.index.vectors import Floats
+from engram.recall.text.terms import hash_terms, split_words
 
 METHODS: Final = ("newest", "BM25", "top-k")
 
@@ -17,36 +16,41 @@ K1: Final = 1.2
 B: Final = 0.75
 
 
+class Bm25Index:
+    """The textbook's BM25 over stems."""
+
+    def __init__(self, texts: Sequence[str]) -> None:
+        self._rows = [Counter(hash_terms(split_words(text))) for text in texts]
+        self._lengths = np.array([row.total() for row in self._rows], np.float64)
+
+    def score(self, query: str) -> np.ndarray:
+        """Return a score for each text."""
+        scores = np.zeros(len(self._rows))
+        for term in dict.fromkeys(hash_terms(split_words(query))):
+            counts = np.array([row[term] for row in self._rows], np.float64)
+            holders = np.count_nonzero(counts)
+            idf = math.log(1 + (len(counts) - holders + 0.5) / (holders + 0.5))
+            scores += idf * counts * (K1 + 1) / (counts + K1 * (1 - B + B * self._lengths / self._lengths.mean()))
+        return scores
+
+
 class PlainContexts:
     """Texts in order of time, with the tokens of their lines, and one or more vectors each."""
 
     def __init__(self, texts: Sequence[str], costs: Sequence[int], vectors: Sequence[Floats]) -> None:
         self._costs = costs
-        self._bags = [Counter(_split_words(text)) for text in texts]
-        self._frequencies = Counter(word for bag in self._bags for word in bag)
-        mean_length = fmean(bag.total() for bag in self._bags)
-        self._norms = [K1 * (1 - B + B * bag.total() / mean_length) for bag in self._bags]
+        self._bm25 = Bm25Index(texts)
         matrices = list(map(np.atleast_2d, vectors))
         self._vectors, self._starts = np.concatenate(matrices), np.cumsum([0, *map(len, matrices)])[:-1]
 
     def fill(self, query: str, query_vector: Floats, budget: int) -> Iterator[tuple[str, list[int]]]:
         """Yield each of the `METHODS` with the positions of the texts that it shows."""
-        rarities = {
-            word: math.log((len(self._bags) + 1) / (self._frequencies[word] + 0.5)) for word in _split_words(query)
-        }
-        bm25 = [
-            sum(rarities[word] * bag[word] / (bag[word] + norm) for word in sorted(rarities.keys() & bag.keys()))
-            for bag, norm in zip(self._bags, self._norms, strict=True)
-        ]
+        bm25 = self._bm25.score(query)
         cosines = np.maximum.reduceat(self._vectors @ query_vector, self._starts)
-        for method, scores in zip(METHODS, (np.arange(len(bm25)), np.array(bm25), cosines), strict=True):
+        for method, scores in zip(METHODS, (np.arange(len(bm25)), bm25, cosines), strict=True):
             shown, remaining = [], budget
             for position in np.argsort(scores, kind="stable")[::-1].tolist():
                 if self._costs[position] <= remaining:
                     remaining -= self._costs[position]
                     shown.append(position)
             yield method, shown
-
-
-def _split_words(text: str) -> list[str]:
-    return re.findall(r"\w+", text.lower())

@@ -14,7 +14,6 @@ import argparse
 import math
 import statistics
 import sys
-from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol
@@ -29,6 +28,7 @@ from rich.table import Table
 from benchmarks.recall import embedders
 from benchmarks.recall.datasets import FILES, Conversation, DatasetMessage, Question, load_conversations, to_message_row
 from benchmarks.recall.embedders import AnyEmbedder
+from benchmarks.recall.plain_contexts import Bm25Index
 from benchmarks.recall.ranking import rank_indexes
 from engram.errors import ConfigError
 from engram.inference.embedder import EmbedderError
@@ -36,7 +36,6 @@ from engram.projections.primary.rows import EmbeddingSpace, RecallDelta
 from engram.recall.index.embedding_spaces import UNNAMED_MODEL
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.rank import EmbedFunction, parse_query
-from engram.recall.text.terms import hash_terms, split_words
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 RESULTS = Path(__file__).parents[1] / "results"
@@ -44,8 +43,6 @@ RESULTS = Path(__file__).parents[1] / "results"
 MEASURES = ("any@5", "any@10", "all@5", "all@10", "MRR", "NDCG@10")
 HITS = 100
 """Hits that are evaluated: the session level needs more than ten."""
-
-K1, B = 1.2, 0.75
 
 
 class SearchMethod(Protocol):
@@ -56,20 +53,13 @@ class SearchMethod(Protocol):
 
 
 class PlainBm25:
-    """The textbook's BM25 over stems."""
+    """BM25 alone."""
 
     def __init__(self, messages: Sequence[DatasetMessage], _embedder: AnyEmbedder) -> None:
-        self._rows = [Counter(hash_terms(split_words(message.text))) for message in messages]
-        self._lengths = np.array([row.total() for row in self._rows], np.float64)
+        self._index = Bm25Index([message.text for message in messages])
 
     def find(self, question: Question) -> Sequence[int]:
-        scores = np.zeros(len(self._rows))
-        for term in dict.fromkeys(hash_terms(split_words(question.text))):
-            counts = np.array([row[term] for row in self._rows], np.float64)
-            holders = np.count_nonzero(counts)
-            idf = math.log(1 + (len(counts) - holders + 0.5) / (holders + 0.5))
-            scores += idf * counts * (K1 + 1) / (counts + K1 * (1 - B + B * self._lengths / self._lengths.mean()))
-        return _top_positions(scores)
+        return _top_positions(self._index.score(question.text))
 
 
 class PlainDense:
