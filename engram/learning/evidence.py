@@ -171,9 +171,8 @@ class Evidence:
 
     def _is_borrowed(self, word: Word, *, is_german: bool) -> bool:
         if word.form == "capitalized" and not is_german:
-            return any(word in each.words for each in (*self._messages.values(), self._known)) or self._known_names.has(
-                word
-            )
+            sources = (*self._messages.values(), self._known)
+            return any(word in each.words for each in sources) or self._known_names.has(word)
         return self._needs_source(word, is_german=is_german)
 
     def _needs_source(self, word: Word, *, is_german: bool) -> bool:

@@ -298,6 +298,11 @@ class Config:
         )
         return _validate_and_complete(reader, config, exports=dotenv is not None)
 
+    @property
+    def uses_recall_model(self) -> bool:
+        """Whether contexts are ranked by the recall model's vectors, where the log has them."""
+        return self.recall_model != "off"
+
     def remember_models(self, *, is_new_folder: bool) -> Self:
         """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""
         is_default = is_new_folder and self.recall_model == "auto" and self.embedder == "builtin"

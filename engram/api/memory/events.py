@@ -158,10 +158,10 @@ class TenantEvents:
             type(event).__name__ in event_filter.types for event in entry.events
         ):
             return False
-        # Keys and tenants have routes of their own. Clients of released versions know no event of the recall model.
-        is_memory = (bool(first.session_id) or isinstance(first, UserForgotten)) and type(
-            first
-        ) is not RecallVectorsAdded
+        if isinstance(first, RecallVectorsAdded):  # clients of released versions do not know this type
+            return False
+        # Keys and tenants have routes of their own.
+        is_memory = bool(first.session_id) or isinstance(first, UserForgotten)
         return is_memory and first.tenant == self._access.tenant and event_filter.session_id in {None, first.session_id}
 
 

@@ -119,19 +119,13 @@ def read_embedded(
     """Return the vectors of records, given oldest first; None unless these are the present versions, and have all their vectors."""
     slots: list[int] = []
     with snapshot(connection):
-        for session_key, name, log_index in [
-            *versions[-1:],
-            *versions,
-        ]:  # if any lacks them, it is usually the newest or the oldest
+        # If any lacks them, it is usually the newest or the oldest.
+        for session_key, name, log_index in [*versions[-1:], *versions]:
             record = record_queries.record(connection, PRESENT, session_key, name)
-            latest = None if record is None else connection.execute(_LATEST, (record.slot,)).fetchone()
-            if (
-                record is None
-                or record.log_index != log_index
-                or latest is None
-                or latest[:2] != space
-                or not latest[-1]
-            ):
+            if record is None or record.log_index != log_index:
+                return None
+            latest = connection.execute(_LATEST, (record.slot,)).fetchone()
+            if latest is None or latest[:2] != space or not latest[-1]:
                 return None
             slots.append(record.slot)
         zeros = bytes(2 * space.dimension)

@@ -44,11 +44,8 @@ def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> Query
     query = np.array(terms, np.uint32)
     starts = np.cumsum([0, *map(len, indexes)])
     tails = {number: tail for number, index in enumerate(indexes) if (tail := index.get_short_tail())}
-    parts = [
-        (matches.slots, matches.rows + starts[number], matches.counts)
-        for number, index in enumerate(indexes)
-        if number not in tails and (matches := index.find_matches(query))
-    ]
+    matches = {number: index.find_matches(query) for number, index in enumerate(indexes) if number not in tails}
+    parts = [(each.slots, each.rows + starts[number], each.counts) for number, each in matches.items()]
     if tails:
         tail_terms, rows, counts = map(np.concatenate, zip(*tails.values(), strict=True))
         offsets = starts[list(tails)].repeat([len(tail[0]) for tail in tails.values()])

@@ -100,9 +100,12 @@ class KeyedRows:
         rows = np.minimum(messages.searchsorted(keys.messages), len(messages) - 1)
         self._rows: Numbers = np.where(messages[rows] == keys.messages, rows, -1)
         """For each message of the keys; -1 if it is not in the scope."""
-        self.has_keys: Booleans = np.bincount(self._rows[self._rows >= 0], minlength=row_count) > 0
         self.gained: Booleans = np.zeros(row_count, np.bool_)
         """The rows that have got a word or a higher cosine from their keys."""
+
+    def has_keys(self, rows: Numbers) -> Booleans:
+        """Return which of `rows` have a key."""
+        return np.isin(rows, self._rows)
 
     def add_postings(self, postings: QueryPostings, terms: Sequence[int]) -> QueryPostings:
         """Return the postings of `terms`, in which a row has each term of its keys at least once."""

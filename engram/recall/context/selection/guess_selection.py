@@ -131,7 +131,7 @@ def _score_rows(candidates: RankedCandidates, rows: Numbers, terms: Floats) -> F
         - TYPICALITY_WEIGHT * fits.typicality[rows]
     )
     if candidates.scope.keyed is not None:
-        scores += NOTED_GAIN * candidates.scope.keyed.has_keys[rows]
+        scores += NOTED_GAIN * candidates.scope.keyed.has_keys(rows)
     if candidates.baseline is not None and len(rows) >= LONG_HISTORY_ROWS:
         leading = np.sort(top_k_positions(scores, LEADING_ROWS))
         redundancy = compute_redundancy(candidates.baseline, candidates.timeline, rows[leading], REDUNDANCY_NEIGHBOURS)
