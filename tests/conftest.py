@@ -16,6 +16,7 @@ from blockbuster import BlockBuster, blockbuster_ctx
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 import engram  # noqa: F401  first of all: it sets what C libraries read from the environment when they are imported
+from engram.settings.folder_models import apply_folder_models
 from tests.deadlines import DEADLINE_S
 from tests.server_process import ServerProcess, find_free_port
 
@@ -148,6 +149,19 @@ def long_search_timeout() -> Iterator[None]:
     """Let searches in this process wait for LanceDB: on a busy machine they would time out, and search only the latest sessions."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("engram.projections.lance.feed.SEARCH_TIMEOUT_S", DEADLINE_S)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def ignore_checkout_data(pytestconfig: pytest.Config) -> Iterator[None]:
+    """Keep the models that `make serve` has left in the checkout's ./data out of the settings under test."""
+
+    def apply_unless_checkout(reader, folder, **options) -> None:
+        if folder.absolute() != pytestconfig.rootpath / "data":
+            apply_folder_models(reader, folder, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("engram.settings.config.apply_folder_models", apply_unless_checkout)
         yield
 
 

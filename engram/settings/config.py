@@ -265,9 +265,8 @@ class Config:
         """
         reader = EnvironmentReader(environ, dotenv)
         bind, data_dir = _read_bind_address(reader, host, port), reader.get(settings.DATA_DIR)
-        apply_folder_models(reader, data_dir, keeps_embedder=keeps_embedder)
-        ignore_app_variables(reader, data_dir)
-        embedder, member_settings = _resolve_embedder(reader), read_member_settings(reader, bind)
+        embedder = _resolve_models(reader, data_dir, keeps_embedder=keeps_embedder)
+        member_settings = read_member_settings(reader, bind)
         config = cls(
             bind_host=bind.host,
             bind_port=bind.port,
@@ -399,6 +398,17 @@ def _read_bind_address(reader: EnvironmentReader, host: str | None, port: int | 
     return bind if port is None else replace(bind, port=port)
 
 
+def _resolve_models(reader: EnvironmentReader, data_dir: Path, *, keeps_embedder: bool) -> EmbedderKind:
+    """Complete the settings with those that the folder remembers, and return the embedder."""
+    is_requested = reader.get(settings.RECALL_MODEL) == "minilm"  # by the user: a new folder remembers it unasked
+    apply_folder_models(reader, data_dir, keeps_embedder=keeps_embedder)
+    ignore_app_variables(reader, data_dir)
+    embedder = _resolve_embedder(reader)
+    if is_requested and embedder != "builtin":
+        reader.warnings.append(f"ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is {embedder!r}, which ranks alone")
+    return embedder
+
+
 def _resolve_embedder(reader: EnvironmentReader) -> EmbedderKind:
     """Resolve `auto`: a pretrained model means `minilm`; else a key or a server of one's own means `openai`."""
     choice = reader.get(settings.EMBEDDER)
@@ -413,8 +423,6 @@ def _resolve_embedder(reader: EnvironmentReader) -> EmbedderKind:
             reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, whose model takes no prefix")
     if choice != "openai" and reader.is_set(settings.EMBEDDING_CHUNK_BYTES):
         reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which uses no server")
-    if choice != "builtin" and reader.get(settings.RECALL_MODEL) == "minilm":
-        reader.warnings.append(f"ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is {choice!r}, which ranks alone")
     if choice not in PRETRAINED_EMBEDDERS and reader.is_set(settings.EMBEDDER_MODEL):
         reader.warnings.append(
             f"ENGRAM_EMBEDDER_MODEL is set, but EMBEDDER is {choice!r}: memory can be moved to that model"

@@ -291,6 +291,16 @@ class TestEmbedder:
             "EMBEDDING_DIMENSION is 256: vectors of the embedder 'minilm' have 384 dimensions"
         ]
 
+    def test_an_unused_recall_model_warns_only_if_the_user_named_it(self, tmp_path: Path) -> None:
+        folder = {"ENGRAM_DATA_DIR": str(tmp_path)}
+        Config.from_env(folder).remember_models(is_new_folder=True)
+
+        remembered = Config.from_env({**folder, "EMBEDDER": "minilm"})
+        named = Config.from_env({**folder, "EMBEDDER": "minilm", "ENGRAM_RECALL_MODEL": "minilm"})
+
+        assert (remembered.recall_model, remembered.warnings) == ("minilm", ())
+        assert named.warnings == ("ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is 'minilm', which ranks alone",)
+
     def test_a_pretrained_model_is_used_once_it_is_named(self) -> None:
         named = {"ENGRAM_EMBEDDER_MODEL": "intfloat/e5-small-v2", "OPENAI_API_KEY": SECRET}
         config, other = Config.from_env(named), Config.from_env({**named, "EMBEDDER": "builtin"})
