@@ -1,5 +1,6 @@
 """A file as records of its owner's session: a head under the file's name, and the text in parts. One log entry has them all."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Final, Literal, NamedTuple
 
@@ -12,7 +13,7 @@ from engram.limits import FILE_BYTES_MAX, FILE_JSON_BYTES_MAX, FILE_TEXT_BYTES_M
 from engram.projections.primary.rows import RecordRow
 from engram.session_ids import files_session_id
 
-READER_VERSION: Final = 2
+READER_VERSION: Final = 3
 """Of the parsers and the cuts together. Raise it when they read a file better: the same bytes are then read anew."""
 
 PAGE_END: Final = "\f"
@@ -26,6 +27,8 @@ PARTS_MAX: Final = 25
 EMPTY_PART: Final = '{"text":""}'
 """The value of a part that only an earlier version needed."""
 
+_MISPLACED_SIGN: Final = re.compile(r"\| ([$€£¥][^|\n]*+|[^|\n]*+(?<=[%)] ))\| \1\||\d \| €[\d(-]")
+"""Version 2 wrote a sign and the number beside it into both their columns, and gave the € after a number to the next one."""
 
 _UnreadKind = Annotated[str, msgspec.Meta(pattern=r"\A[a-z_]{1,32}\Z")]
 _UnreadCount = Annotated[int, msgspec.Meta(ge=1, le=2**31)]
@@ -204,6 +207,11 @@ def join_parts(file: StoredFile, records: Mapping[str, RecordRow]) -> str | None
     except msgspec.MsgspecError:
         return None
     return "".join(texts) if len(texts) == len(parts) else None
+
+
+def has_misplaced_sign(text: str) -> bool:
+    """Return whether a text of reader version 2 has a table that is read differently by now."""
+    return _MISPLACED_SIGN.search(text) is not None
 
 
 def split_pages(text: str) -> list[str]:

@@ -127,3 +127,17 @@ def test_a_row_with_a_tick_does_not_join_the_header() -> None:
     rows = [["", "Director", "", "Owner"], ["X", "Officer", "", "Other"], ["", "Engineer", "", ""]]
 
     assert "| X | Officer | Other |" in read(rows)
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        [["Item", "Currency", "Quantity", "Price"], ["Shelf", "$", "3", "1249.5"], ["Hinge", "€", "120", "4.2"]],
+        [["Item", "Currency", "2024", "2025"], ["Shelf", "£", "3", "4"], ["Hinge", "£", "-", "5"]],
+        [["Name", "Class", "Stars"], ["Luigi", "$", "4"], ["Maxim", "$$$", "5"]],
+        [["Test", "Visits", "Unit"], ["Fat", "12", "%"], ["Salt", "3", "g"]],
+        [["Item", "Price", "", "Quantity"], ["Shelf", "900", "€", "3"], ["Hinge", "4", "€", "120"]],
+    ],
+)
+def test_a_sign_does_not_join_the_number_of_another_column(rows: list[list[str]]) -> None:
+    assert read(rows) == [f"| {' | '.join(row)} |" for row in rows]

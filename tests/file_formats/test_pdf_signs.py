@@ -67,3 +67,12 @@ def test_a_short_rule_before_a_number_is_a_minus_unless_it_belongs_to_a_scale_or
 )
 def test_any_mix_of_fonts_and_codes_is_read(runs: list[tuple[str, str]]) -> None:
     assert "Total" in read(flow(700, "Total ", *runs))
+
+
+def test_a_painted_soft_hyphen_between_letters_stays() -> None:
+    assert read(flow(700, "A high", ("\xad", "D"), "impact plan")) == "A high-impact plan"
+
+
+@pytest.mark.parametrize(("code", "sign"), [("q", "[ ]"), ("\xd8", "►"), ("\xe8", "→"), ("\xfc", "✓")])
+def test_a_sign_of_wingdings_reads_as_in_office_files(code: str, sign: str) -> None:
+    assert read(flow(700, "Pets ", (code, "W"), " allowed")) == f"Pets {sign} allowed"

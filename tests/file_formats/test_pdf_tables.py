@@ -339,3 +339,11 @@ def test_the_name_of_a_group_is_not_added_to_the_row_above_it() -> None:
     ]
 
     assert ["A1", "Tea", "10"] in read_rows(read(table(rows)))
+
+
+@pytest.mark.parametrize("alignment", "<^>")
+@pytest.mark.parametrize("rules", ["", grid([45, 150, 250, 350, 450], range(711, 650, -14))])
+def test_a_column_of_currencies_does_not_join_the_quantities_beside_it(alignment: str, rules: str) -> None:
+    rows = [["Item", "Currency", "Quantity", "Price"], ["Shelf", "$", "3", "49.5"], *[["Glue", "£", "120", "4.2"]] * 2]
+
+    assert read_rows(read(rules + table(rows, alignment=alignment))) == rows

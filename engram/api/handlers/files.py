@@ -117,7 +117,7 @@ async def put_file(context: QueryContext[FilePutQuery]) -> Reply:
             written = await files.put(owner, name, content, origin=origin, old_name=old_name)
     if old_name is not None:
         await context.wait_erased(written.file.log_index)
-    view = FileStored(**_view_fields(owner, written.file), status=written.status)
+    view = FileStored(**await _read_view(context, owner, written.file), status=written.status)
     return json_reply(view, log_index=max(written.file.log_index, context.read_index))
 
 
@@ -133,7 +133,7 @@ async def list_files(context: QueryContext[FileListQuery]) -> Reply:
     )
     page = list(islice(matches, query.limit + 1))
     next_cursor = encode_name_cursor(page[-2].name, list_key) if len(page) > query.limit else None
-    views = [FileView(**_view_fields(owner, file)) for file in page[: query.limit]]
+    views = [FileView(**await _read_view(context, owner, file)) for file in page[: query.limit]]
     return json_reply(FileList(files=views, next_cursor=next_cursor))
 
 
@@ -148,7 +148,7 @@ async def get_file(context: QueryContext[FileTextQuery]) -> Reply:
                 f"page is {page}, but {file.name!r} has {len(pages) or 'no'} pages", code="page_not_found"
             )
         text = pages[page - 1]
-    return json_reply(FileText(**_view_fields(owner, file), page=page, text=text))
+    return json_reply(FileText(**await _read_view(context, owner, file), page=page, text=text))
 
 
 async def delete_file(context: QueryContext[FileWriteQuery]) -> Reply:
@@ -207,11 +207,11 @@ def _get_name(file: StoredFile) -> str:
     return file.name
 
 
-def _view_fields(owner: FileOwner, file: StoredFile) -> dict[str, Any]:
+async def _read_view(context: RequestContext, owner: FileOwner, file: StoredFile) -> dict[str, Any]:
     head = msgspec.structs.asdict(file.head)
     del head["parts"], head["is_superseded"]
     return head | {
-        "outdated": file.head.reader_version < READER_VERSION,
+        "outdated": await context.memory.files.is_outdated(owner, file),
         "name": file.name,
         "user_id": owner.user_id,
         "agent_id": owner.agent_id,

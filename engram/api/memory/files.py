@@ -26,6 +26,7 @@ from engram.files.records import (
     StoredFile,
     build_file_drafts,
     build_superseding_drafts,
+    has_misplaced_sign,
     join_parts,
     list_record_names,
     parse_file,
@@ -105,7 +106,19 @@ class TenantFiles(MemoryWriter):
 
     async def find_unchanged(self, owner: FileOwner, name: str, sha256: str) -> StoredFile | None:
         """Return the file if an upload with this hash would change nothing, and the key may know that."""
-        return self._get_unchanged(await self._plan_replacement(owner, name, None), sha256, READER_VERSION)
+        return await self._find_unchanged(
+            owner, await self._plan_replacement(owner, name, None), sha256, READER_VERSION
+        )
+
+    async def is_outdated(self, owner: FileOwner, file: StoredFile) -> bool:
+        """Return whether this node may read a file's bytes differently. What a PDF or a mail has lost leaves no trace in its text."""
+        if file.head.reader_version >= READER_VERSION:
+            return False
+        if file.head.reader_version == 1 or file.head.format in {"pdf", "mail"}:
+            return True
+        if file.head.format in {"text", "markdown"} or (session := await self._read_session(owner)) is None:
+            return False
+        return await asyncio.to_thread(has_misplaced_sign, await self._read_text(session, file) or "")
 
     async def read(self, owner: FileOwner, name: str) -> tuple[StoredFile, str]:
         """Return a file and its text.
@@ -115,8 +128,7 @@ class TenantFiles(MemoryWriter):
         """
         session, previous = await self._read_session(owner), None
         while session is not None and (file := await self.get(owner, name)) is not None and file != previous:
-            rows = [await self._reads.record_row(session.session_key, part) for part in file.part_names]
-            if (text := join_parts(file, {row.name: row for row in rows if row is not None})) is not None:
+            if (text := await self._read_text(session, file)) is not None:
                 return file, text
             previous = file  # it may have been replaced meanwhile
         raise NotFoundError("file", name)
@@ -142,7 +154,7 @@ class TenantFiles(MemoryWriter):
         self._services.check_cluster_level(FILES_LEVEL, "store files")
         for _ in range(WRITE_ATTEMPTS_MAX):
             replacement = await self._plan_replacement(owner, name, old_name)
-            if (unchanged := self._get_unchanged(replacement, content.sha256, content.reader_version)) is not None:
+            if unchanged := await self._find_unchanged(owner, replacement, content.sha256, content.reader_version):
                 return WrittenFile(unchanged, "unchanged")
             build = partial(replacement.build_drafts, content, origin)
             drafts = build() if len(content.text) <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(build)
@@ -189,6 +201,10 @@ class TenantFiles(MemoryWriter):
         self.check_access(owner, writes=False)
         return await self._reads.session(owner.session_id, self.tenant)
 
+    async def _read_text(self, session: SessionRow, file: StoredFile) -> str | None:
+        rows = [await self._reads.record_row(session.session_key, part) for part in file.part_names]
+        return join_parts(file, {row.name: row for row in rows if row is not None})
+
     async def _read_spellings(self, owner: FileOwner, name: str) -> list[StoredFile]:
         """Return the files under all spellings of a name, also superseded ones."""
         session = await self._read_session(owner)
@@ -210,11 +226,14 @@ class TenantFiles(MemoryWriter):
         erased = [] if old_name is None else await self._read_spellings(owner, old_name)
         return _Replacement(name if previous is None else previous.name, previous, duplicates, erased)
 
-    def _get_unchanged(self, replacement: _Replacement, sha256: str, reader_version: int) -> StoredFile | None:
+    async def _find_unchanged(
+        self, owner: FileOwner, replacement: _Replacement, sha256: str, reader_version: int
+    ) -> StoredFile | None:
         file = replacement.previous
         if file is None or replacement.duplicates or replacement.erased or not self._may_read:
             return None
-        return file if file.head.sha256 == sha256 and file.head.reader_version >= reader_version else None
+        is_current = file.head.reader_version >= reader_version or not await self.is_outdated(owner, file)
+        return file if file.head.sha256 == sha256 and is_current else None
 
     async def _write_file(
         self, owner: FileOwner, drafts: Sequence[RecordDraft], replacement: _Replacement

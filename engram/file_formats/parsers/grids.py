@@ -63,20 +63,30 @@ class _Table(NamedTuple):
 
 def format_grid(rows: Sequence[Row], header_count: int = 0) -> Iterator[str]:
     """Yield the blocks for rows of equal length. `header_count` is what the file declares, or else the library's guess."""
-    rows = [row if _SIGNS.isdisjoint(row) else _join_signs(row) for row in rows]
+    if not all(map(_SIGNS.isdisjoint, rows)):
+        borders = [False, *(any(map(_are_named_apart, *pair)) for pair in pairwise(zip(*rows, strict=True)))]
+        rows = [row if _SIGNS.isdisjoint(row) else _join_signs(row, borders) for row in rows]
     while gutter := _find_gutter(rows):
         yield from _format_column([row[:gutter] for row in rows], 0)
         rows, header_count = [_cut_left(row, gutter) for row in rows], 0
     yield from _format_column(rows, header_count)
 
 
-def _join_signs(row: Row) -> Row:
-    """Return a row in which a currency or a closing sign that has a cell of its own is merged with its number."""
+def _are_named_apart(left: str, right: str) -> bool:
+    """Return whether two cells show that their columns are not one, as "Currency" and "Quantity" do."""
+    is_amount = right in _TRAILING_SIGNS or (left in _LEADING_SIGNS and is_value(right))
+    return left not in {"", right} and not is_amount and not _NO_VALUE.fullmatch(right)
+
+
+def _join_signs(row: Row, borders: Sequence[bool]) -> Row:
+    """Return a row in which a sign with a cell of its own is merged with its number, unless a border is between them."""
     spans: list[list[str]] = []
-    for left, cell in pairwise(["", *row]):
+    for left, cell, has_border in zip(["", *row], row, borders, strict=False):
         last = spans[-1][0] if spans else ""
         if _is_merged(left, cell):
             spans[-1].append(last)
+        elif has_border or (last == "€" and len(spans) > 1 and spans[-2][0][:1].isdigit()):  # as in 900 €
+            spans.append([cell])
         elif (last in _LEADING_SIGNS and (is_value(cell) or cell in _DASHES)) or (
             cell in _TRAILING_SIGNS and is_value(last)
         ):

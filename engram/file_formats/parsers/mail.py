@@ -1,71 +1,97 @@
-"""Reads a mail, a mailbox, or a web page that was saved as one (MHTML)."""
+"""Reads a mail, a mailbox, or a web page that was saved as one (MHTML). The library's parser would take half a minute for a mailbox."""
 
 import re
 from collections import Counter
 from collections.abc import Iterator
-from email import message_from_bytes, policy
-from email.message import EmailMessage
-from typing import Final
+from contextlib import suppress
+from email import errors, header, message
+from typing import Final, cast
 
+from engram.errors import UnreadableFileError
 from engram.file_formats import markup
 from engram.file_formats.parsers import ParsedFile, check_text_size
-from engram.file_formats.parsers.html import convert_html, find_codec
+from engram.file_formats.parsers.html import convert_html, estimate_text_bytes, find_codec
 from engram.file_formats.plain_text import decode_text
 from engram.file_formats.unread import UnreadKind
 
+MAILS_MAX: Final = 50_000
+"""Each is a passage, and no owner may have more of those."""
+
 _HEADERS: Final = ("From", "To", "Cc", "Date")
-_TEXT_TYPES: Final = frozenset({"text/plain", "text/html"})
-_MAILBOX_SEPARATOR: Final = re.compile(rb"^From \S.{0,200}\d\d:\d\d.{0,40}\n", re.MULTILINE)
+_NAMES: Final = r"(?i:From|To|Cc|Date|Subject|Content-(?:Type|Disposition|Transfer-Encoding))"
+_HEADER_LINE: Final = r"(?:[!-9;-~]++:|[ \t]).*+\n"
+_PART: Final = re.compile(rf"(?:From .*+\n)?((?:{_HEADER_LINE})*+)\n?((?s:.*))")
+_FIELD: Final = re.compile(rf"\n({_NAMES}):[ \t]*+(.*+(?:\n[ \t].*+)*+)")
+_MAILBOX_SEPARATOR: Final = re.compile(rf"\nFrom .*+\n(?=(?:{_HEADER_LINE})*?{_NAMES}:)")
+"""A sentence may begin with "From ", too, and a mailbox's line may have nothing after that: only the headers below it tell."""
+_ESCAPED_FROM: Final = re.compile(r"\n>(?=>*+From )")
+_DELIMITER: Final = re.compile(r"\n(--.*+)")
+_PAGE_RESOURCES: Final = ("unread image/", "unread font/", "unread text/css")
+
+_Block = tuple[str, str]
+"""A kind and a text. The kind is "text/plain", "text/html", or "unread" and a media type."""
 
 
 def parse(data: bytes, _suffix: str) -> ParsedFile:
     """Return each message below its subject, with its senders, recipients and date. Attachments are named, but not read."""
-    unread: Counter[UnreadKind] = Counter()
     data = data if b"\0" not in data[:4] else decode_text(data).lstrip("\ufeff").encode()
-    data = data.removeprefix(b"\xef\xbb\xbf")
-    sources = filter(None, _MAILBOX_SEPARATOR.split(data)) if data.startswith(b"From ") else [data]
-    messages = (message_from_bytes(source, policy=policy.default) for source in sources)
-    parts = (f"{block}\n\n" for message in messages for block in _read_message(message, unread) if block)
-    return ParsedFile("mail", parts, unread=unread)
+    text = data.removeprefix(b"\xef\xbb\xbf").replace(b"\r\n", b"\n").decode("latin-1")
+    is_mailbox, blocks, size_bytes = text.startswith("From "), list[_Block](), 0
+    for number, source in enumerate(sources := _MAILBOX_SEPARATOR.split(text) if is_mailbox else [text]):
+        if number == MAILS_MAX:
+            raise UnreadableFileError(f"the mailbox has {len(sources)} mails; the limit is {MAILS_MAX}")
+        for kind, block in _read_part(_ESCAPED_FROM.sub("\n", source) if is_mailbox else source, is_message=True):
+            blocks.append((kind, block))
+            size_bytes += estimate_text_bytes(block) if kind == "text/html" else len(block) and len(block) + 2
+            check_text_size(size_bytes)  # before any HTML is converted, which is slow
+    unread = Counter[UnreadKind]("attachments" for kind, _ in blocks if kind.startswith("unread"))
+    texts = (convert_html(block, unread) if kind == "text/html" else block for kind, block in blocks)
+    return ParsedFile("mail", (f"{each}\n\n" for each in texts if each), unread=unread)
 
 
-def _read_message(message: EmailMessage, unread: Counter[UnreadKind]) -> Iterator[str]:
-    yield markup.format_heading(1, _read_header(message, "Subject") or "No subject")
-    yield "\n".join(f"{name}: {value}" for name in _HEADERS if (value := _read_header(message, name)))
-    yield from _read_part(message, unread)
-
-
-def _read_header(message: EmailMessage, name: str) -> str:
-    try:
-        return " ".join(str(message.get(name, "")).split())
-    except (ValueError, IndexError, AttributeError, TypeError):  # the library raises all these for malformed addresses
-        return " ".join(next(value for key, value in message.raw_items() if key.lower() == name.lower()).split())
-
-
-def _read_part(part: EmailMessage, unread: Counter[UnreadKind]) -> Iterator[str]:
-    kind = part.get_content_type()
-    if part.is_multipart():
-        read = _read_message if kind == "message/rfc822" else _read_part
-        for child in _select_children(part):
-            yield from read(child, unread)
-    elif kind in _TEXT_TYPES and not part.is_attachment():
-        payload = part.get_payload(decode=True)
-        assert isinstance(payload, bytes), "it has no parts"
+def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
+    (_, head, body, _), part = _PART.split(f"{source}\n", maxsplit=1), message.Message()
+    for name, value in _FIELD.findall(f"\n{head}"):
+        part.set_raw(name, value.rstrip())
+    if is_message:
+        title = markup.format_heading(1, _decode_header(part.get("Subject", "")) or "No subject")
+        lines = "\n".join([f"{name}: {value}" for name in _HEADERS if (value := _decode_header(part.get(name, "")))])
+        yield "text/plain", f"{title}\n\n{lines}".rstrip()
+    if (kind := part.get_content_type()).startswith("multipart/") and (start := f"--{part.get_boundary()}") in body:
+        body, _, epilogue = f"\n{body}".partition(f"\n{start}--")
+        parts = _DELIMITER.sub(lambda line: "\uffff" if line[1].rstrip() == start else line[0], body).split("\uffff")
+        default = "Content-Type: message/rfc822\n" if kind == "multipart/digest" else ""
+        yield from _select_blocks(kind, [[*_read_part(default * (each[1:2] == "\n") + each[1:])] for each in parts[1:]])
+        yield from _read_part(f"\n{epilogue}") if epilogue.strip() else ()
+    elif kind in {"message/rfc822", "message/global"}:
+        yield from _read_part(body, is_message=True)
+    elif kind in {"text/plain", "text/html"} and part.get_content_disposition() != "attachment":
+        part.set_payload(body[:-1].encode("latin-1"))
+        payload = cast("bytes", part.get_payload(decode=True))
         check_text_size(len(payload) // 4 if kind == "text/plain" else 0)  # no encoding has more bytes for a character
-        text = decode_text(payload, find_codec(part.get_content_charset() or ""))
-        yield convert_html(text, unread) if kind == "text/html" else markup.format_text(text.strip("\r\n"))
+        text = decode_text(payload, None if payload.isascii() else find_codec(part.get_content_charset() or ""))
+        yield kind, text if kind == "text/html" else markup.format_text(text.strip("\r\n"))
     else:
-        unread["attachments"] += 1
-        yield f"[attachment: {' '.join((part.get_filename() or kind).split())}]"
+        yield f"unread {kind}", f"[attachment: {_decode_header(part.get_filename() or kind)}]"
 
 
-def _select_children(part: EmailMessage) -> list[EmailMessage]:
-    children = [child for child in part.get_payload() if isinstance(child, EmailMessage)]
-    texts = [child for child in children if child.is_multipart() or child.get_content_type() in _TEXT_TYPES] or children
-    match part.get_content_subtype():
-        case "alternative":  # the last is the best, and has the tables
-            return texts[-1:]
-        case "related":  # its pictures are counted where the page shows them
-            return texts
-        case _:
-            return children
+def _select_blocks(kind: str, parts: list[list[_Block]]) -> list[_Block]:
+    blocks = [block for part in parts for block in part]
+    if kind == "multipart/alternative":  # the last version that has text is the best, and has the tables
+        best = next((part for part in reversed(parts) if any(_has_text(*block) for block in part)), blocks)
+        return best + [block for block in blocks if block[0].startswith("unread") and block not in best]
+    is_page = kind == "multipart/related" and "text/html" in dict(blocks)  # it counts its pictures itself
+    return [block for block in blocks if not (is_page and block[0].startswith(_PAGE_RESOURCES))]
+
+
+def _has_text(kind: str, text: str) -> bool:
+    return kind.startswith("text/") and bool(estimate_text_bytes(text) if kind == "text/html" else text.strip())
+
+
+def _decode_header(value: str) -> str:
+    if not value.isascii() or "=?" in value:
+        with suppress(errors.HeaderParseError, UnicodeError):
+            words = header.decode_header(value.replace("\n", ""))
+            raw = [(word.encode("latin-1") if isinstance(word, str) else word, name) for word, name in words]
+            value = "".join([decode_text(word, find_codec(name or "") or "cp1252") for word, name in raw])
+    return " ".join(value.split())

@@ -14,10 +14,10 @@ pytestmark = pytest.mark.slow
 OPS = "# Backups\n~~~\n# remove all\nrm old\n~~~\nBackups run at two.\n"
 
 
-async def put_as_first_reader(http: ClientSession, name: str, text: str) -> dict[str, Any]:
+async def put_as_first_reader(http: ClientSession, name: str, text: str, **fields: Any) -> dict[str, Any]:
     """Send what a follower of the first release with files sends."""
     content = {"text": text, "format": "markdown", "size_bytes": len(text), "sha256": sha256(text.encode()).hexdigest()}
-    response = await http.put(file_url(name), json=content, headers={"Content-Type": EXTRACTED_TYPE})
+    response = await http.put(file_url(name), json=content | fields, headers={"Content-Type": EXTRACTED_TYPE})
     return dict(await response.json())
 
 
@@ -54,3 +54,27 @@ async def test_a_picture_in_base64_is_counted_and_is_no_text(http: ClientSession
 
     assert stored["unread"] == read["unread"] == {"pictures": 1}
     assert read["text"] == "The plan: ![floor](data:)"
+
+
+@pytest.mark.parametrize(
+    ("file_format", "text", "is_outdated"),
+    [
+        ("markdown", "| Shelf | $3 | $3 |", False),
+        ("html", "| Shelf | 3 | 3 | $9 | 5% |", False),
+        ("html", "| Shelf | $3 | $3 | 9 |", True),
+        ("excel", "| Fat | 12% | 12% |", True),
+        ("word", "| Shelf | 900 | €3 |", True),
+        ("pdf", "A highimpact plan", True),
+        ("mail", "# Keys", True),
+    ],
+)
+async def test_a_file_of_the_second_reader_is_outdated_only_if_its_text_may_change(
+    http: ClientSession, file_format: str, text: str, *, is_outdated: bool
+) -> None:
+    await put_as_first_reader(http, "a.txt", text, format=file_format, reader_version=2)
+    [listed] = (await get_json(http, f"/files?{ANN}"))["files"]
+
+    again = await put(http, "a.txt", text)
+
+    assert listed["outdated"] is is_outdated
+    assert (again["status"], again["outdated"]) == ("replaced" if is_outdated else "unchanged", False)

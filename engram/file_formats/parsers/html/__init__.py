@@ -84,10 +84,14 @@ def _check_size(html: str) -> None:
         return
     if (count := html.count("<") - html.count("</")) > ELEMENTS_MAX:
         raise UnreadableFileError(f"the file has {count} elements; the limit is {ELEMENTS_MAX}")
+    check_text_size(estimate_text_bytes(html))
+
+
+def estimate_text_bytes(html: str) -> int:
+    """Return about the size of a page as Markdown, and rather less; 0 if it shows no text."""
     html = " ".join(_NO_TEXT.sub("", html).split())
     html = _STRUCTURE.sub(lambda tag: _MARKUP.get(tag[1].lower(), ""), html)
     text = _ENTITY.sub(" ", _TAG.sub("", html))
-    size_bytes = len(" ".join(text.split()).encode(errors="replace"))
-    if size_bytes < 2 * text.count("\0"):  # mostly empty cells and paragraphs, which are left out
-        size_bytes -= text.count("\0")
-    check_text_size(size_bytes)
+    size_bytes, markup_bytes = len(" ".join(text.split()).encode(errors="replace")), text.count("\0")
+    # Empty cells and paragraphs are left out.
+    return size_bytes if size_bytes >= 2 * markup_bytes else len("".join(text.replace("\0", "").split()))

@@ -16,10 +16,9 @@ from engram.errors import UnreadableFileError
 from engram.file_formats.detection import ZIP_SIGNATURE, FileFormat, build_unsupported_error
 from engram.file_formats.parsers import PASSWORD_MESSAGE, ParsedFile
 from engram.file_formats.parsers.office.library import anydoc
-from engram.file_formats.parsers.office.marks import Unread
+from engram.file_formats.parsers.office.marks import Source, Unread
 from engram.file_formats.parsers.office.package import build_limit_error
 from engram.file_formats.parsers.office.rendering import render
-from engram.file_formats.parsers.office.source import Source
 
 _FORMATS: Final[Mapping[str | None, tuple[FileFormat, str]]] = {
     "doc": ("word", "doc"),

@@ -14,9 +14,8 @@ from typing import Final, NamedTuple
 
 from engram.file_formats.parsers import check_text_size
 from engram.file_formats.parsers.office import marks, ole
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.ole import read_number, read_numbers
-from engram.file_formats.parsers.office.source import Source
 
 # Where the file's header has the lengths of the stories, and the places of tables.
 _STORY_LENGTHS: Final = 0x4C

@@ -9,9 +9,8 @@ from xml.etree.ElementTree import Element
 from engram.file_formats.parsers import TEXT_BYTES_MAX, check_text_size
 from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.charts import rewrite_charts
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, find_outermost, get_attribute
-from engram.file_formats.parsers.office.source import Source
 
 _OFF: Final = frozenset({"0", "false", "off"})
 _SCRIPTS: Final[Mapping[str, Script]] = {"superscript": "super", "subscript": "sub"}

@@ -3,9 +3,8 @@
 import re
 from typing import Final
 
-from engram.file_formats.parsers.office.marks import PLAIN, Look, Unread
+from engram.file_formats.parsers.office.marks import PLAIN, Look, Source, Unread
 from engram.file_formats.parsers.office.package import Package
-from engram.file_formats.parsers.office.source import Source
 
 _SCRIPT_TAG: Final = re.compile(rb"<(/?su[bp])(?:\s[^<>]*+)?(?<!/)>")
 _LOOKS: Final = {b"sup": Look("super"), b"sub": Look("sub")}

@@ -5,13 +5,13 @@ A rewriter puts the mark of a `Look` before a text, and it holds until the next 
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import groupby, product
 from operator import itemgetter
 from typing import Final, Literal, NamedTuple
 
 from engram.file_formats import markup
-from engram.file_formats.parsers.symbol_fonts import decode_symbol_font
+from engram.file_formats.parsers.symbol_fonts import SIGNS_BY_FONT, SYMBOL_BASE
 from engram.file_formats.unread import UnreadKind
 
 Unread = Counter[UnreadKind]
@@ -31,41 +31,26 @@ CELL: Final = "\U0010ff86"
 LABEL: Final = "\U0010ff85"
 """Begins the number of a list's item, as the file has saved it. It replaces the one that anydoc has counted."""
 
-SYMBOL_BASE: Final = 0xF000
-"""Windows gives the characters of a symbol font the private codes from here on."""
 
-
-def _build_font(stretches: Mapping[int, str]) -> dict[int, str]:
+def _build_font(signs: Mapping[int, str]) -> dict[int, str]:
     """Return a table for `str.translate`. A character without a meaning gets its private code."""
-    table = {code: chr(SYMBOL_BASE + code) for code in range(0x21, 0x100)} | {0x20: " "}
-    table |= {code: sign for start, signs in stretches.items() for code, sign in enumerate(signs, start)}
+    table = {code: chr(SYMBOL_BASE + code) for code in range(0x21, 0x100)} | {0x20: " ", **signs}
     return table | {SYMBOL_BASE + code: sign for code, sign in table.items()} | {ord("-"): "-"}  # a non-breaking hyphen
 
 
-# Of the fonts of pictures, these are the ticks, boxes, bullets, arrows and digits, as their commonest look-alikes.
-_FONTS: Final = {
-    "symbol": _build_font({code: decode_symbol_font(chr(SYMBOL_BASE + code)) for code in range(0x21, 0x100)}),
-    "wingdings": _build_font(
-        {
-            0x21: "✎✂✁",
-            0x28: "☎✆✉✉",
-            0x43: "👍👎☜☞☝☟",
-            0x4A: "☺😐☹",
-            0x6C: "●○■☐☐☐☐◆◆◆❖◆☒",
-            0x80: "⓪①②③④⑤⑥⑦⑧⑨⑩⓿❶❷❸❹❺❻❼❽❾❿",
-            0x9E: "·•▪○○○◉◉○▪☐",
-            0xAB: "★",
-            0xD7: "◄►▲▼",
-            0xDF: "←→↑↓↖↗↙↘←→↑↓↖↗↙↘⇦⇨⇧⇩⬄⇳",
-            0xFB: "✗✓☒☑",
-        }
-    ),
-    "wingdings 2": _build_font(
-        {0x27: "☎", 0x4F: "✗✓☒☑☒☒", 0x69: "⓪①②③④⑤⑥⑦⑧⑨⑩⓿❶❷❸❹❺❻❼❽❾❿", 0x95: "·••●○○○○◉◉", 0xA1: "■■☐"}
-    ),
-    "wingdings 3": _build_font({0x66: "←→↑↓", 0x70: "▲▼△▽◀▶"}),
-    "webdings": _build_font({0x61: "✓", 0x72: "✗"}),
-}
+_FONTS: Final = {font: _build_font(signs) for font, signs in SIGNS_BY_FONT.items()}
+
+
+class Source(NamedTuple):
+    """A file in which anydoc finds what a person sees, and the texts that anydoc would leave out."""
+
+    data: bytes
+    margins: Sequence[str] = ()
+    """The headers and footers of pages, with marks."""
+    sheet_name: str = ""
+    """That of a lone sheet."""
+    is_long: bool = False
+    """Whether it is a workbook for `long_sheets`."""
 
 
 class Look(NamedTuple):

@@ -8,9 +8,8 @@ from xml.etree.ElementTree import Element
 
 from engram.file_formats.parsers import TEXT_BYTES_MAX, check_text_size
 from engram.file_formats.parsers.office import long_sheets, marks
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, find_outermost, get_attribute
-from engram.file_formats.parsers.office.source import Source
 
 _TEXT_FAMILIES: Final = {"text:p": "paragraph", "text:h": "paragraph", "text:span": "text"}
 _CELLS: Final = ("table:table-cell", "table:covered-table-cell")

@@ -7,9 +7,9 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from engram.file_formats.parsers.office import marks, ole
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.ole import read_number
-from engram.file_formats.parsers.office.source import Source
+from engram.file_formats.parsers.symbol_fonts import SYMBOL_BASE
 
 _STREAM: Final = "PowerPoint Document"
 _HEAD: Final = struct.Struct("<HHI")
@@ -185,8 +185,7 @@ class _Rewriter:
         if looks == [marks.PLAIN] * 2:
             return run
         return "".join(
-            each if each < " " else looks[ord(each) >= marks.SYMBOL_BASE and bool(looks[1].font)].apply(each)
-            for each in run
+            each if each < " " else looks[ord(each) >= SYMBOL_BASE and bool(looks[1].font)].apply(each) for each in run
         )
 
 

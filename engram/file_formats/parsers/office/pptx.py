@@ -6,9 +6,9 @@ from xml.etree.ElementTree import Element
 from engram.file_formats.parsers import check_text_size
 from engram.file_formats.parsers.office import marks
 from engram.file_formats.parsers.office.charts import rewrite_charts
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.package import Package, build_element, find, get_attribute
-from engram.file_formats.parsers.office.source import Source
+from engram.file_formats.parsers.symbol_fonts import SYMBOL_BASE
 
 _LAYOUT: Final = frozenset({"p:spPr", "p:style", "p:extLst", "p:timing", "a:tcPr", "a:endParaRPr", "a:bodyPr"})
 """What anydoc does not need. Dropping it saves the time that rewriting takes."""
@@ -120,7 +120,7 @@ def _rewrite_run(run: Element) -> None:
     font = marks.find_symbol_font(get_attribute(properties, "a:latin", "typeface"))
     if symbol_font := marks.find_symbol_font(get_attribute(properties, "a:sym", "typeface")):  # for private codes only
         looks = (Look(script, font), Look(script, symbol_font))
-        text.text = "".join(looks[ord(each) & 0xFF00 == marks.SYMBOL_BASE].apply(each) for each in text.text)
+        text.text = "".join(looks[ord(each) & 0xFF00 == SYMBOL_BASE].apply(each) for each in text.text)
     else:
         text.text = Look(script, font).apply(text.text)
     properties[:] = properties.findall("a:hlinkClick")

@@ -11,8 +11,7 @@ from engram.file_formats.parsers import grids
 from engram.file_formats.parsers.list_numbers import format_list_number
 from engram.file_formats.parsers.office import long_sheets, marks
 from engram.file_formats.parsers.office.library import anydoc
-from engram.file_formats.parsers.office.marks import Unread
-from engram.file_formats.parsers.office.source import Source
+from engram.file_formats.parsers.office.marks import Source, Unread
 
 BOLD_HEADING_LENGTH_MAX: Final = 80
 BOLD_HEADINGS_MAX: Final = 3

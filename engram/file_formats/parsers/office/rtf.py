@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from engram.file_formats.parsers import TEXT_BYTES_MAX, check_text_size
 from engram.file_formats.parsers.office import marks
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.package import build_limit_error
-from engram.file_formats.parsers.office.source import Source
+from engram.file_formats.parsers.symbol_fonts import SYMBOL_BASE
 
 GROUPS_MAX: Final = 400_000
 
@@ -198,5 +198,5 @@ def _mark_character(token: re.Match[bytes], look: Look) -> bytes:
     if token["code"]:
         character = _encode(chr(int(token["code"]) % 0x10000))
     elif look.font and (token["hex"] or len(character) == 1):  # the code page does not apply to a symbol font
-        character = _encode(chr(marks.SYMBOL_BASE + (int(token["hex"], 16) if token["hex"] else character[0])))
+        character = _encode(chr(SYMBOL_BASE + (int(token["hex"], 16) if token["hex"] else character[0])))
     return _encode(look.mark) + character + _encode(marks.PLAIN.mark)

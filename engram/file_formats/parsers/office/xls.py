@@ -7,10 +7,9 @@ from itertools import pairwise
 from typing import Final
 
 from engram.file_formats.parsers.office import long_sheets, marks, ole
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.number_formats import read_margin, rewrite_format
 from engram.file_formats.parsers.office.ole import read_number
-from engram.file_formats.parsers.office.source import Source
 from engram.file_formats.unread import UnreadKind
 
 

@@ -8,10 +8,9 @@ from xml.etree.ElementTree import Element
 
 from engram.file_formats.parsers import TEXT_BYTES_MAX, check_text_size
 from engram.file_formats.parsers.office import long_sheets, marks
-from engram.file_formats.parsers.office.marks import Look, Script, Unread
+from engram.file_formats.parsers.office.marks import Look, Script, Source, Unread
 from engram.file_formats.parsers.office.number_formats import read_margin, rewrite_format
 from engram.file_formats.parsers.office.package import Package, build_element, get_attribute, parse_xml
-from engram.file_formats.parsers.office.source import Source
 
 CELL_BORDER_BYTES: Final = len(" | ")
 SHEET_COLUMNS_MIN: Final = 256

@@ -12,7 +12,7 @@ from pypdfium2 import raw
 
 from engram.file_formats.parsers.pdf import native
 from engram.file_formats.parsers.pdf.layout import LINE_BREAK_HYPHEN, MINUS, UNKNOWN, Box, Segment
-from engram.file_formats.parsers.symbol_fonts import SYMBOL_CHARACTERS
+from engram.file_formats.parsers.symbol_fonts import SIGNS_BY_FONT
 
 _DIRECTION_SAMPLE_COUNT: Final = 9
 _FONT_NAME_BYTES: Final = 128
@@ -33,21 +33,18 @@ _SIGN_FONT: Final = re.compile(r"Math(?:ematical)?Pi|AdvP(?:S?7DA6|4C4E74)")
 """Their digits and punctuation marks are other signs, and their "m" is a µ."""
 # A symbol without Unicode mapping comes as the letter of its code: alone, or as the "m" of "50 µg".
 _POSSIBLE_SYMBOL: Final = re.compile(
-    r"[\uf020-\uf0ff\xbc\xde\xf0\xa3\xa8\xb1\xb3\xb4\xfb-\xfem3-8oxnqPRST]"
-    r"(?:(?<![m3-8oxnqPRST])|(?<!\S.)(?!\S)|(?<=m)(?<![A-Za-z]m)(?=(?:[glLmsFAVWM]|mol)\b)|(?<=\d8)(?=[CF]\b))"
+    r"[\uf020-\uf0ff\xbc\xde\xf0\xa3\xa8\xb1\xb3\xb4\xfb-\xfem3-8oxnqPRST\xd8\xe0\xe8]"
+    r"(?:(?<![m3-8oxnqPRST\xd8\xe0\xe8])|(?<!\S.)(?!\S)|(?<=m)(?<![A-Za-z]m)(?=(?:[glLmsFAVWM]|mol)\b)|(?<=\d8)(?=[CF]\b))"
 )
 _LONE_CHARACTER: Final = re.compile(r"\n.(?:\r|\Z)")
 _SYMBOLS_BY_FONT: Final = {
-    "wingdings2": dict(zip(b"OPQRST\xa3\x97", "✗✓☒☑☒☒☐•", strict=True)),
-    "wingdings3": {},
-    "wingdings": dict(zip(b"lnopqrx\x9f\xa1\xa7\xa8\xd8\xe0\xe8v\xfb\xfc\xfd\xfe", "●■☐☐❑❒☒•○▪☐➢→➔❖✗✓☒☑", strict=True)),
+    **{font.replace(" ", ""): signs for font, signs in SIGNS_BY_FONT.items()},
     "dingbats": dict(zip(b"345678lnopqr", "✓✔✕✖✗✘●■❏❐❑❒", strict=True)),
-    "symbol": SYMBOL_CHARACTERS,
     "opensymbol": {ord("m"): "µ"},  # LibreOffice's stand-in for all of these fonts
     "advmath": dict(zip(b"\xbc\xfe\xf0\xde", "=+()", strict=True)),
 }
 _SYMBOL_FONT: Final = re.compile(
-    r"wingdings[23]?|dingbats|(?<![a-z])(?:open)?symbol|(advp4c4e74|advm\w{0,20}thsy|advmt_sy)"
+    r"wingdings[23]?|webdings|dingbats|(?<![a-z])(?:open)?symbol|(advp4c4e74|advm\w{0,20}thsy|advmt_sy)"
 )
 
 
@@ -135,7 +132,7 @@ class Characters:
         ink = self._measure_ink(index)
         is_in_word = self.text[index - 1 : index].isalpha() and self.text[index + 1 : index + 2].isalpha()
         if old == "\xad":  # only a soft hyphen that is not painted may go
-            return "-" if _is_dash(ink) and not is_in_word else old
+            return "-" if _is_dash(ink) else old
         if _is_dash(ink):
             return "-" if is_in_word else MINUS
         if (

@@ -28,7 +28,7 @@ from engram.file_formats.parsers.pdf.tables import (
     spread_labels,
 )
 
-_PREFIX: Final = re.compile(r"[$€£¥₹•●○■▪◦‣·➢❖❑]|\(?\$")
+_PREFIX: Final = re.compile(r"[$€£¥₹•●○■▪◦‣·➢►❖❑]|\(?\$")
 _SUFFIX: Final = re.compile(r"[%)]{1,2}|\*{1,3}")
 _LIST_MARK: Final = re.compile(r"[(\[]?(?:\d{1,3}(?:\.\d{1,2}){0,4}|[A-Za-z]|[ivxIVX]{1,5})[.)\]]{0,2}|\W|\[[x ]\]")
 _CAPTION: Final = re.compile(r"(?:Tab(?:le|elle|leau|la)?|Fig(?:ure)?|Exhibit)\.? ?[A-Z]?[-.]?[\dIVX]", re.IGNORECASE)
@@ -40,6 +40,7 @@ _LONE_LINES_MAX: Final = 8
 _ROWS_MIN: Final = 3
 """Fewer lines may be aligned by chance."""
 _COLUMNS_MAX: Final = 100
+_ROWS_MAX: Final = 100
 _RETRIED_LINES_MAX: Final = 40
 """More lines that were no table are not tried again as a part of another, so that the time stays linear."""
 _FILLED_SHARE_MIN: Final = 0.3
@@ -50,7 +51,7 @@ def find_aligned_tables(segments: Sequence[Segment], graphics: Graphics, is_bold
     originals = group_lines(segments)
     if sum(len(line) > 1 for line in originals) <= 1:
         return []
-    lines = [_attach_signs(line) if len(line) > 1 else line for line in originals]
+    lines = [_attach_signs(originals, index) if len(line) > 1 else line for index, line in enumerate(originals)]
     seeds = [index for index, line in enumerate(lines) if 1 < len(line) <= _COLUMNS_MAX]
     seeds.sort(key=lambda index: _rate_seed(lines, index), reverse=True)
     tables, taken, tried = [], set[int](), set[int]()
@@ -75,15 +76,16 @@ def _rate_seed(lines: Sequence[Line], index: int) -> int:
     return min(len(lines[index]), max(nearby)) + 2 * sum([is_amount(each.text) for each in lines[index][1:]])
 
 
-def _attach_signs(line: Line) -> Line:
-    """Return the line with each lone currency sign, bullet or percent sign as a part of its neighbour."""
-    cells = [line[0]]
-    for segment in line[1:]:
+def _attach_signs(lines: Sequence[Line], index: int) -> Line:
+    """Return a line with each lone currency sign, bullet or percent sign as a part of its neighbour."""
+    cells = lines[index][:1]
+    for segment in lines[index][1:]:
         previous = cells[-1]
         if (
             _PREFIX.fullmatch(previous.text)
             and not _PREFIX.fullmatch(segment.text)
             and (segment.left - previous.right < 3 * segment.size or is_value(segment.text))
+            and not (is_value(segment.text) and _are_named_apart(previous, segment, lines[:index][-_ROWS_MAX:]))
         ):
             cells[-1] = _rename(segment, f"{previous.text} {segment.text}")
         elif (
@@ -95,6 +97,15 @@ def _attach_signs(line: Line) -> Line:
         else:
             cells.append(segment)
     return cells
+
+
+def _are_named_apart(sign: Segment, number: Segment, above: Sequence[Line]) -> bool:
+    """Return whether the nearest word above a sign, such as "Currency", has another text beside it, above the number."""
+    for line in reversed(above):
+        for name in line:
+            if name.left - sign.size < sign.center < name.right + sign.size and name.text[1:2].isalpha():
+                return any(name.right < each.left < number.right and number.left < each.right for each in line)
+    return False
 
 
 def _rename(segment: Segment, text: str) -> Segment:
