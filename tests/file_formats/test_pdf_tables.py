@@ -347,3 +347,12 @@ def test_a_column_of_currencies_does_not_join_the_quantities_beside_it(alignment
     rows = [["Item", "Currency", "Quantity", "Price"], ["Shelf", "$", "3", "49.5"], *[["Glue", "£", "120", "4.2"]] * 2]
 
     assert read_rows(read(rules + table(rows, alignment=alignment))) == rows
+
+
+def test_the_names_of_an_earlier_table_do_not_part_a_sign_from_its_number() -> None:
+    rows = [["Earnings location", "2025", "2024"], ["Sales", "86", "82"], ["Costs", "80", "70"], ["Tax", "4", "3"]]
+
+    earlier = table([["Shop", "Region", "Staff"]], xs=(50, 140, 180), top=760)
+    text = read(earlier + table(rows, xs=(50, 180, 250)) + at(150, 686, "$"))
+
+    assert ["Sales", "$ 86", "82"] in read_rows(text)

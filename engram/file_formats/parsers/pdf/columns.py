@@ -100,11 +100,11 @@ def _attach_signs(lines: Sequence[Line], index: int) -> Line:
 
 
 def _are_named_apart(sign: Segment, number: Segment, above: Sequence[Line]) -> bool:
-    """Return whether the nearest word above a sign, such as "Currency", has another text beside it, above the number."""
+    """Return whether the nearest names above a sign and a number are one for each, as "Currency" and "Quantity" are."""
     for line in reversed(above):
-        for name in line:
-            if name.left - sign.size < sign.center < name.right + sign.size and name.text[1:2].isalpha():
-                return any(name.right < each.left < number.right and number.left < each.right for each in line)
+        texts = [each for each in line if each.left < number.right and sign.left < each.right]
+        if names := [each for each in texts if len(each.text) > 1 and not is_value(each.text)]:
+            return len(names) == PAIR and names[0].left < sign.right and names[0].right < number.left < names[1].right
     return False
 
 
