@@ -213,7 +213,7 @@ def _add_csv_options(command: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar=("SPEAKER", "ROLE"),
-        help="for CSV: import a speaker's rows as user, assistant, system or tool, or skip them; '*' is every unknown speaker; "
+        help="for CSV and plain messages: import a speaker as user, assistant, system or tool, or skip them; '*' is every unknown speaker; "
         "may be repeated",
     )
     command.add_argument(

@@ -27,10 +27,12 @@ from engram.events import Role
 from engram.import_export.import_choices import CSV_FORMAT, FORMAT_NAMES, ColumnUse, DateOrder
 from engram.import_export.importers.attribution import OwnerOptions
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
-from engram.import_export.importers.csv_messages import SKIP, CsvOptions, looks_like_chat_log, read_chat_log
+from engram.import_export.importers.csv_messages import CsvOptions, looks_like_chat_log, read_chat_log
 from engram.import_export.importers.formats import detect_format
 from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
+from engram.import_export.importers.plain_messages import has_speaker
 from engram.import_export.importers.session_resolver import TargetNode
+from engram.import_export.importers.speakers import SKIP
 from engram.import_export.line_reader import describe_file_type
 from engram.inference.tokens import TokenCounter
 from engram.limits import check_id
@@ -48,7 +50,9 @@ _FORMAT_BYTES: Final = 64
 
 _CSV_SUFFIXES: Final = (".csv", ".tsv", ".csv.gz", ".tsv.gz")
 
-_CSV_OPTIONS_HINT: Final = "--role, --fill-down, --date-order, --time-zone and --encoding apply only to CSV files"
+_CSV_OPTIONS_HINT: Final = (
+    "--fill-down, --date-order, --time-zone and --encoding apply only to CSV files, and --role also to plain messages"
+)
 
 _PLAIN_MESSAGES_HINT: Final = (
     'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
@@ -65,7 +69,7 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     renamed_users: Sequence[tuple[str, str]] = ()
     """Pairs of a user's id in the files, and the id here."""
     roles: Sequence[tuple[str, str]] = ()
-    """Pairs of a speaker in a CSV file, and a role."""
+    """Pairs of a speaker in a chat log, and a role."""
     columns: Sequence[tuple[str, str]] = ()
     """Pairs of a `ColumnUse`, and the name of a column or field."""
     are_replies_in_order: bool = False
@@ -77,13 +81,15 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     @property
     def has_csv_options(self) -> bool:
         """Whether an option is given that only applies to CSV."""
-        return any((self.roles, self.fills_down, self.date_order, self.time_zone, self.encoding))
+        return any((self.fills_down, self.date_order, self.time_zone, self.encoding))
 
     @property
     def owners(self) -> OwnerOptions:
         """What the options say about owners."""
         names = dict(self.columns)
-        return OwnerOptions({use: names[use] for use in get_args(ColumnUse) if use in names}, self.are_replies_in_order)
+        columns = {use: names[use] for use in get_args(ColumnUse) if use in names}
+        roles = {speaker.strip().casefold(): role for speaker, role in self.roles}
+        return OwnerOptions(columns, self.are_replies_in_order, roles)
 
 
 class _ConvertedChunk(NamedTuple):
@@ -100,7 +106,7 @@ async def run(config: Config, options: ForeignImportOptions, progress: ProgressR
         CorruptionError: A file is damaged; nothing of it is imported.
         StorageError, RemoteError: As `import_.run`.
     """
-    is_foreign = options.kind or options.has_csv_options or options.columns or options.are_replies_in_order
+    is_foreign = options.kind or options.has_csv_options or any(options.owners)
     if not (is_foreign or await asyncio.to_thread(_has_foreign_export, options.files)):
         if options.user_id is not None or options.renamed_users or options.is_dry_run:
             raise ConfigError(
@@ -319,7 +325,7 @@ def _convert_file(
         progress.report(f"{file.name} is an export of {kind}")
         if options.columns and kind != "messages":
             raise ConfigError(f"--column is for CSV and plain messages, and {file.name} is an export of {kind}")
-        if options.has_csv_options:
+        if options.has_csv_options or (options.roles and kind != "messages"):
             conversion.hints[_CSV_OPTIONS_HINT] = None
         return conversion.convert_records(kind, content, file.modified_ms, file.name)
     if file.is_named:
@@ -364,7 +370,8 @@ def _detect_and_open(
         kind = detect_format(record)
         if kind is not None:
             return (kind, chain(tried, content)) if expected_format in {None, kind} else None
-    return None
+    is_log = file.is_named and expected_format in {None, "messages"} and any(map(has_speaker, tried))
+    return ("messages", chain(tried, content)) if is_log else None
 
 
 def _unknown_format_error(file: InputFile, expected_format: str | None) -> CorruptionError:

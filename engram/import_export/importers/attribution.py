@@ -20,6 +20,8 @@ class OwnerOptions(NamedTuple):
     columns: Mapping[ColumnUse, str] = {}
     """The names of columns or fields that have users' ids."""
     are_replies_in_order: bool = False
+    roles: Mapping[str, str] = {}
+    """A role or `SKIP`, by speaker in lower case or `OTHER_SPEAKERS`."""
 
 
 NO_OWNER_OPTIONS: Final = OwnerOptions()

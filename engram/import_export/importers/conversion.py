@@ -17,6 +17,7 @@ from engram.import_export.importers.formats import FORMATS
 from engram.import_export.importers.json_stream import EnvelopeFields, Record
 from engram.import_export.importers.message_ids import MessageIdChooser
 from engram.import_export.importers.owners import snake_case_keys
+from engram.import_export.importers.plain_messages import has_speaker
 from engram.import_export.importers.session_resolver import SessionResolver, TargetNode, TargetSession
 from engram.import_export.importers.times import UNREADABLE_TIME
 
@@ -130,7 +131,7 @@ class ExportConverter:
                 self.hints[
                     f"{file} is one page of several: {next_page_field!r} in it leads to the next, which is to be saved, too"
                 ] = None
-            matches = FORMATS[kind].matches(record)
+            matches = has_speaker(record) if FORMATS[kind].reads_unmatched else FORMATS[kind].matches(record)
             if matches or (FORMATS[kind].reads_unmatched and not isinstance(record, EnvelopeFields)):
                 yield record
             if not matches:

@@ -27,14 +27,15 @@ from engram.import_export.importers.csv_rows import (
 from engram.import_export.importers.csv_times import TimeColumn, is_date_and_clock, join_time_cells
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.owners import as_json_object
-from engram.import_export.importers.speakers import may_user_be_staff, normalize
+from engram.import_export.importers.speakers import (
+    OTHER_SPEAKERS,
+    SKIP,
+    describe_unknown_speaker,
+    may_user_be_staff,
+    normalize,
+)
 from engram.import_export.importers.spool import RecordSpool
 from engram.limits import ID_CHARACTERS_MAX
-
-SKIP: Final = "skip"
-"""In place of a role: the rows of this speaker are left out."""
-
-OTHER_SPEAKERS: Final = "*"
 
 _NULLS: Final = frozenset({"NULL", "null", "\\N"})
 _WHOLE_FLOAT: Final = re.compile(r"\d+\.0")
@@ -80,7 +81,7 @@ def read_chat_log(
         encoding = "; it is read as Windows-1252" if decoder.is_windows_1252 else ""
         report(f"{file} is a chat log with {log.describe(layout)}{encoding}")
         for records in log.iter_sessions(layout):
-            yield from plain_messages.read_records(records, file, options.owners)
+            yield from plain_messages.read_records(records, file, options.owners._replace(roles={}))
     if +log.left_out or log.hint:
         yield ForeignConversation(session_id="", left_out=+log.left_out, hint=log.hint)
 
@@ -400,11 +401,9 @@ class _ChatLog:
     def _require_role(self, row: Row, column: RoleColumn) -> str:
         role = self._find_role(row, column) or self._roles.get(OTHER_SPEAKERS)
         if role is None:
-            speaker = repr(_get_cell(row, column.position)[:_SHOWN_CHARACTERS])
-            raise CorruptionError(
-                f"{speaker} in line {row.line}, column {self._names[column.position]!r}, is not a known role: pass "
-                f"--role {speaker} with user, assistant, system, tool or {SKIP}; --role '{OTHER_SPEAKERS}' is for all other speakers"
-            )
+            place = f"in line {row.line}, column {self._names[column.position]!r},"
+            speaker = _get_cell(row, column.position)[:_SHOWN_CHARACTERS]
+            raise CorruptionError(describe_unknown_speaker(speaker, place))
         return role
 
     def _get_id(self, row: Row, position: int | None) -> str:

@@ -8,7 +8,7 @@ from typing import Final, get_args
 
 from engram.errors import CorruptionError
 from engram.import_export.import_choices import DateOrder
-from engram.import_export.importers.times import parse_time_ms
+from engram.import_export.importers.times import expand_serial_date, parse_time_ms
 from engram.recall.text.terms import MONTHS
 
 _MONTH_NUMBERS: Final = {name[:length]: number for number, name in enumerate(MONTHS, 1) for length in (3, 4, None)}
@@ -118,7 +118,7 @@ def _match_time(text: str) -> re.Match[str] | None:
     if len(text) > _TIME_CHARACTERS_MAX:
         return None
     expanded = _COMPACT_DATE.sub(lambda match: match.expand(r"\1-\2-\3 \4:\5:\6" if match[4] else r"\1-\2-\3"), text)
-    return _TIME.fullmatch(" ".join(expanded.split()))
+    return _TIME.fullmatch(expand_serial_date(" ".join(expanded.split())))
 
 
 def _find_dates(match: re.Match[str]) -> dict[DateOrder, date]:

@@ -8,7 +8,7 @@ from array import array
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from itertools import groupby, islice, pairwise
+from itertools import count, groupby, islice, pairwise
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 
@@ -48,7 +48,15 @@ from engram.import_export.importers.owners import (
     to_snake_case,
     with_owners,
 )
-from engram.import_export.importers.speakers import ROLE_BY_LOG_SPEAKER, ROLE_BY_SPEAKER, may_user_be_staff, normalize
+from engram.import_export.importers.speakers import (
+    OTHER_SPEAKERS,
+    ROLE_BY_LOG_SPEAKER,
+    ROLE_BY_SPEAKER,
+    SKIP,
+    describe_unknown_speaker,
+    may_user_be_staff,
+    normalize,
+)
 from engram.import_export.importers.spool import RecordSpool
 from engram.import_export.importers.times import UNREADABLE_TIME, parse_time_ms
 
@@ -87,6 +95,8 @@ _CONSUMED_NORMALIZED_FIELDS: Final = frozenset(
 )
 """Further such fields, matched in any spelling."""
 
+_FIRST_LOG_NUMBER: Final = -(2**40)
+
 _BATCH_MESSAGES: Final = 100
 _CACHED_TURNS: Final = 10_000
 _LABEL_CHARACTERS: Final = 60
@@ -105,7 +115,12 @@ class SourceRow(NamedTuple):
 
 def matches_format(record: Record) -> bool:
     """Return whether it is a message, or holds some."""
-    return _find_speaker(record) is not None or any(_find_speaker(as_dict(each)) for each in _nested_messages(record))
+    return any(_find_role(as_dict(each), {}) for each in (record, *_nested_messages(record)))
+
+
+def has_speaker(record: Record) -> bool:
+    """Return whether it is a message or holds some, even if their roles are unknown."""
+    return any(_names_speaker(as_dict(each)) for each in (record, *_nested_messages(record))) or matches_format(record)
 
 
 def read_records(
@@ -119,16 +134,15 @@ def read_records(
         CorruptionError: The file does not say whose a message is.
     """
     name = _base_file_name(file)
-    counts: Counter[bool] = Counter()
+    counts: Counter[int] = Counter()
     singles: defaultdict[tuple[str, bool], array[int]] = defaultdict(lambda: array("q"))
     with RecordSpool() as spool:
         for record in _check_records(records, options):
             number, owners = None, find_owners(record)
-            if matches_format(record):
-                # Records that earlier versions did not read are numbered apart, so that the others keep their ids.
-                is_numbered = _matched_in_earlier_versions(record)
-                number = counts[is_numbered] if is_numbered else -1 - counts[is_numbered]
-                counts[is_numbered] += 1
+            if has_speaker(record):
+                first = _choose_first_number(record)
+                number = first - counts[first] if first else counts[first]
+                counts[first] += 1
             elif owners.user is None or record.keys().isdisjoint(_TEXT_FIELDS):
                 continue
             if number is not None and _nested_messages(record):
@@ -155,22 +169,26 @@ def read_records(
 
 
 def _check_records(records: Iterable[Record], options: OwnerOptions) -> Iterator[Record]:
-    """Pass the records on; at their end, refuse a file that lacks a named field, or whose users may be staff."""
+    """Pass the records on; at their end, refuse a file that lacks a named field, or whose users may be staff.
+
+    An unknown speaker stops them at once.
+    """
     missing = set(options.columns.values())
     speakers: set[str] = set()
-    has_users = False
     for record in records:
         for message in map(as_json_object, _nested_messages(record) or [record]):
+            if _names_speaker(message) and _find_role(message, options.roles) is None:
+                place = f"in the message {_find_row(message).label}"
+                raise CorruptionError(describe_unknown_speaker(_raw_role(message)[:_LABEL_CHARACTERS], place))
             missing = {name for name in missing if find_field(_find_row(message).fields, name) is None}
             speakers.add(_raw_role(message))
-            has_users = has_users or find_owners(message).user is not None
         yield record
     if missing:
         raise CorruptionError(f"--column names {min(missing)!r}, and no message has that field")
-    if has_users and "user" not in options.columns and may_user_be_staff({*map(normalize, speakers)}):
+    if "user" not in {*options.columns, *options.roles} and may_user_be_staff({*map(normalize, speakers)}):
         raise CorruptionError(
-            "it has another word for customers, so the role 'user' may mean your staff: change the roles to 'user' and "
-            "'assistant', or pass --column user NAME with the field that names the customer"
+            "it has another word for customers, so the role 'user' may mean your staff: pass --role user assistant if so, or "
+            "else --role user user, or --column user NAME with the field that names the customer"
         )
 
 
@@ -255,14 +273,21 @@ def _convert_session(
     )
     for owners, group in _group_by_owners(zip(keys, attributed, strict=True), load).items():
         is_group_reversed = is_newest_first(load(key).at_ms for key in group)
-        entries = enumerate(map(load, group[::-1] if is_group_reversed else group))
+        entries = _rank_entries(map(load, group[::-1] if is_group_reversed else group))
         for previous, run in groupby(entries, lambda each: each[1].previous):
             while batch := [*islice(run, _BATCH_MESSAGES)]:
                 conversation = _build_conversation(
-                    previous, batch, owners, is_reversed=is_reversed or is_group_reversed
+                    previous, batch, owners, options.roles, is_reversed=is_reversed or is_group_reversed
                 )
                 if conversation.messages or conversation.left_out:
                     yield with_owners(conversation, owners, session_id)
+
+
+def _rank_entries(entries: Iterable[_SourceMessage]) -> Iterator[tuple[int, _SourceMessage]]:
+    """Count the messages of a session; apart those that earlier versions passed over, so that the others keep their ids."""
+    ranks = count(), count(-1, -1)
+    for entry in entries:
+        yield next(ranks[(entry.position or 0) <= _FIRST_LOG_NUMBER and entry.owners.user is None]), entry
 
 
 def _find_row(record: Record) -> SourceRow:
@@ -277,7 +302,9 @@ def _find_row(record: Record) -> SourceRow:
 
 def _build_turn(entry: _SourceMessage, options: OwnerOptions) -> Turn:
     row, owners = _find_row(entry.record), entry.owners
-    role = ROLE_BY_LOG_SPEAKER.get(normalize(_raw_role(entry.record)), "user")
+    role = _find_role(entry.record, options.roles) or ROLE_BY_LOG_SPEAKER.get(
+        normalize(_raw_role(entry.record)), "user"
+    )
     if role == "assistant" and _is_tool_call(entry.record):
         role = "tool"
     sides: tuple[ColumnUse, ColumnUse] = ("sender", "recipient") if role == "user" else ("recipient", "sender")
@@ -321,6 +348,7 @@ def _build_conversation(
     session: ForeignConversation,
     entries: Sequence[tuple[int, _SourceMessage]],
     owners: RecordOwners,
+    roles: Mapping[str, str],
     *,
     is_reversed: bool,
 ) -> ForeignConversation:
@@ -329,18 +357,24 @@ def _build_conversation(
     for rank, entry in entries:
         if entry.position is None:
             continue
+        if (role := _find_role(entry.record, roles)) == SKIP:
+            left_out["messages that --role skips"] += 1
+            continue
         agent = {} if entry.owners.agent_id == owners.agent_id else {"agent_id": entry.owners.agent_id}
         metadata = filter_metadata({**agent, **as_json_object(entry.record.get("metadata"))})
         try:
             # A list with the newest first grows at its beginning: only positions from its end stay the same.
-            messages.append(_convert_message(entry, ("oldest", rank) if is_reversed else entry.position, metadata.kept))
+            position = ("oldest", rank) if is_reversed else entry.position
+            messages.append(_convert_message(entry, role, position, metadata.kept))
         except InvalidError as error:
             left_out[f"messages that no API of a model takes, as {error}"] += 1
         left_out[DROPPED_METADATA_REASON] += metadata.dropped
     return msgspec.structs.replace(session, messages=messages, left_out=+left_out)
 
 
-def _convert_message(entry: _SourceMessage, position: object, metadata: Mapping[str, Any]) -> ForeignMessage:
+def _convert_message(
+    entry: _SourceMessage, role: str | None, position: object, metadata: Mapping[str, Any]
+) -> ForeignMessage:
     record = entry.record
     inner = {**record, **as_dict(record.get("data"))}  # the form of LangChain
     content = next((inner[key] for key in _TEXT_FIELDS if inner.get(key) is not None), None)
@@ -349,8 +383,8 @@ def _convert_message(entry: _SourceMessage, position: object, metadata: Mapping[
         for key, value in inner.items()
         if key not in _CONSUMED_FIELDS and to_snake_case(key) not in _CONSUMED_NORMALIZED_FIELDS
     }
-    if (speaker := _find_speaker(record)) is not None:
-        plain["role"] = ROLE_BY_SPEAKER[speaker]
+    if role is not None:
+        plain["role"] = role
         if "role" not in record:
             plain.pop("type", None)
     parsed = parse_message(
@@ -401,11 +435,23 @@ def _sanitize_json(value: object, depth: int = 0) -> Any:
     return [_sanitize_json(each, depth + 1) for each in value] if isinstance(value, list) else value
 
 
-def _find_speaker(record: Record) -> str | None:
-    """Return the speaker of a record; None if it is not a message."""
+def _find_role(record: Record, roles: Mapping[str, str]) -> str | None:
+    """Return the role of a record, by `roles` or the usual words; None if it is not a message, or its speaker is unknown."""
     speaker = _raw_role(record).strip()
+    if record.keys().isdisjoint(_TEXT_FIELDS) and not _is_api_message(record):
+        return None
+    other = roles.get(OTHER_SPEAKERS) if _names_speaker(record) else None
+    return roles.get(speaker.casefold()) or ROLE_BY_LOG_SPEAKER.get(normalize(speaker)) or other
+
+
+def _names_speaker(record: Record) -> bool:
+    """A `type` need not be a speaker: logs also have events, and calls of tools."""
+    return any(isinstance(record.get(key), str) for key in _ROLE_FIELDS[:-1]) and any(map(record.get, _TEXT_FIELDS))
+
+
+def _is_api_message(record: Record) -> bool:
     has_text = not record.keys().isdisjoint({*_TEXT_FIELDS, "data", "tool_calls"})
-    return speaker if speaker in ROLE_BY_SPEAKER and has_text else None
+    return has_text and _raw_role(record).strip() in ROLE_BY_SPEAKER
 
 
 def _raw_role(record: Record) -> str:
@@ -417,10 +463,15 @@ def _nested_messages(record: Record) -> Sequence[Any]:
     return next((value for key in _MESSAGE_LIST_FIELDS if (value := as_list(record.get(key)))), ())
 
 
-def _matched_in_earlier_versions(record: Record) -> bool:
-    """Return whether earlier versions read a record: they looked only at the first message, and did not trim its role."""
-    candidates = (record, *map(as_dict, _nested_messages(record)[:1]))
-    return any(_find_speaker(each) is not None and _raw_role(each) in ROLE_BY_SPEAKER for each in candidates)
+def _choose_first_number(record: Record) -> int:
+    """Return where the numbers of such records begin. Those that earlier versions did not read count apart, so the others keep their ids.
+
+    The first versions looked only at the first message, and did not trim its role. Later ones knew only the roles of chat APIs.
+    """
+    candidates = (record, *map(as_dict, _nested_messages(record)))
+    if any(_is_api_message(each) and _raw_role(each) in ROLE_BY_SPEAKER for each in candidates[:2]):
+        return 0
+    return -1 if any(map(_is_api_message, candidates)) else _FIRST_LOG_NUMBER
 
 
 def is_newest_first(times: Iterable[int | None]) -> bool:

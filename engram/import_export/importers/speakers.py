@@ -28,6 +28,11 @@ ROLE_BY_LOG_SPEAKER: Final[Mapping[str, str]] = {
 }
 """All words, normalized."""
 
+SKIP: Final = "skip"
+"""In place of a role: the messages of this speaker are left out."""
+
+OTHER_SPEAKERS: Final = "*"
+
 _NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
 
 
@@ -35,6 +40,14 @@ _NOT_A_NAME: Final = re.compile(r"\([^()]*\)\s*$|[\W_]")
 def normalize(name: str) -> str:
     """Return a column's name or a speaker as it is compared: `Created at (UTC)` is `createdat`."""
     return _NOT_A_NAME.sub("", unicodedata.normalize("NFKC", name)).casefold()
+
+
+def describe_unknown_speaker(speaker: str, place: str) -> str:
+    """Return the error for a speaker who has no role."""
+    return (
+        f"{speaker!r} {place} is not a known role: pass --role {speaker!r} with user, assistant, system, tool or {SKIP}; "
+        f"--role '{OTHER_SPEAKERS}' is for all other speakers"
+    )
 
 
 def may_user_be_staff(speakers: set[str], *, is_outbound: bool = False) -> bool:

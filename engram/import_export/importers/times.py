@@ -1,9 +1,11 @@
 """Parses times in the formats of other programs."""
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 from typing import Final
+
+from engram.util.clock import DAY_MS
 
 UNREADABLE_TIME: Final = -1
 """Stands for a time that cannot be read, or is ambiguous: `01/02/2026` is a day in January, or in February."""
@@ -12,6 +14,10 @@ _SECONDS_MAX: Final = 100_000_000_000
 """Numbers from here on are in a smaller unit: as seconds they would be of the year 5138, as milliseconds of 1973."""
 
 _MONTHS: Final = 12
+
+_SERIAL_EPOCH: Final = datetime(1899, 12, 30)  # noqa: DTZ001 - a sheet has no time zone
+_SERIAL_DATE: Final = re.compile(r"\A(3[3-9]\d{3}|[4-6]\d{4})(?:(?: 0)?[.,](\d{1,20}))?(?= \d\d?:|\Z)", re.ASCII)
+"""Excel's count of days, from 1990 to 2091. The time of day is a fraction, which may come from a cell of its own."""
 
 _NUMBER: Final = re.compile(r"\d{9,19}(?:\.\d+)?")
 _ZONE: Final = re.compile(r"(?:UTC|GMT|Z)$", re.IGNORECASE)
@@ -39,7 +45,7 @@ _DATE_FORMATS: Final = (
 def parse_time_ms(*values: object) -> int | None:
     """Return the first time of `values` that can be read, in milliseconds; `UNREADABLE_TIME` if there are only others.
 
-    Numbers are seconds, milliseconds, microseconds or nanoseconds. None: there is no time.
+    Numbers are Excel's days, or seconds, milliseconds, microseconds or nanoseconds. None: there is no time.
     """
     is_unreadable = False
     for value in values:
@@ -50,7 +56,17 @@ def parse_time_ms(*values: object) -> int | None:
     return UNREADABLE_TIME if is_unreadable else None
 
 
+def expand_serial_date(text: str) -> str:
+    """Return a text with the serial number that it begins with as an ISO date, and its time to the second if it has one."""
+    if (match := _SERIAL_DATE.match(text)) is None:
+        return text
+    moment = _SERIAL_EPOCH + timedelta(int(match[1]), round(float(f"0.{match[2] or 0}") * DAY_MS / 1000))
+    return moment.isoformat(" ").removesuffix(" 00:00:00") + text[match.end() :]
+
+
 def _parse_epoch_ms(value: float) -> int | None:
+    if _SERIAL_DATE.match(str(value)):
+        return _parse_text_ms(str(value))
     if isinstance(value, bool) or not 0 < value < _SECONDS_MAX * 10**9:
         return None
     while value >= _SECONDS_MAX:
@@ -61,7 +77,7 @@ def _parse_epoch_ms(value: float) -> int | None:
 def _parse_text_ms(value: object) -> int | None:
     if not isinstance(value, str) or not value.strip():
         return None
-    text = value.strip()
+    text = expand_serial_date(value.strip())
     if _NUMBER.fullmatch(text):
         return _parse_epoch_ms(float(text))
     moment = _parse_datetime(text)

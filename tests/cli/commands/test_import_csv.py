@@ -136,3 +136,16 @@ def test_log_with_a_doubtful_owner_stores_nothing_until_options_settle_it(
     assert not is_stored
     assert "without a user: 1 message" in result.err
     assert [event.get("text") or event.get("user_id") for event in events(run)] == [None, "A", "ann", "B", "C"]
+
+
+@pytest.mark.parametrize("name", ["desk.jsonl", "desk.csv"])
+def test_speakers_are_named_alike_for_json_and_csv(folder: DataFolder, run: Run, tmp_path: Path, name: str) -> None:
+    lines = [json.dumps({"sender": speaker, "text": "Hi"}) for speaker in ("Ann", "User")]
+    (tmp_path / name).write_text("\n".join(lines) if "json" in name else "sender,text\nAnn,Hi\nUser,Hi")
+    refused = run("import", name)
+
+    result = run("import", name, "--role", "Ann", "user", "--role", "User", "assistant")
+
+    assert (refused.code != 0, "pass --role 'ann'" in refused.err.lower()) == (True, True)
+    assert "left out" not in result.err
+    assert [event["role"] for event in events(run)[1:]] == ["user", "assistant"]

@@ -166,9 +166,9 @@ def test_an_id_that_is_used_again_loses_no_message(folder: DataFolder, run: Run)
 @pytest.mark.parametrize(
     ("content", "summary"),
     [
-        ([message("a", "customer"), message("b", " user ")], "1 message\nleft out: 1 records"),
+        ([{"type": "event", "content": "a"}, message("b", " user ")], "1 message\nleft out: 1 records"),
         ([None, 3, {}, "text", message("a"), [], {"next": 1, "note": "x"}], "1 message\nleft out: 6 records"),
-        ([{"messages": [message("a", "customer"), message("b")]}], "1 message\nleft out: 1 messages"),
+        ([{"messages": [{"type": "event", "content": "a"}, message("b")]}], "1 message\nleft out: 1 messages"),
         ({"results": [{"id": "1", "memory": "a"}], "more": [{"b": 1}, {"c": 1}]}, "1 message\nleft out: 2 records"),
         ({"results": [{"id": "1", "memory": "a"}], "relations": [{}]}, "1 message\nleft out: 1 without text"),
         ({"entities": [{"observations": ["a", 3]}], "relations": []}, "1 message\nleft out: 1 observations"),
@@ -262,6 +262,10 @@ def test_messages_imported_by_an_earlier_version_are_not_duplicated(run: Run, ur
 
 
 def test_a_reply_to_a_skipped_record_goes_to_its_user(folder: DataFolder, run: Run) -> None:
-    records = [message("a", user_id="ann"), message("b", "customer", user_id="bob"), message("to b", "assistant")]
+    records = [
+        message("a", user_id="ann"),
+        {"type": "event", "text": "b", "user_id": "bob"},
+        message("to b", "assistant"),
+    ]
 
     assert imported(run, records, "--replies-in-order") == {("ann", None): ["a"], ("bob", None): ["to b"]}

@@ -342,3 +342,10 @@ def test_damaged_log_is_read_or_refused_with_a_message(seed: int) -> None:
             continue
 
     assert outcomes.keys() == {True}
+
+
+@pytest.mark.parametrize(("header", "cells"), [("Created at", "46143,375"), ("Date;Time", "46143;0.375")])
+def test_a_serial_number_of_excel_is_a_time_in_the_zone_of_the_file(header: str, cells: str) -> None:
+    [message] = messages(f"role;text;{header}\nuser;Hi;{cells}", time_zone=ZoneInfo("Europe/Berlin"))
+
+    assert message.at_ms == datetime(2026, 5, 1, 7, tzinfo=UTC).timestamp() * 1000

@@ -3,7 +3,9 @@ from typing import Any
 
 import pytest
 
+from engram.errors import CorruptionError
 from engram.import_export.importers import plain_messages
+from engram.import_export.importers.attribution import OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation
 from engram.import_export.importers.json_stream import iter_records
 
@@ -102,7 +104,7 @@ def test_tool_calls_stay_with_their_message() -> None:
 
 
 def test_invalid_message_is_counted_with_its_reason() -> None:
-    [conversation] = read({"messages": [HI[0], {"role": "user", "content": " "}, {"role": "king", "content": "Hi"}]})
+    [conversation] = read({"messages": [HI[0], {"role": "user", "content": " "}, {"type": "king", "content": "Hi"}]})
 
     assert len(conversation.messages) == 1
     assert sum(conversation.left_out.values()) == 2
@@ -114,3 +116,53 @@ def test_unpaired_surrogates_are_replaced_everywhere() -> None:
     assert roles_and_texts(
         read([{"role": "user", "content": [part, {"type": "image_url", "image_url": {"url": "x"}}]}])
     ) == [("user", "Hi \ufffd")]
+
+
+def build_log(*speakers: str, field: str = "role") -> list[dict[str, Any]]:
+    return [{field: speaker, "content": f"Text of {speaker}"} for speaker in speakers]
+
+
+@pytest.mark.parametrize("field", ["role", "from", "sender", "type"])
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_the_roles_of_help_desks_are_known(field: str, *, is_nested: bool) -> None:
+    log = build_log("customer", "assistant", "End-User", "Support agent", field=field)
+
+    conversations = read({"messages": log} if is_nested else log)
+
+    assert [role for role, _ in roles_and_texts(conversations)] == ["user", "assistant"] * 2
+
+
+@pytest.mark.parametrize(
+    ("records", "error"),
+    [
+        (build_log("user", "Sam"), "'Sam' in the message 'Text of Sam' is not a known role: pass --role 'Sam'"),
+        ([{"messages": build_log("user", "Sam", field="from")}], "'Sam' in the message"),
+        (build_log("customer", "user"), "may mean your staff: pass --role user assistant"),
+    ],
+)
+def test_a_speaker_whose_role_is_not_certain_stops_the_import(records: list[Any], error: str) -> None:
+    with pytest.raises(CorruptionError, match=f"(?i){error}"):
+        [*plain_messages.read_records(records, "desk.json")]
+
+
+def test_the_options_give_speakers_their_roles_or_skip_them() -> None:
+    options = OwnerOptions(roles={"user": "assistant", "note": "skip", "*": "user"})
+
+    [conversation] = plain_messages.read_records(build_log("customer", "User", "note", "Ann"), "desk.json", options)
+
+    assert [message.role for message in conversation.messages] == ["user", "assistant", "user"]
+    assert conversation.left_out == {"messages that --role skips": 1}
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["oldest first", "newest first"])
+def test_the_messages_that_earlier_versions_read_keep_their_ids(step: int) -> None:
+    log = build_log("customer", "assistant", "customer", " bot", "agent", "assistant")
+    log = [each | {"created_at": 2_000_000_000 + step * number} for number, each in enumerate(log)]
+
+    before, now = (
+        {message.message_id for conversation in read(records) for message in conversation.messages}
+        for records in (log[1::2], log)
+    )
+
+    assert before < now
+    assert len(now) == 6

@@ -48,3 +48,8 @@ def test_value_that_is_not_a_time_gives_none(value: object) -> None:
 
 def test_the_first_time_that_can_be_read_counts() -> None:
     assert parse_time_ms(None, "01/02/2026", "2026-05-01T09:00:00Z", 5) == NINE_MS
+
+
+@pytest.mark.parametrize("value", [46143.375, "46143.3750", "46143,3749999999", "46143 09:00", "46143 0.375"])
+def test_a_serial_number_of_excel_is_a_date(value: object) -> None:
+    assert parse_time_ms(value) == NINE_MS
