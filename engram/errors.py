@@ -125,6 +125,12 @@ class UnreadableFileError(RequestError):
     code = "unreadable_file"
 
 
+class BlankFileError(UnreadableFileError):
+    """A file is empty, or only pictures. Its problem has this `reason` beside the released `code`."""
+
+    reason = "blank"
+
+
 class UnsupportedFormatError(RequestError):
     """A file is in a format that the node does not read. The message names it, and the formats that are read."""
 

@@ -1,11 +1,17 @@
 """The git repository around a folder, read from its files: git need not be installed."""
 
+import os
 import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
 _URL_START: Final = re.compile(r"\A(?:[a-z+]++://)?(?:[^/@]*+@)?")
 """The protocol and the credentials."""
+
+_CONFIG_LINE: Final = re.compile(r"""\s*+(?:\[([^]]*+)\])?\s*+(?:([\w-]++)\s*+=((?:[^"#;]|"[^"]*+")*+))?""")
+"""A section, or a name and its value without the comment, or both."""
+
+INCLUDE_DEPTH_MAX: Final = 3
 
 
 class Checkout(NamedTuple):
@@ -17,14 +23,16 @@ class Checkout(NamedTuple):
 
     def read_setting(self, section: str, name: str) -> str:
         """Return a value of the repository's own configuration, by names in lower case; empty if it is not set."""
-        is_in_section = False
-        for line in map(str.strip, _read_text(self.git_folder / "config").splitlines()):
-            key, _, value = line.partition("=")
-            if line.startswith("["):
-                is_in_section = line.lower() == f"[{section}]"
-            elif is_in_section and key.strip().lower() == name:
-                return value.strip()
-        return ""
+        return _read_config(self.git_folder / "config").get((section, name), "")
+
+    def find_global_ignore_file(self) -> Path:
+        """Return the file with the user's rules for all repositories. It need not exist."""
+        home = Path(os.environ.get("HOME") or os.path.expanduser("~"))  # noqa: PTH111 - that of `Path` may raise
+        folder = Path(os.environ.get("XDG_CONFIG_HOME") or home / ".config") / "git"
+        named = os.environ.get("GIT_CONFIG_GLOBAL")
+        paths = [self.git_folder / "config", *([Path(named)] if named else [home / ".gitconfig", folder / "config"])]
+        names = (_read_config(path).get(("core", "excludesfile")) for path in paths)
+        return _resolve(self.root, next((name for name in names if name is not None), str(folder / "ignore")))
 
     def read_address(self) -> str:
         """Return what the clones of the repository have in common, whether they use SSH or HTTPS."""
@@ -45,6 +53,22 @@ def open_checkout(folder: Path) -> Checkout | None:
 def find_checkout(folder: Path) -> Checkout | None:
     """Return the innermost checkout around a resolved path."""
     return next(filter(None, map(open_checkout, (folder, *folder.parents))), None)
+
+
+def _read_config(path: Path, depth: int = 0) -> dict[tuple[str, str], str]:
+    """Return the last value of each section and name, also of the files that are included without a condition."""
+    values, section = {}, ""
+    for line in filter(None, map(_CONFIG_LINE.match, _read_text(path).splitlines())):
+        section = (line[1] or section).strip().lower()
+        if line[2]:
+            values[section, line[2].lower()] = value = line[3].strip().replace('"', "").replace("\\\\", "\\")
+            if (section, line[2].lower()) == ("include", "path") and depth < INCLUDE_DEPTH_MAX:
+                values |= _read_config(_resolve(path.parent, value), depth + 1)
+    return values
+
+
+def _resolve(folder: Path, name: str) -> Path:
+    return folder / os.path.expanduser(name)  # noqa: PTH111 - that of `Path` raises for an unknown user
 
 
 def _read_text(path: Path) -> str:

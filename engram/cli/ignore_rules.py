@@ -78,7 +78,9 @@ def read_rules(folder: Path, parent_rules: IgnoreRules | None = None) -> IgnoreR
     """
     if checkout := open_checkout(folder):
         rules = IgnoreRules(ignores_case=checkout.read_setting("core", "ignorecase") == "true")
-        rules = _add_file(rules, checkout.git_folder / "info" / "exclude")
+        rules = _add_file(
+            _add_file(rules, checkout.find_global_ignore_file()), checkout.git_folder / "info" / "exclude"
+        )
     elif parent_rules is not None:
         rules = parent_rules.descend(folder.name)
     elif find_checkout(real_path := folder.resolve()):

@@ -70,11 +70,12 @@ class UnreachableError(RemoteError):
 class RefusedError(RemoteError):
     """The response has an error status. `problem_code` and `detail` are empty if it is not from an engram node."""
 
-    def __init__(self, text: str, status: int, problem_code: str = "", detail: str = "") -> None:
+    def __init__(self, text: str, status: int, problem_code: str = "", detail: str = "", reason: str = "") -> None:
         super().__init__(text)
         self.status = status
         self.problem_code = problem_code
         self.detail = detail
+        self.reason = reason
 
 
 def is_transient(error: RemoteError) -> bool:
@@ -279,7 +280,7 @@ class NodeClient:
         if problem.code == "unauthenticated" and current_api_key() is None and not self._has_own_key:
             # The node's own text is about headers.
             text = "this node requires a key: set ENGRAM_KEY, or name a file with --key-file"
-        return RefusedError(f"{text} ({problem.code})", status, problem.code, problem.detail)
+        return RefusedError(f"{text} ({problem.code})", status, problem.code, problem.detail, problem.reason)
 
 
 @asynccontextmanager

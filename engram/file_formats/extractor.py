@@ -4,7 +4,7 @@ import asyncio
 import re
 from typing import Final
 
-from engram.errors import OverloadedError, TooLargeError, UnreadableFileError, UnsupportedFormatError
+from engram.errors import BlankFileError, OverloadedError, TooLargeError, UnreadableFileError, UnsupportedFormatError
 from engram.file_formats.detection import FileFormat, Parser, detect_format, parse_suffix
 from engram.file_formats.parser_process import ExtractedText, ParserLimits, run_parser
 from engram.file_formats.plain_text import clean_text, decode_text
@@ -15,8 +15,6 @@ WAITING_FILES_MAX: Final = 8
 """Files that wait for a parser. Each is held in memory meanwhile."""
 
 PARSER_LIMITS: Final = ParserLimits(time_s=60, memory_bytes=1024**3, text_bytes=FILE_TEXT_BYTES_MAX)
-
-BLANK_CAUSE: Final = "it is empty, or only pictures"
 
 _PARSER_INPUTS: Final = {
     "html": "HTML",
@@ -62,9 +60,9 @@ class TextExtractor:
             case parser:
                 extracted = await self._parse(parser, name, data)
         if not extracted.text or extracted.text.isspace():
-            is_pdf = extracted.format == "pdf"
-            cause = "its pages are scanned or empty; run OCR on it first" if is_pdf else BLANK_CAUSE
-            raise UnreadableFileError(f"the file has no text: {cause}")
+            if extracted.format == "pdf":
+                raise UnreadableFileError("the file has no text: its pages are scanned or empty; run OCR on it first")
+            raise BlankFileError("the file has no text: it is empty, or only pictures")
         return extracted
 
     async def _parse(self, parser: Parser, name: str, data: bytes) -> ExtractedText:

@@ -93,3 +93,35 @@ def test_an_exclude_is_stronger_than_a_negation(pattern: str) -> None:
     Path("n/.gitignore").write_text("!*")
 
     assert scan("n", pattern) == {"a.md"}
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Path:
+    path = tmp_path_factory.mktemp("home")
+    for name in ("HOME", "USERPROFILE"):
+        monkeypatch.setenv(name, str(path))
+    for name in ("XDG_CONFIG_HOME", "GIT_CONFIG_GLOBAL"):
+        monkeypatch.delenv(name, raising=False)
+    return path
+
+
+@pytest.mark.parametrize(
+    ("files", "kept"),
+    [
+        ({}, "b"),
+        ({".gitconfig": "[Core]\n\texcludesFile = ~/my rules # all projects"}, "a"),
+        ({".config/git/config": '[core] excludesfile = "~/my rules"'}, "a"),
+        ({".gitconfig": "[include]\npath = .gitconfig\npath = more", "more": "[core]\nexcludesfile=~/my rules"}, "a"),
+        ({".gitconfig": "[core]\n; excludesfile = ~/my rules"}, "b"),
+        ({".gitconfig": "[core]\nexcludesfile ="}, "ab"),
+    ],
+)
+def test_the_global_rules_of_the_user_apply_in_a_repository(home: Path, files: dict[str, str], kept: str) -> None:
+    create("r/n/a", "r/n/b", "r/n/c", "other/a", str(home / ".config/git/ignore"))
+    git("init", "r")
+    Path("r/.gitignore").write_text("!c")
+    for name, text in {".config/git/ignore": "a\nc", "my rules": "b\nc", **files}.items():
+        (home / name).write_text(text)
+
+    assert scan("r/n") == {*kept, "c"}
+    assert scan("other") == {"a"}

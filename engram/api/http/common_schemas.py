@@ -47,3 +47,4 @@ class Problem(Struct, kw_only=True, omit_defaults=True):
     dependencies: Annotated[
         Sequence[DependencyView], Meta(description="with `not_ready` of `GET /ready`: all dependencies")
     ] = ()
+    reason: Annotated[str, Meta(description="with `unreadable_file`: `blank` if it is empty, or only pictures")] = ""

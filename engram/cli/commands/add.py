@@ -28,8 +28,7 @@ from engram.cli.node_client import RefusedError, RemoteError, open_client
 from engram.cli.progress import ProgressReporter
 from engram.cli.prune_plan import find_departed, find_mishap, pair_successors
 from engram.cli.remote_files import RemoteFiles
-from engram.errors import ConfigError, InvalidError
-from engram.file_formats.extractor import BLANK_CAUSE
+from engram.errors import BlankFileError, ConfigError, InvalidError
 from engram.files.names import normalize_name
 from engram.limits import check_id
 from engram.settings.config import Config
@@ -279,7 +278,8 @@ class _FolderSync:
 def _classify_refusal(error: RefusedError) -> OmissionKind:
     if error.problem_code == "unsupported_format":
         return "unsupported"
-    return "blank" if error.detail.endswith(BLANK_CAUSE) else "failed"
+    is_blank_for_old_node = not error.reason and error.detail.endswith("it is empty, or only pictures")
+    return "blank" if error.reason == BlankFileError.reason or is_blank_for_old_node else "failed"
 
 
 def _describe_names(names: Sequence[str]) -> str:
