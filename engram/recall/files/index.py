@@ -16,6 +16,7 @@ from engram.files.records import StoredFile, join_parts, parse_file
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import EmbeddingSpace, RecallDelta, RecordChanges, RecordRow
+from engram.recall.files.dates import date_passages
 from engram.recall.files.turns import Steps
 from engram.recall.index.builtin_vectors import embed_rows
 from engram.recall.index.concatenation import concatenate_indexes
@@ -25,6 +26,7 @@ from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import Floats
 from engram.recall.line_rows import seal_line_index, view_as_message
 from engram.recall.search_types import ModelRows, Passage
+from engram.recall.text.date_parsing import TimeSpan
 
 BLOCK_PASSAGES: Final = 512
 """A block with fewer takes the next file, too. An update copies one block, and a search visits them all."""
@@ -37,6 +39,15 @@ FILE_OVERHEAD_BYTES: Final = 400
 
 PassageFields = tuple[str, int | None, tuple[str, ...], int]
 """The text, page, headings and tokens of a passage."""
+
+
+class FileDetails(NamedTuple):
+    """What a context needs to know of a file besides its passages."""
+
+    passage_count: int = 1
+    unread: Mapping[str, int] = {}
+    is_replacement: bool = False
+    dates: Sequence[tuple[range, TimeSpan]] = ()
 
 
 class PassageBlock(NamedTuple):
@@ -52,6 +63,7 @@ class PassageBlock(NamedTuple):
     """Their names without folders, normalized and in lower case."""
     text_bytes: int
     """Memory that the passages hold."""
+    details_by_name: Mapping[str, FileDetails]
     model_rows: ModelRows | None = None
 
 
@@ -221,7 +233,17 @@ def _index_file(head: RecordRow, file: StoredFile, text: str, tools: IndexTools)
         indexes.append(index)
         passages += added
         yield
-    return build_block(passages, seal_line_index(concatenate_indexes(indexes or [SessionIndex.empty()]), passages))
+    index = seal_line_index(concatenate_indexes(indexes or [SessionIndex.empty()]), passages)
+    return build_file_block(head, passages, index)
+
+
+def build_file_block(head: RecordRow, passages: Sequence[Passage], rows: SessionIndex) -> PassageBlock:
+    """Return the block of one file, from its passages and their sealed index."""
+    file = parse_file(head)
+    assert file is not None, "it has been indexed"
+    unread = {**file.head.unread, "stamped_scans": 0, "pages_without_text": file.head.pages_without_text}
+    details = FileDetails(len(passages), +Counter(unread), head.created_at_ms < head.at_ms, [*date_passages(passages)])
+    return _build_block(passages, rows, {head.key: details})
 
 
 def _concatenate_blocks(blocks: Sequence[PassageBlock]) -> PassageBlock:
@@ -239,6 +261,7 @@ def _concatenate_blocks(blocks: Sequence[PassageBlock]) -> PassageBlock:
         np.concatenate([block.file_sizes for block in blocks]),
         list(chain.from_iterable(block.base_names for block in blocks)),
         sum(block.text_bytes for block in blocks),
+        {name: details for block in blocks for name, details in block.details_by_name.items()},
     )
 
 
@@ -247,13 +270,13 @@ def _remove_from_block(block: PassageBlock, file_names: Collection[str]) -> Pass
     rows = remove_rows(block.rows, np.flatnonzero(~is_kept).tolist())
     assert rows is not None, "passages have no speakers"
     passages = list(compress(block.passages, is_kept.tolist()))
-    return build_block(passages, seal_line_index(rows, passages))
+    return _build_block(passages, seal_line_index(rows, passages), block.details_by_name)
 
 
-def build_block(passages: Sequence[Passage], rows: SessionIndex) -> PassageBlock:
-    """Return the block of passages and their sealed index."""
+def _build_block(passages: Sequence[Passage], rows: SessionIndex, details: Mapping[str, FileDetails]) -> PassageBlock:
     counts = Counter(passage.file for passage in passages)
     spans = dict(zip(counts, starmap(range, pairwise(accumulate(counts.values(), initial=0))), strict=True))
     text_bytes = sum(sys.getsizeof(passage.text) + PASSAGE_OVERHEAD_BYTES for passage in passages)
     base_names = [normalize_name(name).rpartition("/")[2].lower() for name in spans]
-    return PassageBlock(passages, rows, spans, np.array(list(counts.values()), np.intp), base_names, text_bytes)
+    sizes = np.array(list(counts.values()), np.intp)
+    return PassageBlock(passages, rows, spans, sizes, base_names, text_bytes, {name: details[name] for name in spans})

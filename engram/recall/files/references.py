@@ -33,6 +33,12 @@ _MENTION: Final = re.compile(
     re.IGNORECASE,
 )
 
+_LISTING: Final = re.compile(
+    rf"\b(?:(?P<question>what|which)|how many|any|list|show|names of)(?: (?:me|all|of|the|my|your|other|{_ADDED})){{0,4}} {_NOUN}\b",
+    re.IGNORECASE,
+)
+_HAVING: Final = re.compile(rf"\b(?:{_ADDED}|upload|add|send|share|stored?|access|available|see)\b", re.IGNORECASE)
+
 _READING_WORDS: Final = frozenset(
     "summarize summarise summary tl tldr overview outline recap gist takeaways points read review proofread check analyze analyse "  # noqa: SIM905
     "explain describe translate say says contain contains look zusammenfassung zusammen résume résumez riassumi".split()
@@ -78,6 +84,15 @@ def find_referenced_files(
         return _find_by_name(files, subject), ""
     newest = [file for file in _list_newest(files, now_ms - PRONOUN_AGE_MS_MAX) if file.log_index > topic_index]
     return newest[: 1 if {"these", "them", "both"}.isdisjoint(words) else FILES_MAX], ""
+
+
+def asks_for_file_names(request: str) -> bool:
+    """Return whether a request asks which files there are, and nothing about their subjects."""
+    match = _LISTING.search(request) if len(request) <= REQUEST_CHARACTERS_MAX else None
+    if match is None or not (match["question"] or match["plural"]):
+        return False
+    rest = _HAVING.sub("", f"{request[: match.start()]} {request[match.end() :]}")
+    return not _list_subject_words(rest) and _READING_WORDS.isdisjoint(split_words(rest))
 
 
 def _find_by_noun(

@@ -7,8 +7,10 @@ Only that ranking uses the vectors of another model: the fit is calibrated on th
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from bisect import bisect_right
+from collections.abc import Collection, Iterator, Sequence
 from itertools import accumulate, chain
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -17,8 +19,9 @@ import numpy.typing as npt
 from engram.files.names import normalize_name
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
-from engram.recall.files.index import PassageBlock
-from engram.recall.files.references import FileEntry, find_referenced_files
+from engram.recall.files.dates import find_asked_spans, is_within, names_date
+from engram.recall.files.index import FileDetails, PassageBlock
+from engram.recall.files.references import FileEntry, asks_for_file_names, find_referenced_files
 from engram.recall.index.builtin_vectors import embed_query
 from engram.recall.index.session import HAS_SECRET
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
@@ -59,6 +62,11 @@ LEADING_FIT_MIN: Final = 0.2
 """One of the first `LEADING` passages must fit so well, or the question is not about the files. ..."""
 FIT_MIN: Final = 0.05
 """... Then this is enough for the others."""
+
+LIKELY_PASSAGES: Final = 5
+"""So many of the file of an earlier question, or of a time that stands beside a subject, come before all others."""
+TOPIC_LEAD_MIN: Final = 1.0
+"""An earlier question is about one file if that leads all others by so much in BM25: a word that two thirds of them lack."""
 
 Floats = npt.NDArray[np.floating]
 Numbers = npt.NDArray[np.integer]
@@ -107,6 +115,11 @@ class PassageQuery(NamedTuple):
     recall_horizon: int = 0
     """As in a search request."""
     explain: bool = False
+    local_now_ms: int = 0
+    is_about_period: bool = False
+    """Whether it asks about little else than a time."""
+    earlier_requests: Sequence[str] = ()
+    """The user's in this conversation, the latest first."""
 
 
 class ChosenPassage(NamedTuple):
@@ -116,17 +129,25 @@ class ChosenPassage(NamedTuple):
     session: SessionRow
     passage: Passage
     is_guess: bool
+    details: FileDetails
+
+    @property
+    def file_key(self) -> tuple[int, str]:
+        """A user and an agent may each have a file of its name."""
+        return self.passage.log_index, self.passage.file
 
 
 class PassageSelection(NamedTuple):
     """The passages for a context, the most important first."""
 
     passages: Sequence[ChosenPassage] = ()
-    names_file: bool = False
-    """Whether the question names a file."""
+    named_files: Collection[tuple[int, str]] = ()
+    """The keys of those that the question means."""
     degraded: bool = False
     models: Sequence[str] = ()
     """Those whose vectors ranked."""
+    lists_files: bool = False
+    """Whether it asks which files there are. `passages` then has the first of each, the newest file first."""
 
 
 class _Scores(NamedTuple):
@@ -137,6 +158,9 @@ class _Scores(NamedTuple):
     fits: Floats
     has_better_model: bool
     """Whether `broad_ranks` are by the node's embedder, and that knows the question's language."""
+    is_about_files: bool
+    bm25: Floats
+    file_sizes: Numbers
 
 
 def select_passages(
@@ -150,35 +174,86 @@ def select_passages(
         return PassageSelection(degraded=scope.degraded)
     blocks = [block for _, block in scope.blocks]
     starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
-    named, rest = _find_named_files(blocks, starts, query.text)
-    if not named:
-        files, words = find_referenced_files(
-            _list_files(scope, starts), query.request or query.text, query.now_ms, query.topic_index
-        )
-        named, rest = [file.positions for file in files], words if files else rest
+    if asks_for_file_names(query.request or query.text):
+        files = sorted(_list_files(scope, starts), key=attrgetter("log_index"), reverse=True)
+        firsts = [_choose(scope, starts, file.positions.start) for file in files]
+        return PassageSelection(firsts, {each.file_key for each in firsts}, scope.degraded, lists_files=True)
+    named, dated, rest = _find_meant_passages(scope, starts, query)
+    named = named or (dated if query.is_about_period else [])
     scores = _score_passages(blocks, rest, query.now_ms, embedder, vectors_of)
-    is_about_files = scores.fits[top_k_positions(scores.ranks, LEADING)].max() >= LEADING_FIT_MIN
-    is_match = ((scores.fits >= FIT_MIN) & is_about_files) | (not query.is_filtered)
+    is_match = ((scores.fits >= FIT_MIN) & scores.is_about_files) | (not query.is_filtered)
     ranks = scores.broad_ranks if query.is_broad else scores.ranks
     best = top_k_positions(ranks, CANDIDATES)
-    if query.is_broad and is_about_files and not scores.has_better_model:
+    if query.is_broad and scores.is_about_files and not scores.has_better_model:
         # Shared words are no chance then, and say as much as these vectors: the two rankings take turns.
         best = np.column_stack([best, top_k_positions(scores.ranks, CANDIDATES)]).ravel()
-    if named or not query.is_broad:
-        best = best[is_match[best]]
+    first = _order_named(named, scores, ranks)
+    first = first[np.isin(first, [*chain(*dated)], invert=True).argsort(kind="stable")]
+    is_match[first] = True
+    if not named and (likely := dated or _find_topic(scope, starts, query, embedder)):
+        leading, are_fitting = _rank_likely(likely, scores, ranks)
+        is_match[leading] |= are_fitting | bool(dated and names_date(query.request or query.text))
+        best = np.concatenate([leading, best])
+    best = best[is_match[best]] if named or not query.is_broad else best
     best = best[is_match[best] | (np.concatenate([block.rows.rows.flags for block in blocks])[best] & HAS_SECRET == 0)]
     chosen: dict[int, ChosenPassage] = {}
-    for positions, tokens_max in ((_order_named(named, scores, ranks), query.max_tokens), (best, np.inf)):
-        numbers, tokens = np.searchsorted(starts, positions, "right") - 1, 0
-        for position, number in zip(positions.tolist(), numbers.tolist(), strict=True):
-            session, block = scope.blocks[number]
-            passage = block.passages[position - starts[number]]
-            chosen.setdefault(position, ChosenPassage(position, session, passage, not (named or is_match[position])))
-            if (tokens := tokens + passage.tokens) > tokens_max:
+    for positions, tokens_max in ((first, query.max_tokens), (best, np.inf)):
+        tokens = 0
+        for position in dict.fromkeys(positions.tolist()):
+            each = chosen.setdefault(position, _choose(scope, starts, position, is_guess=not is_match[position]))
+            if (tokens := tokens + each.passage.tokens) > tokens_max:
                 break
     indexes = [(block.model_rows or block).rows if vectors_of else block.rows for block in blocks]
     models = sorted({space.model for index in indexes for space in index.chunks}) if query.explain else ()
-    return PassageSelection(list(chosen.values()), bool(named), scope.degraded, models)
+    named_files = {_choose(scope, starts, span.start).file_key for span in named}
+    return PassageSelection(list(chosen.values()), named_files, scope.degraded, models)
+
+
+def _choose(scope: FileScope, starts: Sequence[int], position: int, *, is_guess: bool = False) -> ChosenPassage:
+    session, block = scope.blocks[number := bisect_right(starts, position) - 1]
+    passage = block.passages[position - starts[number]]
+    return ChosenPassage(position, session, passage, is_guess, block.details_by_name[passage.file])
+
+
+def _find_meant_passages(
+    scope: FileScope, starts: Sequence[int], query: PassageQuery
+) -> tuple[list[range], list[range], str]:
+    """Return the files that a question means, the passages of its times (the latest first), and it without the words for the files."""
+    blocks, request = [block for _, block in scope.blocks], query.request or query.text
+    named, rest = _find_named_files(blocks, starts, query.text)
+    if not named:
+        files, words = find_referenced_files(_list_files(scope, starts), request, query.now_ms, query.topic_index)
+        named, rest = [file.positions for file in files], words if files else rest
+    asked = find_asked_spans(request, query.local_now_ms or query.now_ms)
+    dated = [
+        (span, start + positions.start + numbers.start, len(numbers))
+        for block, start in zip(blocks if asked else (), starts, strict=False)
+        for name, positions in block.file_spans.items()
+        for numbers, span in block.details_by_name[name].dates
+        if is_within(span, asked)
+    ]
+    return named, [range(start, start + count) for _, start, count in sorted(dated, reverse=True)], rest
+
+
+def _find_topic(scope: FileScope, starts: Sequence[int], query: PassageQuery, embedder: LocalEmbedder) -> list[range]:
+    """Return the passages that the latest of the earlier requests has singled out: a follow-up is about them, too."""
+    for request in query.earlier_requests:
+        named, dated, _ = _find_meant_passages(scope, starts, query._replace(text=request, request=None))
+        if named or dated:
+            return named or dated
+        scores = _score_passages([block for _, block in scope.blocks], request, query.now_ms, embedder)
+        firsts = scores.file_sizes.cumsum() - scores.file_sizes
+        best = (tops := np.maximum.reduceat(scores.bm25, firsts)).argmax()
+        if scores.is_about_files and tops[best] - np.delete(tops, best).max(initial=0) >= TOPIC_LEAD_MIN:
+            return [range(firsts[best], firsts[best] + scores.file_sizes[best])]
+    return []
+
+
+def _rank_likely(spans: Sequence[range], scores: _Scores, ranks: Floats) -> tuple[Numbers, npt.NDArray[np.bool_]]:
+    """Return the best few of some passages, and whether each fits as well as it would have to without the other files."""
+    positions = np.fromiter(chain(*spans), np.intp)
+    best = positions[top_k_positions(ranks[positions], LIKELY_PASSAGES)]
+    return best, scores.fits[best] + CHANCE_WEIGHT * np.log(max(len(scores.file_sizes) / len(spans), 1)) >= FIT_MIN
 
 
 def _score_passages(
@@ -219,12 +294,9 @@ def _score_passages(
         weights[slots[term]] = 1.0 + informativeness(word)
     shared = np.bincount(postings.rows, weights[postings.slots], minlength=size)
     words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
-    return _Scores(
-        ranks,
-        broad_ranks,
-        cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes),
-        has_better_model,
-    )
+    fits = cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes)
+    is_about_files = fits[top_k_positions(ranks, LEADING)].max() >= LEADING_FIT_MIN
+    return _Scores(ranks, broad_ranks, fits, has_better_model, is_about_files, bm25, file_sizes)
 
 
 def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:

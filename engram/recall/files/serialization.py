@@ -8,7 +8,7 @@ from engram.files.records import READER_VERSION
 from engram.inference import builtin_embedder
 from engram.projections.primary.file_indexes import FileIndexBlob
 from engram.projections.primary.rows import RecordRow
-from engram.recall.files.index import PassageBlock, PassageFields, build_block, build_passages
+from engram.recall.files.index import PassageBlock, PassageFields, build_file_block, build_passages
 from engram.recall.index.serialization import BlobError, deserialize_arrays, serialize_arrays
 from engram.recall.index.session import SessionIndex
 
@@ -36,7 +36,8 @@ def deserialize_file(head: RecordRow, data: bytes) -> PassageBlock:
     if origin != _describe_origin(head):
         raise BlobError("it is of another file, embedder or version of engram")
     passages = build_passages(head, _decoder.decode(arrays["passages"].data))
-    return build_block(passages, SessionIndex.from_bytes(arrays["rows"].tobytes()))  # a view would keep all of `data`
+    rows = SessionIndex.from_bytes(arrays["rows"].tobytes())  # a view would keep all of `data`
+    return build_file_block(head, passages, rows)
 
 
 def _describe_origin(head: RecordRow) -> list[str]:

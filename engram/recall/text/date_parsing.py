@@ -91,10 +91,10 @@ class ParsedTimes(NamedTuple):
     """Its beginning in lower case, without any of the times; empty if it names none."""
 
 
-def parse_times(query: str, now_ms: int, utc_offset_min: int = 0) -> ParsedTimes:
+def parse_times(query: str, now_ms: int, utc_offset_min: int = 0, *, only_dates: bool = False) -> ParsedTimes:
     """Return the times that `query` names, relative to `now_ms`; none if that is outside the years 1 to 9999.
 
-    Days begin at midnight in the time zone of `utc_offset_min`.
+    Days begin at midnight in the time zone of `utc_offset_min`. `only_dates` leaves out years, and times such as "last week".
     """
     utc_offset_ms = utc_offset_min * MINUTE_MS
     try:
@@ -108,7 +108,7 @@ def parse_times(query: str, now_ms: int, utc_offset_min: int = 0) -> ParsedTimes
     spans: list[TimeSpan] = []
     days: list[int] = []
     for pattern, parser, needed in TIME_PATTERNS:
-        if needed and words.isdisjoint(needed):
+        if (needed and words.isdisjoint(needed)) or (only_dates and parser not in _DATE_PARSERS):
             continue
         ranges = [_try_parse_match(parser, match, today) for match in pattern.finditer(rest)]
         if not ranges:
@@ -327,4 +327,5 @@ TIME_PATTERNS = tuple(
 _HINTS = frozenset(word for reader in TIME_PATTERNS for word in reader.hint_words)
 """Every query that a pattern matches has one of these words or a digit; most queries have neither."""
 
+_DATE_PARSERS = frozenset({_parse_iso_date, _parse_day_of_month, _parse_month_and_year})
 _RELATIVE_DAY_PARSERS = frozenset({_parse_units_ago, _parse_weekday, _parse_today_or_yesterday})

@@ -36,6 +36,7 @@ Cats are allowed. Dogs need written consent.
 Either side may end the lease with three months of notice.
 """
 CATS = "- [lease.md, Lease > Pets] Cats are allowed. Dogs need written consent."
+ONLY_CATS = f"Files:\n    ([lease.md]: only 1 of 3 passages shown.)\n{CATS}"
 ANN = "user_id=ann"
 
 
@@ -107,7 +108,10 @@ async def test_a_passage_of_a_pdf_has_its_page(http: ClientSession) -> None:
     context = await read_context(http, "Can I keep a cat?")
 
     assert (stored["format"], stored["pages"], stored["pages_without_text"]) == ("pdf", 3, 1)
-    assert context["context"] == "Files:\n- [lease.pdf, page 3] Cats are allowed. Dogs need written consent."
+    assert context["context"].splitlines()[1:] == [
+        "    ([lease.pdf]: only 1 of 2 passages shown; not read: pages without text (1).)",
+        "- [lease.pdf, page 3] Cats are allowed. Dogs need written consent.",
+    ]
     assert (await get_json(http, file_url("lease.pdf", f"{ANN}&page=1")))[
         "text"
     ].strip() == "The rent is 900 euros a month."
@@ -122,7 +126,7 @@ async def test_a_context_has_the_passage_that_a_question_needs_and_none_otherwis
         await read_context(http, query) for query in ("Can I keep a cat?", "Write a poem about autumn")
     ]
 
-    assert needed["context"] == f"Files:\n{CATS}"
+    assert needed["context"] == ONLY_CATS
     [item] = file_items(needed)
     assert {name: item.get(name) for name in ("file", "page", "heading", "text", "user_id", "session_id", "index")} == {
         "file": "lease.md", "page": None, "heading": "Pets", "text": "Cats are allowed. Dogs need written consent.",
@@ -177,7 +181,7 @@ async def test_a_request_that_names_a_file_gets_it_from_its_beginning(http: Clie
     large = await read_context(http, "Summarize shelves.txt", max_tokens=6000)
 
     assert [item["heading"] for item in file_items(small)] == ["Rent", "Pets", "Notice"]
-    assert large["context"].startswith("Files:\n- [shelves.txt] The box number 000000 ")
+    assert large["context"].splitlines()[2].startswith("- [shelves.txt] The box number 000000 ")
     assert sum(item["tokens"] for item in file_items(large)) > 5000
 
 
@@ -322,6 +326,7 @@ async def test_a_refused_upload_keeps_the_old_version(
 
     assert (problem["status"], problem["code"]) == (status, code)
     assert cause in problem["detail"]
+    assert problem.get("reason") == (None if content else "blank")
     assert (await get_json(http, file_url("lease.md")))["text"] == LEASE
 
 
@@ -381,7 +386,7 @@ async def test_a_context_is_degraded_until_the_index_is_built(
     warm = await read_context(http, "Can I keep a cat?")
 
     assert (cold["context"], cold["degraded"]) == ("", True)
-    assert (warm["context"], warm.get("degraded")) == (f"Files:\n{CATS}", None)
+    assert (warm["context"], warm.get("degraded")) == (ONLY_CATS, None)
     assert "\nengram_contexts_degraded_total 1\n" in await (await http.get("/metrics")).text()
 
 
@@ -435,7 +440,7 @@ async def test_a_broad_context_marks_the_passages_that_do_not_fit(http: ClientSe
     await put(http, "lease.md", LEASE)
 
     context = await read_context(http, "Can I keep a cat?", recall="broad")
-    small = await read_context(http, "Can I keep a cat?", recall="broad", max_tokens=33)
+    small = await read_context(http, "Can I keep a cat?", recall="broad", max_tokens=40)
 
     assert [(item["heading"], item.get("guess")) for item in file_items(context)] == [
         ("Rent", True),
@@ -443,7 +448,7 @@ async def test_a_broad_context_marks_the_passages_that_do_not_fit(http: ClientSe
         ("Notice", True),
     ]
     assert context["context"].startswith(f"Files:\n{GUESSES_NOTICE}\n")
-    assert small["context"] == f"Files:\n{CATS}"
+    assert small["context"] == ONLY_CATS
 
 
 @pytest.mark.parametrize(("max_tokens", "files_tokens_max"), [(300, 100), (8000, 500)])

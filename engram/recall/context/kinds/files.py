@@ -1,23 +1,31 @@
 """Passages of files in a context."""
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Collection, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.layout.render import (
     FILES_HEADING,
     GUESSES_NOTICE,
+    INDENT,
     LINE_JOINER,
     TextSection,
+    format_date,
     format_timestamp,
 )
 from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher
 from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
+from engram.recall.files.index import FileDetails
 from engram.recall.files.selection import ChosenPassage, PassageQuery
+from engram.recall.text.date_parsing import MINUTE_MS
 
 FILES_TOKENS_MAX: Final = 2_000
 """What files get in all, unless the question names one."""
@@ -35,6 +43,10 @@ TOPIC_MESSAGES: Final = 3
 PASTED_TOKENS_MIN: Final = 200
 """A file is "this" in so many of the user's messages after its upload, unless one of them is a long text itself."""
 
+NAME_TOKENS_MIN: Final = 16
+EARLIER_REQUESTS_MAX: Final = 6
+"""A follow-up keeps the file of one of so many messages before it."""
+
 
 class FilesSection(NamedTuple):
     """The section, if there are passages."""
@@ -49,16 +61,21 @@ class _PassagePiece(NamedTuple):
     tokens: int
     log_index: int
     chosen: ChosenPassage
+    prefix: str
 
 
 class _PassageSection(ListSection, frozen=True, kw_only=True):
-    """Its `heading`, for which tokens are set aside, may have the notice of guesses. That is shown only together with one."""
+    """Its `heading`, for which tokens are set aside, has the notices that may be needed. Those that are shown follow from the rows."""
 
     rows: Sequence[_PassagePiece]
+    named_files: Collection[tuple[int, str]]
 
     @property
     def text_section(self) -> TextSection:
-        return super().text_section._replace(heading=_choose_heading(self.rows))
+        counts = Counter(row.chosen.file_key for row in self.rows)
+        notices = {row.chosen.file_key: _format_notice(row, counts[row.chosen.file_key]) for row in self.rows}.values()
+        heading = _choose_heading(self.rows, sum(key not in counts for key in self.named_files))
+        return super().text_section._replace(heading=LINE_JOINER.join([heading, *filter(None, notices)]))
 
 
 async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -> FilesSection:
@@ -76,30 +93,39 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         topic_index=_find_topic_index(inputs.sources.recent),
         recall_horizon=inputs.recall_horizon,
         explain=request.explain,
+        local_now_ms=inputs.now_ms + inputs.sources.utc_offset_min * MINUTE_MS,
+        is_about_period=bool(inputs.question.period),
+        earlier_requests=_list_earlier_requests(inputs),
     )
     selection = await searcher.select_passages(sessions, query)
     if not selection.passages:
         return FilesSection((), selection.degraded, selection.models)
-    pieces = [
-        _PassagePiece(each.passage.text, each.passage.tokens, each.passage.log_index, each)
-        for each in selection.passages
-    ]
-    tokens_max = request.max_tokens if selection.names_file else FILES_TOKENS_MAX
+    passages = selection.passages[: request.max_tokens // NAME_TOKENS_MIN if selection.lists_files else None]
+    pieces = [_build_piece(each, inputs, is_name=selection.lists_files) for each in passages]
+    tokens_max = request.max_tokens if selection.named_files else FILES_TOKENS_MAX
     match_tokens, tokens_max = _limit_guesses(pieces, inputs, tokens_max)
     if match_tokens < FILES_TOKENS_MAX:  # there is room for all that fit, and no guess may take it
         pieces.sort(key=attrgetter("chosen.is_guess"))
     section = _PassageSection(
         name="files",
-        heading=_choose_heading(pieces),
+        heading=_choose_heading(pieces, len(selection.named_files) - 1),
+        named_files=selection.named_files,
         rows=sorted(pieces, key=attrgetter("chosen.passage.file", "chosen.position")),
         by_priority=pieces,
-        format_prefix=_format_prefix,
+        format_prefix=attrgetter("prefix"),
+        format_notice=_format_longest_notice,
         get_id=attrgetter("chosen.passage.line_id"),
         build_item=_build_item,
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
     )
     return FilesSection((section,), selection.degraded, selection.models)
+
+
+def _list_earlier_requests(inputs: ContextInputs) -> list[str]:
+    rows = inputs.sources.recent or inputs.sources.previous_turns
+    texts = [row.text for row in reversed(rows) if has_user_text(row) and row.tokens < PASTED_TOKENS_MIN]
+    return [text for text in texts if inputs.question and text != inputs.question.own_text][:EARLIER_REQUESTS_MAX]
 
 
 def _find_topic_index(recent: Sequence[MessageRow]) -> int:
@@ -115,30 +141,53 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
     if len(matches) == len(pieces):
         return tokens_max, tokens_max
     match_tokens = inputs.count_tokens(_choose_heading(pieces)) if matches else 0
-    match_tokens += sum(
-        [piece.tokens + inputs.count_tokens(_format_prefix(piece)) + LINE_OVERHEAD_TOKENS for piece in matches]
-    )
+    match_tokens += sum([piece.tokens + inputs.count_tokens(piece.prefix) + LINE_OVERHEAD_TOKENS for piece in matches])
+    match_tokens += sum(map(inputs.count_tokens, set(map(_format_longest_notice, matches))))
     unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
     share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE
     total_tokens = match_tokens + int(share * max(unused_tokens, 0))
     return min(match_tokens, tokens_max), min(total_tokens, tokens_max if matches else GUESSES_TOKENS_MAX)
 
 
-def _choose_heading(pieces: Sequence[_PassagePiece]) -> str:
-    has_guesses = any(piece.chosen.is_guess for piece in pieces)
-    return FILES_HEADING + LINE_JOINER + GUESSES_NOTICE if has_guesses else FILES_HEADING
-
-
-def _format_prefix(piece: _PassagePiece) -> str:
-    passage = piece.chosen.passage
-    source = ", ".join(
-        filter(None, [passage.file, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)])
+def _choose_heading(pieces: Sequence[_PassagePiece], missing_count: int = 0) -> str:
+    lines = [FILES_HEADING, GUESSES_NOTICE] if any(piece.chosen.is_guess for piece in pieces) else [FILES_HEADING]
+    return LINE_JOINER.join(
+        lines + [f"{INDENT}(Further files that did not fit: {missing_count}.)"] * (missing_count > 0)
     )
-    return f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
+
+
+def _format_notice(piece: _PassagePiece, shown_count: int) -> str:
+    """Return the line that says what a model does not see of a file; nothing if it sees all."""
+    details = piece.chosen.details
+    remarks = [f"only {shown_count} of {details.passage_count} passages shown"] * (shown_count < details.passage_count)
+    if unread := ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in details.unread.items()):
+        remarks.append(f"not read: {unread}")
+    notice = " ".join(f"([{piece.chosen.passage.file}]: {'; '.join(remarks)}.)".split())
+    return INDENT + notice if remarks else ""
+
+
+def _format_longest_notice(piece: _PassagePiece) -> str:
+    return _format_notice(piece, max(piece.chosen.details.passage_count - 1, 1))
+
+
+def _build_piece(chosen: ChosenPassage, inputs: ContextInputs, *, is_name: bool) -> _PassagePiece:
+    passage, day = chosen.passage, format_date(chosen.passage.when_ms, inputs.sources.utc_offset_min)
+    # An answer in the memories may quote the earlier version: the date tells which is newer. It comes last, as
+    # released clients take the page from right after the name.
+    updated = f"updated {day}" if chosen.details.is_replacement else ""
+    if is_name:
+        text = f"({updated or f'added {day}'}; text not shown)"
+        tokens, line_id = inputs.count_tokens(text), passage.line_id.removesuffix("-0")
+        passage = replace(passage, line_id=line_id, text=text, tokens=tokens, page=None, headings=())
+        chosen, updated = chosen._replace(passage=passage, details=FileDetails()), ""
+    page = f"page {passage.page}" if passage.page else ""
+    source = ", ".join(filter(None, [passage.file, page, " > ".join(passage.headings), updated]))
+    prefix = f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
+    return _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, prefix)
 
 
 def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
-    _, session, passage, is_guess = piece.chosen
+    session, passage = piece.chosen.session, piece.chosen.passage
     return Item(
         id=passage.line_id,
         tokens=passage.tokens,
@@ -152,5 +201,5 @@ def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
         text=passage.text,
         user_id=session.user_id,
         agent_id=session.agent_id,
-        guess=is_guess,
+        guess=piece.chosen.is_guess,
     )

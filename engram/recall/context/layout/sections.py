@@ -36,6 +36,8 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """In the order in which they get budget; a piece may occur twice."""
     format_prefix: Callable[[Any], str] = lambda _: "- "
     """Returns the prefix of a piece's line."""
+    format_notice: Callable[[Any], str] | None = None
+    """Returns the longest line that the heading may get if a piece is shown, or nothing. Pieces may share one."""
     get_id: Callable[[Any], str]
     """Returns the id that clients know a piece by."""
     build_item: Callable[[Any, str], Item]

@@ -312,12 +312,17 @@ def _fill_section(allocation: BudgetAllocation, name: SectionName, tokens_max: i
             continue
         row_costs = allocation.section_costs.setdefault(name, {})
         remaining_tokens = min(allocation.remaining_tokens - reserved_tokens, tokens_max)
+        format_notice = section.format_notice
+        notices = {"", *(format_notice(row) for row in section.rows if id(row) in row_costs)} if format_notice else {""}
         for row in section.by_priority:
             if (section.has_whole_texts and row.tokens > remaining_tokens) or id(row) in row_costs:
                 continue
             cost = allocation.costs.count_line(section.format_prefix(row), row.text)
             cost += 0 if row_costs else allocation.costs.count_heading(section.heading)
+            if (notice := format_notice(row) if format_notice else "") not in notices:
+                cost += allocation.costs.count_heading(notice)
             if cost <= remaining_tokens:
+                notices.add(notice)
                 remaining_tokens -= cost
                 allocation.spent += cost
                 row_costs[id(row)] = cost
