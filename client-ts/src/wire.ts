@@ -2871,4 +2871,6 @@ export interface Problem {
   request_id: string;
   /** With `not_ready` of `GET /ready`: all dependencies. */
   dependencies?: Array<DependencyView>;
+  /** With `unreadable_file`: `blank` if it is empty, or only pictures. */
+  reason?: string;
 }

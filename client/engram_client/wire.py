@@ -3040,3 +3040,5 @@ class Problem(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Finds the request in the node's log."""
     dependencies: "list[DependencyView]" = []
     """With `not_ready` of `GET /ready`: all dependencies."""
+    reason: str = ""
+    """With `unreadable_file`: `blank` if it is empty, or only pictures."""

@@ -1087,6 +1087,7 @@ export interface Problem {
   code: string;
   request_id: string;
   dependencies?: DependencyView[];
+  reason?: string;
 }
 
 export interface PromptBody {
