@@ -123,6 +123,8 @@ HTML, TEXT, PDF = build_part("text/html", "<p>Hi"), build_part("text/plain", "Hi
         (build_multipart("alternative", TEXT, build_part("text/html", "<p>&nbsp;</p>")), ""),
         (build_multipart("mixed", TEXT) + "Sent by the club.", "Sent by the club."),
         (build_multipart("mixed", TEXT, TEXT).removesuffix("--B--\n"), "Hi"),
+        (build_multipart("mixed", TEXT) + f"--B\n{PDF}", "[attachment: multipart/mixed]"),
+        (build_multipart("mixed").replace("--B--", "Hi\n--B--"), ""),
         (build_multipart("digest", TEXT, "\nSubject: B\n\nBye"), "# B Bye"),
     ],
 )

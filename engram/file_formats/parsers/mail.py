@@ -61,8 +61,10 @@ def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
         body, _, epilogue = f"\n{body}".partition(f"\n{start}--")
         parts = _DELIMITER.sub(lambda line: "\uffff" if line[1].rstrip() == start else line[0], body).split("\uffff")
         default = "Content-Type: message/rfc822\n" if kind == "multipart/digest" else ""
-        yield from _select_blocks(kind, [[*_read_part(default * (each[1:2] == "\n") + each[1:])] for each in parts[1:]])
-        yield from _read_part(f"\n{epilogue}") if epilogue.strip() else ()
+        sources = [default * (each[1:2] == "\n") + each[1:] for each in parts[1:] or parts]
+        yield from _select_blocks(kind, [[*_read_part(each)] for each in sources])
+        stray = "Content-Type: multipart/mixed\n" if "\nContent-" in epilogue else ""  # parts after the end are no text
+        yield from _read_part(f"{stray}\n{epilogue}") if epilogue.strip() else ()
     elif kind in {"message/rfc822", "message/global"}:
         yield from _read_part(body, is_message=True)
     elif kind in {"text/plain", "text/html"} and part.get_content_disposition() != "attachment":
