@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
+from engram.recall.context.kinds.files import GUESSES_TOKENS_MAX
 from engram.recall.files.references import asks_for_file_names
 from engram.util.clock import DAY_MS
 from tests.api.handlers.test_files import LEASE, build_long_text, file_items, get_json, put, read_context
@@ -130,3 +131,14 @@ async def test_a_follow_up_keeps_its_file_until_another_is_meant(http: ClientSes
         await http.post("/sessions/chat/messages", json={"role": "assistant", "content": "See the sheet."})
 
     assert ["14.md" in names for names in shown[:3]] + ["1.md" in names for names in shown[3:]] == [True] * 6
+
+
+async def test_the_notices_are_a_part_of_what_guessed_passages_may_take(http: ClientSession) -> None:
+    for number in range(40):
+        await put(http, f"{number}.md", "# Tea\n" + "Autumn leaves fall. " * 5 + "\n# Tax\n" + "Form B is due. " * 40)
+
+    context = await read_context(http, "Write a poem about the sea", recall="broad", max_tokens=8_000)
+
+    [section] = [each for each in context["sections"] if each["name"] == "files"]
+    assert context["context"].count("passages shown") > 5
+    assert section["tokens"] <= GUESSES_TOKENS_MAX
