@@ -60,7 +60,7 @@ def _read_config(path: Path, depth: int = 0) -> dict[tuple[str, str], str]:
     values, section = {}, ""
     for line in filter(None, map(_CONFIG_LINE.match, _read_text(path).splitlines())):
         section = (line[1] or section).strip().lower()
-        if line[2]:
+        if line[2] and not (line[2] == "url" and (section, "url") in values):  # a remote is fetched from its first
             values[section, line[2].lower()] = value = line[3].strip().replace('"', "").replace("\\\\", "\\")
             if (section, line[2].lower()) == ("include", "path") and depth < INCLUDE_DEPTH_MAX:
                 values |= _read_config(_resolve(path.parent, value), depth + 1)
@@ -72,4 +72,5 @@ def _resolve(folder: Path, name: str) -> Path:
 
 
 def _read_text(path: Path) -> str:
-    return path.read_text("utf-8-sig", "surrogateescape").replace("\0", "") if path.is_file() else ""
+    is_file = os.path.isfile(path)  # noqa: PTH113 - that of `Path` raises if the home folder is another user's
+    return path.read_text("utf-8-sig", "surrogateescape").replace("\0", "") if is_file else ""

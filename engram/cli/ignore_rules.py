@@ -1,5 +1,6 @@
 """Which entries of a folder git ignores. As in git, each is judged alone, and the caller does not enter an ignored folder."""
 
+import os
 import re
 import warnings
 from collections.abc import Sequence
@@ -78,9 +79,8 @@ def read_rules(folder: Path, parent_rules: IgnoreRules | None = None) -> IgnoreR
     """
     if checkout := open_checkout(folder):
         rules = IgnoreRules(ignores_case=checkout.read_setting("core", "ignorecase") == "true")
-        rules = _add_file(
-            _add_file(rules, checkout.find_global_ignore_file()), checkout.git_folder / "info" / "exclude"
-        )
+        for path in (checkout.find_global_ignore_file(), checkout.git_folder / "info" / "exclude"):
+            rules = _add_file(rules, path)
     elif parent_rules is not None:
         rules = parent_rules.descend(folder.name)
     elif find_checkout(real_path := folder.resolve()):
@@ -91,7 +91,7 @@ def read_rules(folder: Path, parent_rules: IgnoreRules | None = None) -> IgnoreR
 
 
 def _add_file(rules: IgnoreRules, path: Path) -> IgnoreRules:
-    if not path.is_file():
+    if not os.path.isfile(path):  # noqa: PTH113 - that of `Path` raises if the home folder is another user's
         return rules
     lines = decode_text(path.read_bytes()).removeprefix("\ufeff").replace("\r", "\n").split("\n")
     parsed = [

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from engram.cli.file_scan import scan_paths
+from engram.cli.git_checkout import find_checkout
 
 pytestmark = pytest.mark.usefixtures("folder")
 
@@ -125,3 +126,19 @@ def test_the_global_rules_of_the_user_apply_in_a_repository(home: Path, files: d
 
     assert scan("r/n") == {*kept, "c"}
     assert scan("other") == {"a"}
+
+
+def test_a_remote_with_several_addresses_is_known_by_its_first() -> None:
+    git("init")
+    git("remote", "add", "origin", "https://example.com/a.git")
+    git("remote", "set-url", "--add", "origin", "https://example.org/b.git")
+
+    assert find_checkout(Path.cwd()).read_address() == "example.com/a"
+
+
+def test_a_home_folder_that_cannot_be_looked_into_has_no_rules(monkeypatch: pytest.MonkeyPatch) -> None:
+    create("r/a")
+    git("init", "r")
+    monkeypatch.setenv("HOME", "/" + "x" * 300)  # too long for a name, so it fails for root, too
+
+    assert scan("r") == {"a"}
