@@ -27,8 +27,8 @@ PARTS_MAX: Final = 25
 EMPTY_PART: Final = '{"text":""}'
 """The value of a part that only an earlier version needed."""
 
-_MISPLACED_SIGN: Final = re.compile(r"\| ([$€£¥][^|\n]*+|[^|\n]*+(?<=[%)] ))\| \1\||\d \| €[\d(-]")
-"""Version 2 wrote a sign and the number beside it into both their columns, and gave the € after a number to the next one."""
+MISPLACED_SIGN: Final = re.compile(r"\| ([$€£¥][^|\n]*+|[^|\n]*+(?<=[%)] ))\| \1\||\d \| €[\d(-]")
+"""Reader version 2 wrote a sign and the number beside it into both their columns, and gave the € after a number to the next one."""
 
 _UnreadKind = Annotated[str, msgspec.Meta(pattern=r"\A[a-z_]{1,32}\Z")]
 _UnreadCount = Annotated[int, msgspec.Meta(ge=1, le=2**31)]
@@ -207,11 +207,6 @@ def join_parts(file: StoredFile, records: Mapping[str, RecordRow]) -> str | None
     except msgspec.MsgspecError:
         return None
     return "".join(texts) if len(texts) == len(parts) else None
-
-
-def has_misplaced_sign(text: str) -> bool:
-    """Return whether a text of reader version 2 has a table that is read differently by now."""
-    return _MISPLACED_SIGN.search(text) is not None
 
 
 def split_pages(text: str) -> list[str]:

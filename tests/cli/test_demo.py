@@ -111,7 +111,7 @@ def test_time_travel_link_shows_the_earlier_home(demo: Demo) -> None:
 def test_file_link_shows_a_passage_of_the_lease_and_the_others_none(demo: Demo) -> None:
     contexts = [context_of(f"{link}&recall=strict") for link in demo.links[:4]]
 
-    assert re.search(r"Files:\n.*shown.*\n- \[lease\.md.*may keep one cat", contexts[3])
+    assert re.search(r"Files:\n- \[lease\.md.*may keep one cat", contexts[3])
     assert "may keep one cat" in context_of(demo.links[3])
     assert ["Files:" in context for context in contexts] == [False, False, False, True]
 

@@ -19,6 +19,7 @@ from engram.events import FILES_COLLECTION, FILES_LEVEL, record_name
 from engram.files.names import has_one_spelling, normalize_name
 from engram.files.passages import split_passages
 from engram.files.records import (
+    MISPLACED_SIGN,
     READER_VERSION,
     FileContent,
     FileHead,
@@ -26,7 +27,6 @@ from engram.files.records import (
     StoredFile,
     build_file_drafts,
     build_superseding_drafts,
-    has_misplaced_sign,
     join_parts,
     list_record_names,
     parse_file,
@@ -118,7 +118,7 @@ class TenantFiles(MemoryWriter):
             return True
         if file.head.format in {"text", "markdown"} or (session := await self._read_session(owner)) is None:
             return False
-        return await asyncio.to_thread(has_misplaced_sign, await self._read_text(session, file) or "")
+        return await asyncio.to_thread(MISPLACED_SIGN.search, await self._read_text(session, file) or "") is not None
 
     async def read(self, owner: FileOwner, name: str) -> tuple[StoredFile, str]:
         """Return a file and its text.

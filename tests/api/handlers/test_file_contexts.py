@@ -33,6 +33,14 @@ async def test_a_file_that_is_cut_says_how_much_is_shown_within_the_budget(http:
         assert len(context["context"].split()) == context["tokens"] <= context["max_tokens"]
 
 
+async def test_a_strict_context_counts_the_passages_if_some_that_fit_have_no_room(http: ClientSession) -> None:
+    await put(http, "shelves.txt", build_long_text("box", 8_000))
+
+    context = await read_context(http, "On which shelf is each box stored?", max_tokens=500)
+
+    assert f"only {len(file_items(context))} of 12 passages shown" in context["context"]
+
+
 async def test_a_whole_file_says_what_was_not_read_and_that_of_the_agent_does_not(http: ClientSession) -> None:
     await put(http, "prices.md", "The table below shows our prices.\n![](prices.png)")
     await put(http, "prices.md", "Our prices include tax.", "agent_id=shop")
@@ -51,7 +59,7 @@ async def test_a_passage_of_a_replaced_file_has_its_date_but_not_in_the_past(
 
     now, past = [await read_context(http, "What is the rent?", **params) for params in ({}, {"as_of": first["index"]})]
 
-    assert now["context"] == "Files:\n- [rent.md, updated 2026-05-04] The rent is 950 euros."
+    assert now["context"] == "Files:\n    ([rent.md]: updated 2026-05-04.)\n- [rent.md] The rent is 950 euros."
     assert past["context"] == "Files:\n- [rent.md] The rent is 900 euros."
 
 
@@ -63,7 +71,7 @@ async def test_the_names_of_the_own_files_are_listed_or_counted(http: ClientSess
 
     large, small = [await read_context(http, "Which files do you have?", max_tokens=each) for each in (2_000, 100)]
 
-    assert large["context"].splitlines()[1:] == [f"- [{name}] (added 2026-05-01; text not shown)" for name in names]
+    assert large["context"].splitlines()[1:] == [f"- [{name}] (stored 2026-05-01; text not shown)" for name in names]
     assert list_names(small) == names[-6:]
     assert "(Further files that did not fit: 10.)" in small["context"]
 

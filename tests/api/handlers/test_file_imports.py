@@ -57,7 +57,7 @@ async def test_the_newer_version_wins_as_a_whole(http: ClientSession) -> None:
     kept = await read_context(http, "Is a zebra or a cat allowed?", files="always")
     await import_export(http, build_export(stored(ZEBRAS, THEN_MS + 2)))
 
-    assert ("Cats are allowed" in kept["context"], "zebra" in kept["context"]) == (True, False)
+    assert (CATS in kept["context"], "zebra" in kept["context"]) == (True, False)
     assert (await get_json(http, file_url("lease.md")))["text"] == ZEBRAS
 
 

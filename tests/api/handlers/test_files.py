@@ -36,7 +36,6 @@ Cats are allowed. Dogs need written consent.
 Either side may end the lease with three months of notice.
 """
 CATS = "- [lease.md, Lease > Pets] Cats are allowed. Dogs need written consent."
-ONLY_CATS = f"Files:\n    ([lease.md]: only 1 of 3 passages shown.)\n{CATS}"
 ANN = "user_id=ann"
 
 
@@ -109,7 +108,7 @@ async def test_a_passage_of_a_pdf_has_its_page(http: ClientSession) -> None:
 
     assert (stored["format"], stored["pages"], stored["pages_without_text"]) == ("pdf", 3, 1)
     assert context["context"].splitlines()[1:] == [
-        "    ([lease.pdf]: only 1 of 2 passages shown; not read: pages without text (1).)",
+        "    ([lease.pdf]: not read: pages without text (1).)",
         "- [lease.pdf, page 3] Cats are allowed. Dogs need written consent.",
     ]
     assert (await get_json(http, file_url("lease.pdf", f"{ANN}&page=1")))[
@@ -126,7 +125,7 @@ async def test_a_context_has_the_passage_that_a_question_needs_and_none_otherwis
         await read_context(http, query) for query in ("Can I keep a cat?", "Write a poem about autumn")
     ]
 
-    assert needed["context"] == ONLY_CATS
+    assert needed["context"] == f"Files:\n{CATS}"
     [item] = file_items(needed)
     assert {name: item.get(name) for name in ("file", "page", "heading", "text", "user_id", "session_id", "index")} == {
         "file": "lease.md", "page": None, "heading": "Pets", "text": "Cats are allowed. Dogs need written consent.",
@@ -386,7 +385,7 @@ async def test_a_context_is_degraded_until_the_index_is_built(
     warm = await read_context(http, "Can I keep a cat?")
 
     assert (cold["context"], cold["degraded"]) == ("", True)
-    assert (warm["context"], warm.get("degraded")) == (ONLY_CATS, None)
+    assert (warm["context"], warm.get("degraded")) == (f"Files:\n{CATS}", None)
     assert "\nengram_contexts_degraded_total 1\n" in await (await http.get("/metrics")).text()
 
 
@@ -448,7 +447,7 @@ async def test_a_broad_context_marks_the_passages_that_do_not_fit(http: ClientSe
         ("Notice", True),
     ]
     assert context["context"].startswith(f"Files:\n{GUESSES_NOTICE}\n")
-    assert small["context"] == ONLY_CATS
+    assert small["context"] == f"Files:\n    ([lease.md]: only 1 of 3 passages shown.)\n{CATS}"
 
 
 @pytest.mark.parametrize(("max_tokens", "files_tokens_max"), [(300, 100), (8000, 500)])

@@ -1,7 +1,7 @@
 """Passages of files in a context."""
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -24,7 +24,7 @@ from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher
 from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.files.index import FileDetails
-from engram.recall.files.selection import ChosenPassage, PassageQuery
+from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
 from engram.recall.text.date_parsing import MINUTE_MS
 
 FILES_TOKENS_MAX: Final = 2_000
@@ -44,6 +44,7 @@ PASTED_TOKENS_MIN: Final = 200
 """A file is "this" in so many of the user's messages after its upload, unless one of them is a long text itself."""
 
 NAME_TOKENS_MIN: Final = 16
+"""The least that a file takes in a list of names."""
 EARLIER_REQUESTS_MAX: Final = 6
 """A follow-up keeps the file of one of so many messages before it."""
 
@@ -61,7 +62,9 @@ class _PassagePiece(NamedTuple):
     tokens: int
     log_index: int
     chosen: ChosenPassage
-    prefix: str
+    day: str
+    wanted_count: int
+    """With fewer passages of its file, a notice counts them. A strict context wants only those that fit, unless the file is named."""
 
 
 class _PassageSection(ListSection, frozen=True, kw_only=True):
@@ -100,8 +103,7 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
     selection = await searcher.select_passages(sessions, query)
     if not selection.passages:
         return FilesSection((), selection.degraded, selection.models)
-    passages = selection.passages[: request.max_tokens // NAME_TOKENS_MIN if selection.lists_files else None]
-    pieces = [_build_piece(each, inputs, is_name=selection.lists_files) for each in passages]
+    pieces = list(_build_pieces(selection, inputs))
     tokens_max = request.max_tokens if selection.named_files else FILES_TOKENS_MAX
     match_tokens, tokens_max = _limit_guesses(pieces, inputs, tokens_max)
     if match_tokens < FILES_TOKENS_MAX:  # there is room for all that fit, and no guess may take it
@@ -112,8 +114,8 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         named_files=selection.named_files,
         rows=sorted(pieces, key=attrgetter("chosen.passage.file", "chosen.position")),
         by_priority=pieces,
-        format_prefix=attrgetter("prefix"),
-        format_notice=_format_longest_notice,
+        format_prefix=_format_prefix,
+        format_notice=_format_notice,
         get_id=attrgetter("chosen.passage.line_id"),
         build_item=_build_item,
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
@@ -141,8 +143,8 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
     if len(matches) == len(pieces):
         return tokens_max, tokens_max
     match_tokens = inputs.count_tokens(_choose_heading(pieces)) if matches else 0
-    match_tokens += sum([piece.tokens + inputs.count_tokens(piece.prefix) + LINE_OVERHEAD_TOKENS for piece in matches])
-    match_tokens += sum(map(inputs.count_tokens, set(map(_format_longest_notice, matches))))
+    texts = [*map(_format_prefix, matches), *set(map(_format_notice, matches))]
+    match_tokens += sum(map(inputs.count_tokens, texts)) + sum([each.tokens + LINE_OVERHEAD_TOKENS for each in matches])
     unused_tokens = inputs.request.max_tokens - match_tokens - sum([row.tokens for row in inputs.sources.recent])
     share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE
     total_tokens = match_tokens + int(share * max(unused_tokens, 0))
@@ -156,34 +158,35 @@ def _choose_heading(pieces: Sequence[_PassagePiece], missing_count: int = 0) -> 
     )
 
 
-def _format_notice(piece: _PassagePiece, shown_count: int) -> str:
-    """Return the line that says what a model does not see of a file; nothing if it sees all."""
-    details = piece.chosen.details
-    remarks = [f"only {shown_count} of {details.passage_count} passages shown"] * (shown_count < details.passage_count)
+def _format_notice(piece: _PassagePiece, shown_count: int = 0) -> str:
+    """Return the line on a file's age and on what a model does not see of it; without a count, the longest that it can be."""
+    details, shown_count = piece.chosen.details, shown_count or max(piece.wanted_count - 1, 1)
+    # An answer in the memories may quote the earlier version: the date tells which of the two is newer.
+    remarks = [f"updated {piece.day}"] * details.is_replacement
+    remarks += [f"only {shown_count} of {details.passage_count} passages shown"] * (shown_count < piece.wanted_count)
     if unread := ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in details.unread.items()):
         remarks.append(f"not read: {unread}")
-    notice = " ".join(f"([{piece.chosen.passage.file}]: {'; '.join(remarks)}.)".split())
-    return INDENT + notice if remarks else ""
+    return INDENT + " ".join(f"([{piece.chosen.passage.file}]: {'; '.join(remarks)}.)".split()) if remarks else ""
 
 
-def _format_longest_notice(piece: _PassagePiece) -> str:
-    return _format_notice(piece, max(piece.chosen.details.passage_count - 1, 1))
+def _build_pieces(selection: PassageSelection, inputs: ContextInputs) -> Iterator[_PassagePiece]:
+    counts, count_tokens = Counter(each.file_key for each in selection.passages), inputs.count_tokens
+    for each in selection.passages[: inputs.request.max_tokens // NAME_TOKENS_MIN if selection.lists_files else None]:
+        passage, day, chosen = each.passage, format_date(each.passage.when_ms, inputs.sources.utc_offset_min), each
+        if selection.lists_files:
+            text, line_id = f"(stored {day}; text not shown)", passage.line_id.removesuffix("-0")
+            passage = replace(passage, line_id=line_id, text=text, tokens=count_tokens(text), page=None, headings=())
+            chosen = each._replace(passage=passage, details=FileDetails())
+        is_whole_wanted = inputs.request.recall != "strict" or each.file_key in selection.named_files
+        wanted_count = chosen.details.passage_count if is_whole_wanted else counts[each.file_key]
+        yield _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, day, wanted_count)
 
 
-def _build_piece(chosen: ChosenPassage, inputs: ContextInputs, *, is_name: bool) -> _PassagePiece:
-    passage, day = chosen.passage, format_date(chosen.passage.when_ms, inputs.sources.utc_offset_min)
-    # An answer in the memories may quote the earlier version: the date tells which is newer. It comes last, as
-    # released clients take the page from right after the name.
-    updated = f"updated {day}" if chosen.details.is_replacement else ""
-    if is_name:
-        text = f"({updated or f'added {day}'}; text not shown)"
-        tokens, line_id = inputs.count_tokens(text), passage.line_id.removesuffix("-0")
-        passage = replace(passage, line_id=line_id, text=text, tokens=tokens, page=None, headings=())
-        chosen, updated = chosen._replace(passage=passage, details=FileDetails()), ""
-    page = f"page {passage.page}" if passage.page else ""
-    source = ", ".join(filter(None, [passage.file, page, " > ".join(passage.headings), updated]))
-    prefix = f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
-    return _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, prefix)
+def _format_prefix(piece: _PassagePiece) -> str:
+    passage = piece.chosen.passage
+    parts = [passage.file, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)]
+    source = ", ".join(filter(None, parts))
+    return f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
 
 
 def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
