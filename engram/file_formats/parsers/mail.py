@@ -16,7 +16,6 @@ from engram.file_formats.unread import UnreadKind
 
 MAILS_MAX: Final = 50_000
 """Each is a passage, and no owner may have more of those."""
-
 _HEADERS: Final = ("From", "To", "Cc", "Date")
 _NAMES: Final = r"(?i:From|To|Cc|Date|Subject|Content-(?:Type|Disposition|Transfer-Encoding))"
 _HEADER_LINE: Final = r"(?:[!-9;-~]++:|[ \t]).*+\n"
@@ -27,7 +26,6 @@ _MAILBOX_SEPARATOR: Final = re.compile(rf"\nFrom .*+\n(?=(?:{_HEADER_LINE})*?{_N
 _ESCAPED_FROM: Final = re.compile(r"\n>(?=>*+From )")
 _DELIMITER: Final = re.compile(r"\n(--.*+)")
 _PAGE_RESOURCES: Final = ("unread image/", "unread font/", "unread text/css")
-
 _Block = tuple[str, str]
 """A kind and a text. The kind is "text/plain", "text/html", or "unread" and a media type."""
 
@@ -51,11 +49,12 @@ def parse(data: bytes, _suffix: str) -> ParsedFile:
 
 def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
     (_, head, body, _), part = _PART.split(f"{source}\n", maxsplit=1), message.Message()
-    for name, value in _FIELD.findall(f"\n{head}"):
-        part.set_raw(name, value.rstrip())
+    fields = {name.title(): value for name, value in reversed(_FIELD.findall(f"\n{head}"))}
+    for name in fields.keys() - _HEADERS:
+        part.set_raw(name, fields[name].rstrip())
     if is_message:
-        title = markup.format_heading(1, _decode_header(part.get("Subject", "")) or "No subject")
-        lines = "\n".join([f"{name}: {value}" for name in _HEADERS if (value := _decode_header(part.get(name, "")))])
+        title = markup.format_heading(1, _decode_header(fields.get("Subject", "")) or "No subject")
+        lines = "\n".join([f"{name}: {value}" for name in _HEADERS if (value := _decode_header(fields.get(name, "")))])
         yield "text/plain", f"{title}\n\n{lines}".rstrip()
     if (kind := part.get_content_type()).startswith("multipart/") and (start := f"--{part.get_boundary()}") in body:
         body, _, epilogue = f"\n{body}".partition(f"\n{start}--")
@@ -71,7 +70,8 @@ def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
         part.set_payload(body[:-1].encode("latin-1"))
         payload = cast("bytes", part.get_payload(decode=True))
         check_text_size(len(payload) // 4 if kind == "text/plain" else 0)  # no encoding has more bytes for a character
-        text = decode_text(payload, None if payload.isascii() else find_codec(part.get_content_charset() or ""))
+        is_plain = payload.isascii() and b"\0" not in payload and b"\x1b" not in payload  # nor UTF-16 or ISO-2022
+        text = payload.decode() if is_plain else decode_text(payload, find_codec(part.get_content_charset() or ""))
         yield kind, text if kind == "text/html" else markup.format_text(text.strip("\r\n"))
     else:
         yield f"unread {kind}", f"[attachment: {_decode_header(part.get_filename() or kind)}]"
@@ -80,8 +80,8 @@ def _read_part(source: str, *, is_message: bool = False) -> Iterator[_Block]:
 def _select_blocks(kind: str, parts: list[list[_Block]]) -> list[_Block]:
     blocks = [block for part in parts for block in part]
     if kind == "multipart/alternative":  # the last version that has text is the best, and has the tables
-        best = next((part for part in reversed(parts) if any(_has_text(*block) for block in part)), blocks)
-        return best + [block for block in blocks if block[0].startswith("unread") and block not in best]
+        best = next((part for part in reversed(parts) if any(_has_text(*block) for block in part)), parts[-1])
+        return best + [each for part in parts if part is not best for each in part if each[0].startswith("unread")]
     is_page = kind == "multipart/related" and "text/html" in dict(blocks)  # it counts its pictures itself
     return [block for block in blocks if not (is_page and block[0].startswith(_PAGE_RESOURCES))]
 
