@@ -1,7 +1,9 @@
 """A complete node with a real Redis: requests succeed whatever happens to Redis, and /ready and /metrics report its state."""
 
 import asyncio
+import itertools
 import json
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -191,3 +193,49 @@ async def test_a_stop_fails_while_redis_has_deleted_text_and_the_next_run_erases
     redis.kill()
     node.start()
     assert node.stop() == 0, "nothing is pending any more"
+
+
+def count_reads(metrics: str) -> dict[tuple[str, str], float]:
+    lines = re.findall(r'^engram_store_reads_total\{read="(\w+)",store="(\w+)"\} (\S+)', metrics, re.MULTILINE)
+    return {(read, store): float(count) for read, store, count in lines}
+
+
+@pytest.mark.parametrize(
+    ("method", "route", "frontends"),
+    [("GET", "chat_context", "0"), ("GET", "chat_context", "1"), ("POST", "prompt", "0")],
+)
+async def test_a_chat_is_served_from_redis_and_alike_without_it(
+    tmp_path: Path, redis: RedisServer, method: str, route: str, frontends: str
+) -> None:
+    async def read() -> tuple[dict[str, str], Any]:
+        query, body = ("", {"explain": True}) if method == "POST" else ("?explain=true", None)
+        response = json.loads(await request_in_thread(f"{node.url}/users/ann/{route}{query}", method, body))
+        return response.pop("explain")["stores"], response
+
+    async def is_served_after_a_write() -> bool:
+        message = {"role": "user", "content": f"Is shelf {next(numbers)} made of oak?"}
+        await request_in_thread(f"{node.url}/users/ann/messages", "POST", message)
+        return (await read())[0] == {"conversation": "redis", "facts": "redis"}
+
+    async def has_frontend() -> bool:
+        return "a frontend is serving" in node.log
+
+    numbers = itertools.count()
+    environ = {"REDIS_URL": f"redis://:{PASSWORD}@127.0.0.1:{redis.port}/2", "ENGRAM_FRONTS": frontends}
+    with ServerProcess(tmp_path / "node", find_free_port(), environ) as node:
+        history = [{"role": ("user", "assistant")[number % 2], "content": f"Line {number}"} for number in range(80)]
+        await request_in_thread(f"{node.url}/users/ann/messages", "POST", {"messages": history})
+        await request_in_thread(f"{node.url}/users/ann/core-memory", "PUT", {"fact": "Ann is a joiner."})
+        if frontends != "0":
+            await wait_until(has_frontend, "a frontend serves", within_s=WITHIN_S)
+        await wait_until(is_served_after_a_write, "Redis serves a context", within_s=WITHIN_S)
+        _, from_redis = await read()
+        redis.kill()
+
+        stores, from_primary = await read()
+
+        assert stores == {"conversation": "primary", "facts": "primary"}
+        assert from_primary == from_redis
+        assert "joiner" in str(from_redis)
+        counts = count_reads(await request_in_thread(f"{node.url}/metrics"))
+        assert counts.keys() >= set(itertools.product(("conversation", "facts"), ("redis", "primary")))

@@ -124,6 +124,13 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
                 unit="s",
             ),
             Panel(
+                "Reads by store",
+                "The share of each read that a store served. With REDIS_URL, `primary` means that Redis was behind, slow or away.",
+                [(("sum by (read, store) (rate(engram_store_reads_total$nodes[$__rate_interval])) / on (read) group_left "
+                  "sum by (read) (rate(engram_store_reads_total$nodes[$__rate_interval]))"), "{{read}}: {{store}}")],
+                unit="percentunit",
+            ),
+            Panel(
                 "New messages",
                 "Messages a second, by role; repeated ones do not count.",
                 [("sum by (role) (rate(engram_memory_messages_added_total$nodes[$__rate_interval]))", "{{role}}")],

@@ -37,7 +37,7 @@ from engram.projections.primary.quotas import TenantQuotas
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
-from engram.projections.redis.projection import RedisProjection, open_redis
+from engram.projections.redis.projection import REPLY_MESSAGES, RedisProjection, open_redis
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.settings.config import Config
 from engram.tls.nodes import NodeTls
@@ -199,7 +199,9 @@ def open_configured_redis(config: Config) -> RedisStore | None:
     """
     if config.redis_url is None:
         return None
-    return open_redis(config.redis_url, node_id=config.node_id, window=config.short_term_count + LOOK_BACK_MESSAGES)
+    # A prompt reads twice the conversation of a context, as of its question.
+    window = 2 * (config.short_term_count + LOOK_BACK_MESSAGES) + REPLY_MESSAGES
+    return open_redis(config.redis_url, node_id=config.node_id, window=window)
 
 
 async def open_log(config: Config, *, read_only: bool = False) -> SqliteLog:

@@ -1,6 +1,7 @@
 """Reads as of an earlier log index: the usual context reader, searcher and ranking, on reads and indexes cut off at that index."""
 
 from collections.abc import Collection, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from engram.inference.tokens import TokenCounter
@@ -10,6 +11,7 @@ from engram.projections.primary import time_index
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader
+from engram.recall.context.short_term import NO_REDIS, ShortTermMemory
 from engram.recall.files.selection import PassageQuery, PassageSelection
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
@@ -70,15 +72,17 @@ class AsOfReader:
         *,
         model: str,
         short_term_count: int,
+        short_term: ShortTermMemory = NO_REDIS,
         clock: Clock | None = None,
     ) -> None:
         self._clock = clock if clock is not None else SystemClock()
         self.current_reads = reads
         self.log = log
         self._searcher = searcher
-        self._tokens = tokens
         self._models: Collection[str] = (model,)
-        self._short_term_count = short_term_count
+        self._create_reader = partial(
+            ContextReader, tokens=tokens, short_term_count=short_term_count, short_term=short_term
+        )
 
     def set_query_models(self, models: Collection[str]) -> None:
         """Set the models of query vectors."""
@@ -92,5 +96,4 @@ class AsOfReader:
         """Return the services that read as of `log_index`, which must have been applied."""
         reads = PastReads(self.current_reads, self.log, log_index)
         searcher = AsOfSearcher(reads, self._searcher, models=self._models)
-        context_reader = ContextReader(reads, searcher, self._tokens, short_term_count=self._short_term_count)
-        return AsOfServices(reads, searcher, context_reader)
+        return AsOfServices(reads, searcher, self._create_reader(reads, searcher))

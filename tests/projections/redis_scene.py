@@ -18,8 +18,9 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.feed import RedisFeed
 from engram.projections.redis.layout import KeySpace
-from engram.projections.redis.projection import ShortTermMemory
+from engram.projections.redis.reader import RedisReader
 from engram.projections.redis.status import RedisOptions
+from engram.recall.context.short_term import ShortTermMemory, ShortTermReads
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 from tests.projections.histories import Entry, open_store
@@ -76,8 +77,18 @@ class RedisHarness:
             new_id=lambda: f"epoch-{next(_epochs)}",
             options=options,
         )
-        self.memory = ShortTermMemory(self.redis, self.feed, primary, deadline_s=deadline_s)
+        self.reader = RedisReader(self.redis, self.feed, deadline_s=deadline_s)
+        self.stores: list[str] = []
+        """The store that served each read."""
         primary.add_watcher(self.feed.on_sessions_changed)
+
+    @property
+    def short_term(self) -> ShortTermMemory:
+        return ShortTermMemory(self.reader, lambda _, store: self.stores.append(store))
+
+    @property
+    def memory(self) -> ShortTermReads:
+        return ShortTermReads(self.primary, self.short_term)
 
     async def write(self, *events: Event) -> int:
         """Fold one entry of `events`; return its log index."""
@@ -122,8 +133,9 @@ class RedisHarness:
         return conversation
 
     def is_trusted(self, session_id: str = "s") -> bool:
-        """Return whether a read of the session would go to Redis now."""
-        return self.feed.trusted_state(SessionName(TENANT_DEFAULT, session_id)) is not None
+        """Return whether a read of the session would go to Redis without a wait."""
+        is_waiting = SessionName(TENANT_DEFAULT, session_id) in self.feed.pending_sessions()
+        return self.feed._is_serving and not is_waiting  # noqa: SLF001 - a full server serves, but is not ready
 
     async def differences(self) -> list[str]:
         """Return the differences between Redis and the primary store, as on a running node."""

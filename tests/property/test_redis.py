@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import AsyncExitStack
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import TENANT_DEFAULT, Event
+from engram.projections.as_of.reads import PastReads
+from engram.projections.redis.reader import RedisReader
+from engram.recall.context.short_term import ShortTermReads
 from tests.projections.histories import retarget_summaries, scratch_folder
 from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
 from tests.property.test_projections import message_events, mixed_events, other_events, summary_events, worker_events
@@ -22,8 +26,11 @@ SESSIONS = ("s1", "s2")
 
 RedisFault = str
 MISFORTUNES = st.sampled_from(
-    ["flush", "drop state", "drop session", "drop messages", "drop core", "older", "restart", "breath", "settle"]
-)
+    [
+        "flush", "drop state", "drop session", "drop messages", "drop core", "older", "pause", "replace", "restart", "breath",
+        "settle",
+    ]
+)  # fmt: skip
 
 
 def with_valid_summaries(steps: Sequence[list[Event] | RedisFault]) -> list[list[Event] | RedisFault]:
@@ -59,8 +66,25 @@ class FaultInjector:
         elif misfortune == "breath":
             for _ in range(20):
                 await asyncio.sleep(0)
+        elif misfortune == "pause":
+            await self._read_while_paused()
+        elif misfortune == "replace":
+            self._server.kill()
+            await assert_reads_match_primary(self.harness)
+            self._server.erase()
+            self._server.start()
         else:
             self._befall(misfortune)
+
+    async def _read_while_paused(self) -> None:
+        patient_reader = self.harness.reader
+        self.harness.reader = RedisReader(self.harness.redis, self.harness.feed, deadline_s=0.005)
+        self._server.pause()
+        try:
+            await assert_reads_match_primary(self.harness)
+        finally:
+            self._server.resume()
+            self.harness.reader = patient_reader
 
     def _befall(self, misfortune: RedisFault) -> None:
         with self._server.client() as client:
@@ -97,10 +121,15 @@ async def run_steps(server: RedisServer, steps: Sequence[list[Event] | RedisFaul
 
 
 async def assert_reads_match_primary(harness: RedisHarness) -> None:
-    for session_id in SESSIONS:
-        for limit in (0, 2, 3, 5):
-            conversation = await harness.memory.conversation(session_id, TENANT_DEFAULT, limit)
-            assert conversation == await harness.primary.conversation(session_id, TENANT_DEFAULT, limit)
+    primary = harness.primary
+    horizons = range(max(0, primary.applied_index - 2), primary.applied_index + 1)
+    for reads in (primary, *(PastReads(primary, None, horizon) for horizon in horizons)):
+        memory = ShortTermReads(reads, harness.short_term)
+        for session_id, limit in product(SESSIONS, (0, 2, 3, 5)):
+            conversation = await memory.conversation(session_id, TENANT_DEFAULT, limit)
+            assert conversation == await reads.conversation(session_id, TENANT_DEFAULT, limit)
+        sessions = [row for row in await reads.owner_sessions(TENANT_DEFAULT) if row.fact_count]
+        assert await memory.facts(sessions) == await reads.facts_by_session([row.session_key for row in sessions])
 
 
 async def settle_and_compare(harness: RedisHarness) -> None:

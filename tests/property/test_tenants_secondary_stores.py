@@ -38,9 +38,10 @@ class WithRedis(NodeHost):
     async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
         self._harness = RedisHarness(node.store, self._url, node_id=self._node_id)
         await opened.enter_async_context(self._harness.running())
-        read = self._harness.memory.conversation
-        contexts = ContextReader(node.store, node.searcher, Words(), short_term_count=20, read_conversation=read)
-        return replace(node.services(), read_conversation=read, context_reader=contexts)
+        contexts = ContextReader(
+            node.store, node.searcher, Words(), short_term_count=20, short_term=self._harness.short_term
+        )
+        return replace(node.services(), context_reader=contexts)
 
     async def settle(self) -> None:
         await self._harness.settle()

@@ -1,4 +1,4 @@
-"""A frontend's stubs for parts of the main process: recording, waiting for entries, the long-term store, and models."""
+"""A frontend's stubs for parts of the main process: recording, waiting for entries, Redis, the long-term store, and models."""
 
 from collections.abc import Sequence
 from typing import Final, Never
@@ -12,7 +12,16 @@ from engram.disk.inline_queries import InlineReader
 from engram.errors import FatalError, UnavailableError
 from engram.events import Event, encode
 from engram.inference import builtin_embedder
-from engram.node.frontends.rpc_methods import CATCH_UP, EMBED_QUERY, RECORD, RERANK, WAIT_APPLIED
+from engram.node.frontends.rpc_methods import (
+    CATCH_UP,
+    EMBED_QUERY,
+    RECORD,
+    REPAIR_IN_REDIS,
+    REPORT_REDIS_FAILURE,
+    RERANK,
+    WAIT_APPLIED,
+    WAIT_FOR_REDIS,
+)
 from engram.node.frontends.shared_state import SharedState
 from engram.observability import tracing
 from engram.processes.rpc import RpcChannel
@@ -21,7 +30,8 @@ from engram.projections.feeds.rpc_methods import NEAREST
 from engram.projections.lance.feed import NearestChunks
 from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import EmbeddingSpace
+from engram.projections.primary.rows import EmbeddingSpace, SessionName
+from engram.projections.redis.layout import RedisState
 from engram.recall.ranking.query_vectors import (
     FAILED_REMOTE_EMBEDDINGS,
     QUERY_CHARS_MAX,
@@ -116,6 +126,25 @@ class NeighboursStub:
     ) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer."""
         return await self._channel.call(NEAREST, (vector, scope, k, text))
+
+
+class RedisFeedStub:
+    """The feed of Redis, which knows whether a session is current there."""
+
+    def __init__(self, channel: RpcChannel) -> None:
+        self._channel = channel
+
+    async def wait_until_current(self, names: Sequence[SessionName]) -> RedisState | None:
+        """Return the oldest state with which Redis has these sessions as they are now; None: read from the primary store."""
+        return await self._channel.call(WAIT_FOR_REDIS, list(names))
+
+    def report_read_failure(self, error: str) -> None:
+        """Stop the reads of all processes from Redis until it has been checked."""
+        self._channel.notify(REPORT_REDIS_FAILURE, error)
+
+    def repair_session(self, name: SessionName) -> None:
+        """Have a session written again."""
+        self._channel.notify(REPAIR_IN_REDIS, name)
 
 
 class QueryVectorsStub(QueryEmbedder):

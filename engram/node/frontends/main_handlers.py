@@ -17,6 +17,7 @@ from engram.processes.rpc_method import DeferredResponse, RpcHandler
 from engram.projections.feeds.rpc_methods import NEAREST
 from engram.projections.primary.file_indexes import FileIndexBlob
 from engram.projections.primary.rows import RecallBlob
+from engram.projections.redis.reader import FeedState
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recall.scope_pruning import NearestNeighbourSearch
 from engram.writes.recorder import Receipt, Recorder
@@ -25,14 +26,17 @@ from engram.writes.recorder import Receipt, Recorder
 class MainHandlers:
     """Answers frontends with the parts of the node."""
 
-    def __init__(self, services: NodeServices, recorder: Recorder, neighbours: NearestNeighbourSearch) -> None:
+    def __init__(
+        self, services: NodeServices, recorder: Recorder, neighbours: NearestNeighbourSearch, redis: FeedState | None
+    ) -> None:
         self._services = services
         self._recorder = recorder
         self._neighbours = neighbours
+        self._redis = redis
 
     def rpc_handlers(self) -> Sequence[RpcHandler]:
         """Return a handler for each RPC method that a frontend may call."""
-        return [
+        handlers = [
             rpc_methods.RECORD.bind_handler(self._record_events),
             rpc_methods.WAIT_APPLIED.bind_handler(lambda wait: self._services.applied.wait_applied(*wait)),
             rpc_methods.CATCH_UP.bind_handler(self._services.applied.catch_up),
@@ -46,6 +50,13 @@ class MainHandlers:
             rpc_methods.GET_ISSUER_KEYS.bind_handler(self._get_issuer_keys),
             rpc_methods.REDIRECT.bind_handler(self._redirect_to_leader),
         ]
+        if self._redis is not None:
+            handlers += [
+                rpc_methods.WAIT_FOR_REDIS.bind_handler(self._redis.wait_until_current),
+                rpc_methods.REPORT_REDIS_FAILURE.bind_handler(self._redis.report_read_failure),
+                rpc_methods.REPAIR_IN_REDIS.bind_handler(self._redis.repair_session),
+            ]
+        return handlers
 
     def _record_events(
         self, request: tuple[bytes, int | None]

@@ -98,7 +98,7 @@ async def _compare_with_retries(
         )
         if update.window is None:
             return None  # deleted meanwhile
-        stored = await redis.read(name, redis.window)
+        [stored] = await redis.read([name], redis.window)
         difference = next(_compare_session(update.window, stored, log_store), None)
         if difference is None:
             return None

@@ -2,9 +2,9 @@
 
 # ruff: noqa: S608 - the query is put together from constants; values are always bound
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from itertools import takewhile
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.projections.primary.queries import facts, messages_between, session, snapshot
@@ -45,10 +45,6 @@ class Conversation(NamedTuple):
     def has_messages_of(self, current: SessionRow) -> bool:
         """Return whether no message was added or deleted between this and a `current` row of the session."""
         return _was_only_appended_to(self.session, current) and self.session.next_ordinal == current.next_ordinal
-
-
-ReadConversation: TypeAlias = Callable[[str, str, int], Awaitable[Conversation | None]]
-"""Takes a session's id, its tenant and a number of messages; returns None when the session is unknown."""
 
 
 def read_conversation(

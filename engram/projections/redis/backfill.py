@@ -7,7 +7,7 @@ meanwhile is among the changes, which the feed writes in between. `rebuild` does
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -36,7 +36,8 @@ from engram.projections.redis.queries import (
 PAGE_SESSIONS: Final = 200
 """Sessions compared in one step."""
 
-ResultT = TypeVar("ResultT")
+SMALL_BATCH_SESSIONS: Final = 16
+"""The new messages of so many are read on the event loop."""
 
 REBUILD_ROWS_MAX: Final = 2_000
 """Messages of one write: no request waits for a stopped node."""
@@ -71,7 +72,8 @@ async def build_write_batch(
 ) -> WriteBatch:
     """Return what is to be written for the first of `names`, as many as fit into a step; one at least."""
     requests = [UpdateRequest(name, contents.get(name)) for name in names]
-    updates = await source.run_query(partial(read_session_updates, requests=requests, window=window, rows_max=rows_max))
+    query = partial(read_session_updates, requests=requests, window=window, rows_max=rows_max)
+    updates = await source.run_query(query, is_small=len(names) <= SMALL_BATCH_SESSIONS)
     puts: list[SessionWrite] = []
     new_contents: dict[SessionName, RedisContents] = {}
     for name, short_term, is_whole in updates:

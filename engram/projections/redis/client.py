@@ -2,14 +2,15 @@
 
 Every transaction replaces the state of the key space, under the condition that the state is the one that was written
 last (WATCH): a server that was flushed, restored, replaced or written to by another program is noticed before anything
-is added to it. Every read brings the state along, in the same transaction.
+is added to it. The key is watched again in the same round trip, so a write takes only one. Every read brings the state along, in the same transaction.
 
 Error messages never contain the password of the address.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
+from itertools import chain
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -105,9 +106,14 @@ class RedisStore:
         self._secrets = _extract_passwords(url)
         self._writer = self._create_client(url, connections=2)
         self._reader = self._create_client(url, connections=READERS_MAX)
+        self._watcher = self._writer.connection_pool.make_connection()
+        """Has the transactions. It is in no pool, which would connect again unnoticed, and so lose the watch."""
+        self._watched_state: bytes | None = None
+        """The state when the watch began; None: nothing is watched."""
 
     async def close(self) -> None:
         """Close all connections; the next call opens new ones."""
+        await self._watcher.disconnect()
         for client in (self._writer, self._reader):
             await client.aclose()
             await client.connection_pool.disconnect()
@@ -115,7 +121,8 @@ class RedisStore:
     async def read_state(self) -> RedisState | None:
         """Return the state of the key space; None when there is none that was written by this version."""
         async with self._deadline_and_error_mapping():
-            return decode_state(await self._writer.get(self.keys.state))
+            await self._run_and_watch([("UNWATCH",)])
+        return decode_state(self._watched_state)
 
     async def overwrite_state(self, state: RedisState) -> None:
         """Write a state, whatever is there."""
@@ -135,17 +142,32 @@ class RedisStore:
             RedisChangedError: The state is not `before`.
             RedisFailedError: The outcome is unknown: the state shows it.
         """
-        async with self._deadline_and_error_mapping(), self._writer.pipeline(transaction=True) as pipeline:
-            await pipeline.watch(self.keys.state)
-            if await pipeline.get(self.keys.state) != encode_state(before):
-                raise RedisChangedError("the state of Redis is not the one that was written last")
-            pipeline.multi()
-            pipeline.set(self.keys.state, encode_state(after))
-            for put in puts:
-                self._queue_session_write(pipeline, put)
-            for name in removals:
-                pipeline.delete(*self.keys.session_keys(name))
-            await pipeline.execute()
+        is_watched = self._watcher.is_connected and self._watched_state == encode_state(before)
+        if not is_watched and await self.read_state() != before:
+            raise RedisChangedError("the state of Redis is not the one that was written last")
+        commands = [
+            ("SET", self.keys.state, encode_state(after)),
+            *(command for put in puts for command in self._list_write_commands(put)),
+            *(("DEL", *self.keys.session_keys(name)) for name in removals),
+        ]
+        async with self._deadline_and_error_mapping():
+            results = await self._run_and_watch([("MULTI",), *commands, ("EXEC",)])
+            if results is None:
+                raise RedisChangedError("the state of Redis was replaced by another program")
+            if error := next((result for result in results if isinstance(result, Exception)), None):
+                raise error
+
+    async def _run_and_watch(self, commands: Sequence[tuple[object, ...]]) -> Any:
+        """Run commands, then watch and read the state; return the response to the last of `commands`."""
+        self._watched_state, connection = None, self._watcher
+        commands = [*commands, ("WATCH", self.keys.state), ("GET", self.keys.state)]
+        try:
+            await connection.send_packed_command(connection.pack_commands(commands))
+            *_, response, _, self._watched_state = [await connection.read_response() for _ in commands]
+        except BaseException:  # also a cancellation: the next call must not get these responses
+            await connection.disconnect(nowait=True)
+            raise
+        return response
 
     async def remove_sessions(self, names: Collection[SessionName]) -> None:
         """Remove sessions, and first the state, without a transaction: a full server accepts that, too."""
@@ -159,27 +181,28 @@ class RedisStore:
         async with self._deadline_and_error_mapping():
             await self._writer.delete(*keys)
 
-    async def read(self, name: SessionName, limit: int) -> RawSession:
-        """Return the state, and of a session its header, its last `limit` messages and its facts, as of one moment."""
+    async def read(self, names: Sequence[SessionName], limit: int) -> list[RawSession]:
+        """Return the state, and of each session its header, its last `limit` messages and its facts, as of one moment."""
         try:
-            return await self._read(name, limit, transaction=True)
+            return await self._read(names, limit, transaction=True)
         except RedisFullError:
-            stored = await self._read(name, limit, transaction=False)
+            stored = await self._read(names, limit, transaction=False)
         async with self._deadline_and_error_mapping():
-            if await self._reader.get(self.keys.state) != stored.state:  # each write replaces it
+            if await self._reader.get(self.keys.state) != stored[0].state:  # each write replaces it
                 raise RedisFailedError("what was read has changed meanwhile")
         return stored
 
-    async def _read(self, name: SessionName, limit: int, *, transaction: bool) -> RawSession:
-        keys = self.keys.session_keys(name)
+    async def _read(self, names: Sequence[SessionName], limit: int, *, transaction: bool) -> list[RawSession]:
         async with self._deadline_and_error_mapping(), self._reader.pipeline(transaction=transaction) as pipeline:
             pipeline.get(self.keys.state)
-            pipeline.get(keys.header)
-            if limit:
-                pipeline.lrange(keys.messages, -limit, -1)
-            pipeline.hgetall(keys.facts)
-            state, header, *messages, core = await pipeline.execute()
-        return RawSession(state, header, messages[0] if limit else (), core)
+            for keys in map(self.keys.session_keys, names):
+                pipeline.get(keys.header)
+                if limit:
+                    pipeline.lrange(keys.messages, -limit, -1)
+                pipeline.hgetall(keys.facts)
+            responses = iter(await pipeline.execute())
+        state = next(responses)
+        return [RawSession(state, next(responses), next(responses) if limit else (), next(responses)) for _ in names]
 
     async def probe_sessions(self, names: Sequence[SessionName]) -> list[SessionProbe]:
         """Return what Redis has of each of `names`."""
@@ -245,18 +268,16 @@ class RedisStore:
         except self._driver.ResponseError:
             return False
 
-    def _queue_session_write(self, pipeline: Any, put: SessionWrite) -> None:
+    def _list_write_commands(self, put: SessionWrite) -> Iterator[tuple[object, ...]]:
         keys = self.keys.session_keys(put.name)
-        pipeline.set(keys.header, put.header)
-        if put.replaces_list:
-            pipeline.delete(keys.messages)
+        yield "SET", keys.header, put.header
+        yield "DEL", keys.facts, *([keys.messages] if put.replaces_list else [])
         if put.messages:
-            pipeline.rpush(keys.messages, *put.messages)
-            if not put.replaces_list:
-                pipeline.ltrim(keys.messages, -self.window, -1)
-        pipeline.delete(keys.facts)
+            yield "RPUSH", keys.messages, *put.messages
+        if put.messages and not put.replaces_list:
+            yield "LTRIM", keys.messages, -self.window, -1
         if put.facts:
-            pipeline.hset(keys.facts, mapping=put.facts)
+            yield "HSET", keys.facts, *chain.from_iterable(put.facts.items())
 
     def _create_client(self, url: str, *, connections: int) -> Any:
         for option in parse_qs(urlsplit(url).query):
@@ -293,10 +314,6 @@ class RedisStore:
         try:
             async with asyncio.timeout(STEP_TIMEOUT_S):
                 yield
-        except self._driver.WatchError as error:
-            if isinstance(error.__context__, self._driver.RedisError):  # the connection was lost, and with it the watch
-                raise RedisFailedError(self._format_error(error.__context__)) from None
-            raise RedisChangedError("the state of Redis was replaced by another program") from error
         except self._driver.OutOfMemoryError:
             raise RedisFullError("OutOfMemoryError: the server has no memory left; see its maxmemory") from None
         except (self._driver.RedisError, OSError, TimeoutError) as error:

@@ -9,7 +9,7 @@ only unreachable still has that state, and the feed continues from there.
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Container
+from collections.abc import Callable, Collection, Container, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -26,6 +26,7 @@ from engram.projections.redis.client import (
     RedisStore,
     RedisUnreachableError,
 )
+from engram.projections.redis.deadline import idle_timeout
 from engram.projections.redis.layout import RedisState
 from engram.projections.redis.pending_work import ChangedSessions, RedisFileScrubber
 from engram.projections.redis.queries import RedisContents
@@ -89,6 +90,8 @@ class RedisFeed:
         self._last_error: str | None = None
         self._retry_s = self._options.retry_s
         self._wake = asyncio.Event()
+        self._write_requested = asyncio.Event()
+        """Set by a read or a deletion: it cuts the pause between two writes short."""
         self._progress = asyncio.Event()
         """Set, and replaced, whenever changes were written or Redis was given up."""
 
@@ -131,23 +134,34 @@ class RedisFeed:
         """Return the sessions that have changed and are not written yet."""
         return self._changes
 
-    def trusted_state(self, name: SessionName) -> RedisState | None:
-        """Return the oldest state with which Redis has the current `name`; None: read from the primary store."""
-        return self._written_state if self._is_serving and name not in self._changes else None
+    async def wait_until_current(self, names: Sequence[SessionName]) -> RedisState | None:
+        """Return the oldest state with which Redis has these sessions as they are now; None: read from the primary store.
 
-    def is_trusted(self, seen: RedisState | None, since: RedisState) -> bool:
-        """Return whether a response with the state `seen` can be used; `since` was the last known state at the request."""
-        return seen is not None and seen.epoch == since.epoch and seen.number >= since.number and seen.complete
+        If they have changed, they are written at once, unless that would take long: the server is full, or many others wait.
+        """
+        log_index = self._source.applied_index
 
-    def report_read_failure(self, operation: str, error: str) -> None:
+        def is_behind() -> bool:
+            return any(self._changes.has_change_up_to(name, log_index) for name in names)
+
+        if is_behind() and not self._is_full and len(self._changes) <= self._options.sessions_max:
+            self._write_requested.set()
+            with suppress(TimeoutError):
+                async with idle_timeout(self._options.catch_up_s):
+                    while self._is_serving and is_behind():
+                        await self._progress.wait()
+        return self._written_state if self._is_serving and not (is_behind() or self._changes.has_overflowed) else None
+
+    def report_read_failure(self, error: str) -> None:
         """Stop reads from Redis, after a reader's failure, until the feed has checked it."""
-        self._observer.count_redis_failure(operation)
-        self._last_error = f"{operation}: {error}"
+        self._observer.count_redis_failure("read")
+        self._last_error = f"read: {error}"
         self._is_serving = False
         self._wake.set()
 
     async def wait_until_written(self, log_index: int, timeout_s: float) -> None:
         """Return when Redis has all changes up to `log_index`, or is unavailable, or after `timeout_s`."""
+        self._write_requested.set()
         try:
             async with asyncio.timeout(timeout_s):
                 while self._is_still_pending(log_index):
@@ -253,6 +267,7 @@ class RedisFeed:
 
     async def _run_round(self) -> None:
         self._wake.clear()
+        self._write_requested.clear()
         if self._changes.has_overflowed:
             raise RedisChangedError("more sessions changed than can be tracked")
         if self._written_state is None or not self._is_serving:
@@ -426,7 +441,9 @@ class RedisFeed:
         if self._backfill is not None:
             await asyncio.sleep(worked_s * (1 - options.fill_share) / options.fill_share)
             return
-        await asyncio.sleep(options.period_s)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(options.period_s):
+                await self._write_requested.wait()
         if self._changes or self._wake.is_set():
             return
         try:

@@ -1,6 +1,6 @@
 """Pending work of the feed: sessions to write to Redis, and files of the server to rewrite.
 
-While a session has changes that are not in Redis yet, its readers are sent to the primary store.
+While a session has changes that are not in Redis yet, its readers wait briefly, or are sent to the primary store.
 
 What was removed from Redis must leave its files as well, so the server is asked to rewrite them. A server with neither an
 append-only file nor snapshots has none. Rewriting costs the server a pass over all its data, whoever owns it, so requests for
@@ -45,6 +45,10 @@ class ChangedSessions:
 
     def __contains__(self, name: object) -> bool:
         return name in self._waiting or name in self._in_flight
+
+    def has_change_up_to(self, name: SessionName, log_index: int) -> bool:
+        """Return whether an entry up to `log_index` made a change to a session that is not written yet."""
+        return self._in_flight.get(name, self._waiting.get(name, log_index + 1)) <= log_index
 
     def add(self, names: Iterable[SessionName], log_index: int) -> None:
         """Note that the entry at `log_index` changed sessions; it never decreases."""

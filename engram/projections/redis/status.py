@@ -9,8 +9,10 @@ _log = logging.getLogger(__name__)
 class RedisOptions(NamedTuple):
     """Intervals and limits of the feed."""
 
-    period_s: float = 0.02
-    """Changes are written this long apart at least: each write costs half a millisecond of the event loop."""
+    period_s: float = 0.05
+    """Changes are written this long apart, unless a reader waits: each write costs half a millisecond of the event loop."""
+    catch_up_s: float = 0.008
+    """How long a reader waits for the write of its session; to a server nearby that takes one or two milliseconds."""
     sessions_max: int = 100
     """Sessions of one write."""
     fill_share: float = 0.5

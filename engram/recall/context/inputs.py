@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
 from engram.files.records import FileOwner, list_readable_owners
-from engram.projections.primary.conversation import Conversation, ReadConversation
+from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.wide_scope import WideScope
@@ -22,6 +22,7 @@ from engram.recall.context.conversation_reader import (
 )
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
+from engram.recall.context.short_term import ConversationReads, ShortTermReads
 from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 
@@ -31,18 +32,12 @@ KnownSessions: TypeAlias = Sequence[SessionRow] | None
 """All sessions of a user that the key may see, if they were already read: then looking among them saves a query."""
 
 
-class ContextReads(MessageReads, Protocol):
+class ContextReads(MessageReads, ConversationReads, Protocol):
     """The part of the primary store that a context is read from."""
 
     @property
     def applied_index(self) -> int:
         """Index of the last log entry that reads see."""
-
-    async def session(self, session_id: str, tenant: str) -> SessionRow | None:
-        """Return a session; None when it is unknown."""
-
-    async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
-        """Return a session with its last `limit` messages; None when it is unknown."""
 
     async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
         """Return the messages of `conversation`, for a session that was just read."""
@@ -57,9 +52,6 @@ class ContextReads(MessageReads, Protocol):
 
     async def scope_sessions(self, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
         """Return the sessions within `reach`, or a WideScope if they are many."""
-
-    async def facts_by_session(self, session_keys: Collection[int]) -> Mapping[int, Sequence[FactRow]]:
-        """Return the pinned facts of each session by its key, in order of pinning."""
 
     async def derive_from_records(
         self, session: SessionRow, collection: str, derive: Callable[[Sequence[RecordRow]], T]
@@ -88,6 +80,8 @@ class ContextSources(NamedTuple):
     """That of the conversation; None for the context of an owner."""
     facts: Sequence[FactRow] = ()
     """Those of `session`, which are read with its messages."""
+    user_facts: Mapping[int, Sequence[FactRow]] = {}
+    """Those of `user_sessions`, by their keys."""
     opening: Sequence[MessageRow] = ()
     recent: Sequence[MessageRow] = ()
     task: Sequence[MessageRow] = ()
@@ -127,7 +121,7 @@ class SourceLoader(NamedTuple):
     """Looks up the sessions of one context. Sessions outside `reach` are treated as nonexistent."""
 
     reads: ContextReads
-    read_conversation: ReadConversation
+    short_term: ShortTermReads
     tenant: str
     reach: SessionRestriction
     short_term_count: int
@@ -139,14 +133,19 @@ class SourceLoader(NamedTuple):
             NotFoundError: The session is unknown.
         """
         if isinstance(request.target, ContextOwner):
-            return await self._load_for_owner(request.target, request)
-        return await self._load_for_session(request.target, request)
+            sources = await self._load_for_owner(request.target, request)
+        else:
+            sources = await self._load_for_session(request.target, request)
+        user_facts = await self.short_term.facts(sources.user_sessions)
+        return sources._replace(user_facts=user_facts) if user_facts else sources
 
     async def load_conversation(
         self, session_id: str, request: ContextRequest
     ) -> tuple[Conversation, ConversationMessages]:
         """Return a session, and the messages that its context may show; raises like `load`."""
-        conversation = await self.read_conversation(session_id, self.tenant, self.short_term_count + LOOK_BACK_MESSAGES)
+        conversation = await self.short_term.conversation(
+            session_id, self.tenant, self.short_term_count + LOOK_BACK_MESSAGES
+        )
         if conversation is None or not conversation.session.is_within(self.reach):
             raise NotFoundError("session", session_id)
         return conversation, await read_conversation_messages(self.reads, conversation, self.short_term_count, request)
@@ -206,7 +205,7 @@ class SourceLoader(NamedTuple):
 
     async def _read_previous_turns(self, owner: ContextOwner, session_id: str | None) -> Sequence[MessageRow]:
         """Return none for a session that has not begun, or is another user's."""
-        found = session_id and await self.read_conversation(session_id, self.tenant, TURNS_MAX + 1)
+        found = session_id and await self.short_term.conversation(session_id, self.tenant, TURNS_MAX + 1)
         if not found or not found.session.is_within(self.reach) or owner.user_id not in {None, found.session.user_id}:
             return ()
         return [message for message in (*found.earlier_question, *found.recent) if message.role != "system"]

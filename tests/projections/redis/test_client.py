@@ -57,6 +57,27 @@ async def test_nothing_is_written_to_a_server_that_has_another_state(
     assert await store.read_state() == server_state
 
 
+@pytest.mark.parametrize("closed_by", ["nobody", "server", "store"])
+async def test_a_flush_between_two_writes_is_noticed_also_without_the_connection_that_watched(
+    store: RedisStore, server: RedisServer, closed_by: str
+) -> None:
+    await store.overwrite_state(FIRST)
+    await store.write(FIRST, SECOND)
+    if closed_by == "store":
+        await store.close()
+    with server.client() as client:
+        if closed_by == "server":
+            client.client_kill_filter(_type="normal")
+        client.flushall()
+
+    with pytest.raises(RedisFailedError if closed_by == "server" else RedisChangedError):
+        await store.write(SECOND, THIRD)
+    with pytest.raises(RedisChangedError):
+        await store.write(SECOND, THIRD)
+
+    assert await store.read_state() is None
+
+
 async def test_connections_to_a_primary_that_became_a_replica_are_closed(
     store: RedisStore, server: RedisServer
 ) -> None:
@@ -67,6 +88,7 @@ async def test_connections_to_a_primary_that_became_a_replica_are_closed(
             return client.execute_command(*command)
 
     await store.overwrite_state(FIRST)
+    await store.read_state()
     await asyncio.to_thread(run, "REPLICAOF", "127.0.0.1", find_free_port())
     before = await asyncio.to_thread(run, "INFO", "stats")
 

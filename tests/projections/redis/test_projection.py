@@ -9,8 +9,11 @@ import pytest
 import pytest_asyncio
 
 from engram.events import TENANT_DEFAULT
+from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.projection import ShortTermMemory
+from engram.projections.redis.deadline import idle_timeout
+from engram.projections.redis.reader import RedisReader
+from engram.recall.context.short_term import ShortTermReads
 from tests.projections.histories import appended, embedded, pinned, session_deleted
 from tests.projections.redis_scene import QUICK, RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
@@ -67,6 +70,55 @@ async def test_core_memory_is_read_from_redis(server: RedisServer, primary: Prim
         assert commands(server, "hgetall") > 0
 
 
+async def test_a_read_right_after_a_write_has_it_written_at_once(server: RedisServer, primary: PrimaryStore) -> None:
+    harness = RedisHarness(primary, server.url, options=QUICK._replace(period_s=600, catch_up_s=30))
+    async with harness.fed():
+        for number in range(10):
+            await harness.write(appended(f"m{number}"), pinned(f"f{number}", f"fact {number}"))
+            await harness.read()
+
+    assert harness.stores == ["redis"] * 20
+
+
+async def test_an_earlier_state_is_read_from_redis_while_its_messages_are_there(
+    server: RedisServer, primary: PrimaryStore
+) -> None:
+    harness = RedisHarness(primary, server.url)
+    indexes = [await harness.write(appended(f"m{number}"), pinned(f"f{number}", f"{number}")) for number in range(10)]
+    stores = []
+    async with harness.fed():
+        for index in (indexes[-3], indexes[-4]):
+            past = PastReads(primary, None, index)
+            memory = ShortTermReads(past, harness.short_term)
+            assert await memory.conversation("s", TENANT_DEFAULT, 4) == await past.conversation("s", TENANT_DEFAULT, 4)
+            stores.append(memory.stores["conversation"])
+
+    assert stores == ["redis", "primary"]
+
+
+async def test_a_reader_does_not_wait_long_for_a_write_that_hangs(server: RedisServer, primary: PrimaryStore) -> None:
+    harness = RedisHarness(primary, server.url, deadline_s=600)
+    async with harness.fed():
+        server.pause()
+        await harness.write(appended("m1"))
+
+        await harness.read()
+
+        assert (set(harness.stores), harness.failures.operations) == ({"primary"}, [])
+        server.resume()
+
+
+async def test_time_in_which_the_loop_is_busy_hardly_counts_against_redis() -> None:
+    async with idle_timeout(0.008):
+        for _ in range(10):
+            time.sleep(0.01)  # noqa: ASYNC251 - the work of other requests
+            await asyncio.sleep(0)
+
+    with pytest.raises(TimeoutError):
+        async with idle_timeout(0.008):
+            await asyncio.Event().wait()
+
+
 async def test_an_unknown_session_is_unknown(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url)
     async with harness.fed():
@@ -90,7 +142,7 @@ async def test_a_paused_server_costs_one_bounded_wait(server: RedisServer, prima
     async with harness.fed():
         await harness.read()  # as patiently as it takes: on a busy machine a short deadline may pass here already
         assert harness.is_trusted()
-        harness.memory = ShortTermMemory(harness.redis, harness.feed, primary, deadline_s=DEADLINE_S)
+        harness.reader = RedisReader(harness.redis, harness.feed, deadline_s=DEADLINE_S)
         server.pause()
         started_s = time.perf_counter()
         await harness.read()

@@ -1,11 +1,11 @@
-"""Pinned facts in a context: reading those of other sessions, ranking them by the question if there are too many, and their section."""
+"""Pinned facts in a context: merging those of other sessions, ranking them by the question if there are too many, and their section."""
 
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from engram.projections.primary.rows import FactRow, SessionRow
-from engram.recall.context.inputs import ContextInputs, ContextReads
+from engram.projections.primary.rows import FactRow
+from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSources
 from engram.recall.context.kinds.line_ranking import LineRanker
 from engram.recall.context.layout.render import CORE_HEADING, format_timestamp
 from engram.recall.context.layout.response_items import Item
@@ -29,29 +29,25 @@ class CrossSessionFacts(NamedTuple):
 NO_OTHER_FACTS: Final = CrossSessionFacts()
 
 
-async def read_facts_section(reads: ContextReads, inputs: ContextInputs) -> ListSection:
+async def read_facts_section(_reads: ContextReads, inputs: ContextInputs) -> ListSection:
     """Return the facts of the conversation's session, and those of the user's sessions that apply to it."""
     request, sources = inputs.request, inputs.sources
-    others = await _read_cross_session_facts(reads, sources.user_sessions, sources.facts)
+    others = _merge_cross_session_facts(sources)
     others = others._replace(facts=[fact for fact in others.facts if fact.fact_id not in request.without.facts])
     return build_facts_section(sources.facts, others, inputs.question_text, request.max_tokens)
 
 
-async def _read_cross_session_facts(
-    reads: ContextReads, sessions: Sequence[SessionRow], existing: Sequence[FactRow]
-) -> CrossSessionFacts:
-    """Return the facts of `sessions` whose text is not among the `existing` facts."""
-    session_ids = {
-        row.session_key: row.session_id if is_client_session(row.session_id) else ""
-        for row in sessions
-        if row.fact_count
-    }
-    if not session_ids:
+def _merge_cross_session_facts(sources: ContextSources) -> CrossSessionFacts:
+    """Return the facts of the user's sessions whose text is not among those of the conversation."""
+    if not sources.user_facts:
         return NO_OTHER_FACTS
-    by_session = await reads.facts_by_session(session_ids)
-    facts_with_session = [(fact, session_ids[key]) for key, facts in by_session.items() for fact in facts]
+    facts_with_session = [
+        (fact, row.session_id if is_client_session(row.session_id) else "")
+        for row in sources.user_sessions
+        for fact in sources.user_facts.get(row.session_key, ())
+    ]
     facts_with_session.sort(key=lambda each: (each[0].log_index, each[0].fact_id), reverse=True)
-    seen_texts = {fact.text for fact in existing}
+    seen_texts = {fact.text for fact in sources.facts}
     newest: list[FactRow] = []
     session_ids_by_index: dict[int, str] = {}
     for fact, session_id in facts_with_session:

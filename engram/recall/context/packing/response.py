@@ -23,6 +23,7 @@ from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
 from engram.recall.context.packing.packing import OmissionReason, PackedContext
+from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.search_types import SearchHit
@@ -103,6 +104,12 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
     ]
     vectors: Annotated[
         dict[str, Sequence[str]], Meta(description="the models whose vectors ranked the `messages` and the `files`")
+    ] = {}
+    stores: Annotated[
+        dict[str, ShortTermStore],
+        Meta(
+            description="where the `conversation` and the `facts` were read: in Redis, or in the node's primary store"
+        ),
     ] = {}
 
 
