@@ -65,7 +65,7 @@ class ScopeTooWideError(InvalidError):
 
     def __init__(self, excess: str) -> None:
         super().__init__(
-            f"{excess}, which is the limit for kinds other than messages: name a user_id, or search only messages",
+            f"{excess}, which is the limit for kinds other than messages: search fewer kinds, or a narrower scope",
             code="scope_too_wide",
         )
 

@@ -10,7 +10,7 @@ import asyncio
 import random
 import sys
 import uuid
-from collections.abc import AsyncGenerator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from itertools import product
 from pathlib import Path
@@ -23,7 +23,7 @@ from rich.progress import track
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from engram import commands
 from engram.commands import MessageDraft, MessageVectors, RecordDraft
-from engram.events import TENANT_DEFAULT, Chunk, Event, encode
+from engram.events import TENANT_DEFAULT, Chunk, Event, MetadataValue, encode
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.knowledge.statements import COLLECTION, Statement
@@ -70,16 +70,20 @@ def session_id(user: int, session: int = 0) -> str:
     return f"chat-{user}-{session}"
 
 
-async def write_population(folder: Path, users: int) -> None:
+MessageSource = Callable[[int], tuple[str, Mapping[str, MetadataValue]]]
+"""Returns the text and the metadata of a message by its number. The messages of a user have consecutive numbers."""
+
+
+async def write_population(folder: Path, users: int, source: MessageSource | None = None) -> None:
     """Make the log in a data folder that does not exist yet; `users` is at least the number of planted messages."""
     log = folder / "raft" / "engram.db"
     await asyncio.to_thread(log.parent.mkdir, parents=True)
-    async with aclosing(_generate_entries(users)) as entries:
+    async with aclosing(_generate_entries(users, source)) as entries:
         await create_log_file(log, entries, node_id=1)
 
 
-async def _generate_entries(users: int) -> AsyncGenerator[Sequence[Entry]]:
-    writer = _WriteGenerator(users)
+async def _generate_entries(users: int, source: MessageSource | None) -> AsyncGenerator[Sequence[Entry]]:
+    writer = _WriteGenerator(users, source)
     index = 0
     groups = list(product(range(USER_SESSIONS_MAX), range(0, users, CONCURRENT_USERS)))
     for session, first in track(groups, f"{users} users", console=Console(stderr=True), transient=True):
@@ -99,8 +103,8 @@ def _count_sessions(user: int) -> int:
 
 
 class _WriteGenerator:
-    def __init__(self, users: int) -> None:
-        self._texts = ConversationGenerator(seed=1)
+    def __init__(self, users: int, source: MessageSource | None) -> None:
+        self._texts, self._source = ConversationGenerator(seed=1), source
         self._random = random.Random(1)
         self._embedder = BuiltinEmbedder()
         self._tokens = TokenCounter()
@@ -118,8 +122,10 @@ class _WriteGenerator:
 
     def _append_message(self, user: int, session: int, turn: int, at_ms: int) -> list[Event]:
         text = self._planted[user] if session == turn == 0 and user in self._planted else self._texts.text()
+        number = user * USER_MESSAGES + session * (USER_MESSAGES // _count_sessions(user)) + turn
+        text, metadata = (text, {}) if self._source is None else self._source(number)
         role = "assistant" if turn % 2 else "user"
-        draft = MessageDraft(self._new_id(), role, text, None, None, {}, tokens=self._tokens.count(text))
+        draft = MessageDraft(self._new_id(), role, text, None, None, metadata, tokens=self._tokens.count(text))
         chunk = Chunk(start=0, end=len(text), vector=self._embedder.embed([text]).astype("<f2").tobytes())
         vectors = MessageVectors(self._embedder.model, self._embedder.dimension, [chunk])
         return commands.append_messages(

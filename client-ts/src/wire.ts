@@ -677,7 +677,7 @@ export interface Context {
   arguments?: Record<string, unknown> | null;
   /**
    * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-   * because only the latest sessions of a wide scope could be searched, or because files were not indexed yet.
+   * because a part of a wide scope could not be searched, or because files were not indexed yet.
    */
   degraded?: boolean;
   /** With `explain`: how the memories were chosen. */
@@ -798,6 +798,8 @@ export interface ContextExplained {
   took_ms: Record<string, number>;
   /** The models whose vectors ranked the `messages` and the `files`. */
   vectors?: Record<string, Array<string>>;
+  /** Where the `conversation` and the `facts` were read: in Redis, or in the node's primary store. */
+  stores?: Record<string, "primary" | "redis">;
 }
 
 /** A message that the search offered as a memory. */
@@ -910,6 +912,8 @@ export interface ScopeExplained {
   messages_left_out?: number;
   /** In a scope that is too wide: `nearest` if LanceDB helped to choose the sessions, else `latest`. */
   chosen_by?: "latest" | "nearest" | null;
+  /** `lancedb` if it has searched the scope and found what was ranked; else the indexes in `memory`. */
+  store?: "lancedb" | "memory" | null;
 }
 
 /** The parameters of the `GET`. */
@@ -1198,7 +1202,7 @@ export interface SearchResults {
   results: Array<HitView>;
   /**
    * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-   * because only the latest sessions of a wide scope could be searched, or because files were not indexed yet.
+   * because a part of a wide scope could not be searched, or because files were not indexed yet.
    */
   degraded?: boolean;
   /** Sessions not searched, as the scope is too wide. */

@@ -741,7 +741,7 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: those of the provider's call."""
     degraded: bool = False
     """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-    because only the latest sessions of a wide scope could be searched, or because files were not indexed yet."""
+    because a part of a wide scope could not be searched, or because files were not indexed yet."""
     explain: "ContextExplained | None" = None
     """With `explain`: how the memories were chosen."""
 
@@ -854,6 +854,8 @@ class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Milliseconds to `read` the session, to `search` and to `pack`."""
     vectors: dict[str, list[str]] = {}
     """The models whose vectors ranked the `messages` and the `files`."""
+    stores: dict[str, str] = {}
+    """Where the `conversation` and the `facts` were read: in Redis, or in the node's primary store."""
 
 
 class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -959,6 +961,8 @@ class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The number of messages in those sessions."""
     chosen_by: str | None = None
     """In a scope that is too wide: `nearest` if LanceDB helped to choose the sessions, else `latest`."""
+    store: str | None = None
+    """`lancedb` if it has searched the scope and found what was ranked; else the indexes in `memory`."""
 
 
 class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1223,7 +1227,7 @@ class SearchResults(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What was found."""
     degraded: bool = False
     """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-    because only the latest sessions of a wide scope could be searched, or because files were not indexed yet."""
+    because a part of a wide scope could not be searched, or because files were not indexed yet."""
     sessions_left_out: int = 0
     """Sessions not searched, as the scope is too wide."""
     explain: "ScopeExplained | None" = None

@@ -262,7 +262,7 @@ Everything else is set in the environment, or in .env in the current folder. The
   EMBEDDER           embedder for semantic search: auto, builtin, minilm, multilingual or openai (auto)
   OPENAI_API_KEY, OPENAI_BASE_URL
                      embeddings from OpenAI, or from a compatible server
-  REDIS_URL          also keep short-term memory in Redis
+  REDIS_URL          serve short-term memory from Redis
   LOG_LEVEL          off, error, warning, info or debug (info)
 
 All settings: {DOCS_DIR / "settings.md"}

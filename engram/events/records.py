@@ -12,6 +12,8 @@ from engram.events.access import TENANT_DEFAULT, RequestTag, SessionRestriction
 NOTES_COLLECTION: Final = "notes"
 """What a model has noted about a user; each record is derived from a message."""
 
+STATEMENTS_COLLECTION: Final = "knowledge"
+
 LEARNED_COLLECTION: Final = "learned"
 """One record for each message that a model has read, derived from that message."""
 

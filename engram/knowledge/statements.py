@@ -7,10 +7,11 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from engram.events import STATEMENTS_COLLECTION
 from engram.knowledge.normalization import normalize_name, normalize_relation
 from engram.projections.primary.rows import RecordRow
 
-COLLECTION: Final = "knowledge"
+COLLECTION: Final = STATEMENTS_COLLECTION
 """The collection of records that statements are kept in."""
 
 StatementOrigin = Literal["client", "rules", "model"]

@@ -1,12 +1,13 @@
-"""Entry point of the child process for LanceDB, digests and verification; passes it the function that describes documents for search."""
+"""Entry point of the child process for LanceDB, digests and verification; passes it the functions that embed documents and lines."""
 
 import socket
 from collections.abc import Sequence
 
 from engram.projections.feeds import process
 from engram.recall.documents.lance_fields import build_search_fields
+from engram.recall.lines.lance_rows import LINE_EMBEDDER
 
 
 async def serve(sockets: Sequence[socket.socket]) -> None:
     """Serve the node at the other end of the socket until that closes."""
-    await process.serve(sockets, build_search_fields)
+    await process.serve(sockets, build_search_fields, LINE_EMBEDDER)

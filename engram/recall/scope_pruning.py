@@ -1,13 +1,13 @@
 """Chooses the sessions to search when a scope has too many messages or sessions to be searched whole.
 
-First come the sessions in which the long-term store finds the query's words or vector: it searches the whole scope. Then come sessions that
+First come the sessions in which the long-term store finds the query's words or vector: it searches the whole scope, with the filter. Then come sessions that
 the store does not have yet, and then the latest. If the store is unavailable, the latest get the whole limit.
 The choice is deterministic, given the state and the store's response.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain, zip_longest
+from itertools import chain, product, zip_longest
 from typing import Final, NamedTuple, Protocol
 
 import numpy as np
@@ -16,7 +16,7 @@ import numpy.typing as npt
 from engram.events import SessionRestriction
 from engram.projections.lance.feed import NearestChunks
 from engram.projections.lance.indexes import LanceHit
-from engram.projections.lance.rows import ColumnValues, SearchScope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.projections.primary.wide_scope import (
@@ -25,10 +25,16 @@ from engram.projections.primary.wide_scope import (
     WideScope,
     read_by_ids,
     read_latest,
+    read_sample,
 )
+from engram.recall.index.builtin_vectors import BUILTIN_SPACE
 from engram.recall.index.embedding_spaces import VectorsBySpace
-from engram.recall.ranking.explanation import ChosenBy
+from engram.recall.lance_filter import build_filter_sql
+from engram.recall.ranking.explanation import ChosenBy, SearchStore
 from engram.recall.ranking.filters import AllOf, AnyOf, Comparison, Condition, may_match_session
+from engram.recall.ranking.population import ScopeSample
+from engram.recall.ranking.rank import QUERY_WORDS_MAX
+from engram.recall.text.terms import extract_query_terms
 
 SCOPE_ROWS_MAX: Final = 200_000
 """Messages of several sessions that are searched together: all of them are in memory at once, about 1 KB each.
@@ -42,14 +48,17 @@ NEAREST_ROWS: Final = 500
 WIDE_NEAREST_ROWS: Final = 64
 """The same in a scope of very many sessions, of which few are searched."""
 
+FILTERED_NEAREST_ROWS: Final = 192
+"""The same with a filter: matches are weaker then, and the store's order says less about the final one."""
+
 NEAREST_SHARE: Final = 0.5
 """Of the limit on messages, and of CHOSEN_SESSIONS, for the sessions of those rows."""
 
 QUERY_CHARACTERS_MAX: Final = 1_000
 """Of the query, for the search by words: each word is looked up in each segment."""
 
-_COLUMNS: Final = ("session_id", "user_id", "agent_id", "role", "name")
-"""Fields of a filter that the long-term store has as columns of text, the most selective first."""
+_OWNER_FIELDS: Final = ("session_id", "user_id", "agent_id")
+"""Fields of a filter by which sessions are looked up, the most selective first."""
 
 
 class PrunedScope(NamedTuple):
@@ -63,6 +72,14 @@ class PrunedScope(NamedTuple):
     """None: the scope was not pruned."""
     degraded: bool = False
     """Whether sessions that could match the query were left out for their age alone."""
+    has_more: bool = False
+    """Whether sessions that were left out may have rows that pass the filter."""
+    sample: ScopeSample | None = None
+
+    @property
+    def store(self) -> SearchStore:
+        """The store that has searched the scope."""
+        return "lancedb" if self.chosen_by == "nearest" else "memory"
 
 
 class PruningQuery(NamedTuple):
@@ -74,6 +91,13 @@ class PruningQuery(NamedTuple):
     where: Condition | None = None
     own_sessions: Collection[int] = ()
     """Keys of sessions that come first in a wide scope: those of the user who asks."""
+    top_k: int = 0
+    """The hits that the caller is to get, if all are from these sessions."""
+
+    @property
+    def nearest_rows(self) -> int:
+        """How many rows the long-term store is asked for in a wide scope."""
+        return max(WIDE_NEAREST_ROWS if self.where is None else FILTERED_NEAREST_ROWS, self.top_k)
 
 
 class NearestNeighbourSearch(Protocol):
@@ -112,33 +136,55 @@ class ScopePruner:
         else:
             matching = _select_matching(scope, query.where)
             nearest = (
-                await self._ask_store(_build_lance_scope(scope, matching), query, NEAREST_ROWS) if matching else None
+                await self.ask_store(_build_lance_scope(scope, matching), query, max(NEAREST_ROWS, query.top_k))
+                if matching
+                else None
             )
             is_complete = len(matching) <= SCOPE_SESSIONS_MAX
         latest = _sort_latest_first(matching)
-        needed = self._take_share(own, CHOSEN_SESSIONS)
+        needed, found, behind = self._take_share(own, CHOSEN_SESSIONS), list[SessionRow](), list[SessionRow]()
         if nearest is not None:
-            found = _sessions_from_hits(matching, nearest)
-            needed += self._take_share(
-                found, SCOPE_SESSIONS_MAX if is_complete else int(NEAREST_SHARE * CHOSEN_SESSIONS)
-            )
-            needed += (session for session in latest if session.vectors_index > nearest.cursor)
+            found, behind = _sessions_from_hits(matching, nearest), _select_behind(latest, nearest.cursor)
+            found_max = max(int(NEAREST_SHARE * CHOSEN_SESSIONS), query.nearest_rows * 3 // 2)
+            needed += [*self._take_share(found, SCOPE_SESSIONS_MAX if is_complete else found_max), *behind]
         if is_complete or (nearest is None and query.text):
             needed += latest
+        drawn: Sequence[SessionRow] = ()
+        if isinstance(scope, WideScope) and query.where is not None and nearest is not None:
+            drawn = await self._reads.run_query(partial(read_sample, scope=scope))
+            scope = scope.including(drawn)
+        chosen = self._fill(scope, [*needed, *drawn], latest)
+        keys = {session.session_key for session in chosen.sessions}
+        has_all_matching = is_complete and all(session.session_key in keys for session in matching)
+        if nearest is None:
+            return chosen._replace(chosen_by="latest", degraded=bool(query.text) and not has_all_matching)
+        lacks_many = not is_complete and 2 * len(_select_behind(scope, nearest.cursor)) >= SCOPE_SESSIONS_MAX
+        is_covered = not (nearest.is_partial or lacks_many) and all(each.session_key in keys for each in behind)
+        drawn_keys = keys.intersection(each.session_key for each in drawn).difference(
+            each.session_key for each in needed
+        )
+        weight = 1 + chosen.messages_left_out / max(
+            1, sum(each.message_count for each in drawn if each.session_key in drawn_keys)
+        )
+        return chosen._replace(
+            degraded=not (is_covered or has_all_matching),
+            has_more=not has_all_matching and (nearest.has_more or any(each.session_key not in keys for each in found)),
+            sample=ScopeSample(dict.fromkeys(drawn_keys, weight), nearest.word_counts) if drawn_keys else None,
+        )
+
+    def _fill(
+        self, scope: Sequence[SessionRow], needed: Sequence[SessionRow], latest: Sequence[SessionRow]
+    ) -> PrunedScope:
+        """Return the `needed` sessions, and then others, within the limits."""
         session_count, message_count = _count_scope(scope)
         sessions_max = SCOPE_SESSIONS_MAX
         if session_count > SCOPE_SESSIONS_MAX:
             sessions_max = min(sessions_max, max(CHOSEN_SESSIONS, len({session.session_key for session in needed})))
         keys = _take_within_limits(chain(needed, latest, _sort_latest_first(scope)), self._rows_max, sessions_max)
         selected = [session for session in scope if session.session_key in keys]
-        has_all_matching = is_complete and all(session.session_key in keys for session in matching)
-        return PrunedScope(
-            selected,
-            max(0, session_count - len(selected)),  # a wide scope was counted before its sessions were read
-            max(0, message_count - _count_messages(selected)),
-            "latest" if nearest is None else "nearest",
-            degraded=nearest is None and bool(query.text) and not has_all_matching,
-        )
+        # A wide scope was counted before its sessions were read.
+        left_out = max(0, session_count - len(selected)), max(0, message_count - _count_messages(selected))
+        return PrunedScope(selected, *left_out, "nearest")
 
     async def _read_candidates(
         self, scope: WideScope, query: PruningQuery
@@ -150,11 +196,11 @@ class ScopePruner:
             return scope.including(named), None if fits else await self._ask_store_within(scope, query), True
         scope = scope.including(named or ())
         nearest = await self._ask_store_within(scope, query)
-        if query.text and (nearest is None or _is_far_behind(scope, nearest.cursor)):
+        if query.text and (nearest is None or 2 * len(_select_behind(scope, nearest.cursor)) >= CHOSEN_SESSIONS):
             latest = partial(read_latest, tenant=scope.tenant, reaches=[scope.reach], limit=SCOPE_SESSIONS_MAX)
             scope = scope.including(await self._reads.run_query(latest))
         if nearest is not None:
-            session_ids = dict.fromkeys(hit.session_id for hit in _alternate_hits(nearest))
+            session_ids = dict.fromkeys(hit.session_id for hit in alternate_hits(nearest))
             scope = scope.including(
                 await self._reads.run_query(partial(read_by_ids, scope=scope, session_ids=session_ids))
             )
@@ -162,28 +208,30 @@ class ScopePruner:
 
     async def _read_named_sessions(self, scope: WideScope, where: Condition | None) -> list[SessionRow] | None:
         """Return the sessions to which a filter is limited by ids or owners, one more than the limit at most; None if it is not."""
-        for column, values in _find_column_values(where):
-            if column == "session_id":
-                return await self._reads.run_query(partial(read_by_ids, scope=scope, session_ids=values))
-            if column in {"user_id", "agent_id"}:
-                reaches = filter(None, (scope.reach.intersect(SessionRestriction(**{column: each})) for each in values))
-                return await self._reads.run_query(
-                    partial(read_latest, tenant=scope.tenant, reaches=list(reaches), limit=SCOPE_SESSIONS_MAX + 1)
-                )
-        return None
+        if (named := _find_owner_values(where)) is None:
+            return None
+        field, values = named
+        if field == "session_id":
+            return await self._reads.run_query(partial(read_by_ids, scope=scope, session_ids=values))
+        reaches = filter(None, (scope.reach.intersect(SessionRestriction(**{field: each})) for each in values))
+        return await self._reads.run_query(
+            partial(read_latest, tenant=scope.tenant, reaches=list(reaches), limit=SCOPE_SESSIONS_MAX + 1)
+        )
 
     async def _ask_store_within(self, scope: WideScope, query: PruningQuery) -> NearestChunks | None:
-        reach = scope.reach
-        within = SearchScope(scope.tenant, None, reach.agent_id, reach.user_id, reach.session_prefix)
-        return await self._ask_store(within, query, WIDE_NEAREST_ROWS)
+        words = list(extract_query_terms(query.text, words_max=QUERY_WORDS_MAX)) if query.where else ()
+        within = SearchScope.within(scope.tenant, scope.reach)._replace(counted_words=words)
+        return await self.ask_store(within, query, query.nearest_rows)
 
-    async def _ask_store(self, scope: SearchScope, query: PruningQuery, k: int) -> NearestChunks | None:
-        vector = None if self._neighbours is None else query.vectors.get(self._neighbours.space)
-        if self._neighbours is None or vector is None or not (vector.any() or query.text.strip()):
+    async def ask_store(self, scope: SearchScope, query: PruningQuery, k: int) -> NearestChunks | None:
+        """Return what the long-term store finds in `scope` that passes the filter; None if it cannot be asked."""
+        if self._neighbours is None:
             return None
-        return await self._neighbours.search_nearest(
-            vector, _narrow_by_filter(scope, query.where), k, query.text[:QUERY_CHARACTERS_MAX]
-        )
+        vector = query.vectors.get(BUILTIN_SPACE if scope.line_kinds else self._neighbours.space)
+        if vector is None or not (vector.any() or query.text.strip()):
+            return None
+        scope = scope._replace(where=None if query.where is None else build_filter_sql(query.where))
+        return await self._neighbours.search_nearest(vector, scope, k, query.text[:QUERY_CHARACTERS_MAX])
 
     def _take_share(self, order: Iterable[SessionRow], sessions_max: int) -> list[SessionRow]:
         return list(_take_within_limits(order, int(NEAREST_SHARE * self._rows_max), sessions_max).values())
@@ -213,12 +261,12 @@ def _select_matching(sessions: Iterable[SessionRow], where: Condition | None) ->
     return [session for session in sessions if where is None or may_match_session(where, session)]
 
 
-def _is_far_behind(sessions: Iterable[SessionRow], cursor: int) -> bool:
-    """Return whether the store lacks so many of the latest sessions that it may lack some before them, too."""
-    return 2 * sum(session.vectors_index > cursor for session in sessions) >= CHOSEN_SESSIONS
+def _select_behind(sessions: Iterable[SessionRow], cursor: int) -> list[SessionRow]:
+    """Return the sessions with messages that the store does not have yet."""
+    return [session for session in sessions if session.vectors_index > cursor or session.pending_embeddings]
 
 
-def _alternate_hits(nearest: NearestChunks) -> Iterator[LanceHit]:
+def alternate_hits(nearest: NearestChunks) -> Iterator[LanceHit]:
     """Yield the hits by vector and by words in turn: their scores cannot be compared."""
     return (hit for pair in zip_longest(nearest.hits, nearest.word_hits) for hit in pair if hit is not None)
 
@@ -226,7 +274,7 @@ def _alternate_hits(nearest: NearestChunks) -> Iterator[LanceHit]:
 def _sessions_from_hits(sessions: Sequence[SessionRow], nearest: NearestChunks) -> list[SessionRow]:
     """Return the sessions of the hits, in their order. Hits from an earlier session with the same id are skipped."""
     by_id = {session.session_id: session for session in sessions}
-    hits = ((by_id.get(hit.session_id), hit.log_index) for hit in _alternate_hits(nearest))
+    hits = ((by_id.get(hit.session_id), hit.log_index) for hit in alternate_hits(nearest))
     return [session for session, log_index in hits if session is not None and log_index >= session.session_key]
 
 
@@ -272,30 +320,17 @@ def _iter_required(where: Condition | None) -> Iterator[Condition]:
         yield where
 
 
-def _find_column_values(where: Condition | None) -> list[ColumnValues]:
-    """Return the lists of texts to which a filter limits columns, in the order of _COLUMNS."""
-    conditions = []
-    for column in _COLUMNS:
-        for part in _iter_required(where):
-            alternatives = part.parts if isinstance(part, AnyOf) else [part]
-            leaves = [
-                leaf
-                for leaf in alternatives
-                if isinstance(leaf, Comparison) and leaf.field == column and leaf.operator in {"eq", "in"}
-            ]
-            values = [value for leaf in leaves for value in leaf.values]
-            texts = [value for value in values if isinstance(value, str)]
-            if leaves and len(leaves) == len(alternatives) and len(texts) == len(values):
-                conditions.append(ColumnValues(column, list(dict.fromkeys(texts))))
-    return conditions
-
-
-def _narrow_by_filter(scope: SearchScope, where: Condition | None) -> SearchScope:
-    """Return `scope` with as much of a filter as the long-term store can apply. The search applies all of it to the chosen sessions."""
-    times = [part for part in _iter_required(where) if isinstance(part, Comparison) and part.field == "timestamp"]
-    bounds = [(leaf.operator, value) for leaf in times for value in leaf.values if isinstance(value, int)]
-    return scope._replace(
-        conditions=tuple(_find_column_values(where)),
-        first_ms=max((value for operator, value in bounds if operator in {"eq", "gt", "gte"}), default=None),
-        last_ms=min((value for operator, value in bounds if operator in {"eq", "lt", "lte"}), default=None),
-    )
+def _find_owner_values(where: Condition | None) -> tuple[str, list[str]] | None:
+    """Return the first of _OWNER_FIELDS that a filter limits to some texts, and those."""
+    for field, part in product(_OWNER_FIELDS, _iter_required(where)):
+        alternatives = part.parts if isinstance(part, AnyOf) else [part]
+        leaves = [
+            leaf
+            for leaf in alternatives
+            if isinstance(leaf, Comparison) and leaf.field == field and leaf.operator in {"eq", "in"}
+        ]
+        values = [value for leaf in leaves for value in leaf.values]
+        texts = [value for value in values if isinstance(value, str)]
+        if leaves and len(leaves) == len(alternatives) and len(texts) == len(values):
+            return field, list(dict.fromkeys(texts))
+    return None

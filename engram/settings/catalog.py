@@ -407,7 +407,7 @@ REDIS_URL = Setting[str | None](
     parsers.parse_redis_url,
     secret=True,
     group=Group.MEMORY,
-    description="Also keep recent messages and facts [in Redis](operations.md#short-term-memory-in-redis): "
+    description="Serve recent messages and facts [from Redis](operations.md#short-term-memory-in-redis): "
     "`redis://[user:password@]host:port/database`, or `rediss://` for TLS. If unset, the node's own store "
     "serves them.",
 )

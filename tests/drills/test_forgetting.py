@@ -136,6 +136,39 @@ def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: 
     assert node.find_marker_locations(survivor.marker) >= {"raft", "projections.db", "lancedb"}
 
 
+@pytest.mark.node
+@pytest.mark.parametrize("is_rebuilt", [False, True])
+def test_deleted_metadata_facts_and_statements_are_in_no_file(node: Node, tmp_path: Path, *, is_rebuilt: bool) -> None:
+    names = ("key", "value", "fact", "user_fact", "statement", "derived", "kept")
+    markers = {name: Subject(name, random.Random(name)).marker for name in names}
+    message = {"id": "m", "role": "user", "content": "Hello", "metadata": {markers["key"]: markers["value"]}}
+    node.request("POST", "/sessions/s/messages", {**message, "session": {"user_id": "ann"}})
+    for path, name in (("/sessions/s", "fact"), ("/sessions/s", "kept"), ("/users/ann", "user_fact")):
+        node.request("PUT", f"{path}/core-memory", {"id": name, "fact": markers[name]})
+    for name, source in (("statement", {}), ("derived", {"message_id": "m"})):
+        statement = {"id": name, "relation": "code", "object": markers[name], **source}
+        node.request("POST", "/sessions/s/knowledge", {"statements": [statement]})
+    for marker in markers.values():
+        node.wait_for_long_term(marker, is_present=True)
+    shutil.copytree(node.data / "lancedb", tmp_path / "earlier")
+
+    node.request("DELETE", "/users/ann/core-memory/user_fact")
+    node.wait_for_long_term(markers["user_fact"], is_present=False)
+    for path in ("core-memory/fact", "knowledge/statements/statement", "messages/m"):
+        node.request("DELETE", f"/sessions/s/{path}")
+    assert node.server.stop() == 0
+    if is_rebuilt:  # as after a crash between the erasure of the log and that of LanceDB, with the read models lost
+        shutil.rmtree(node.data / "lancedb")
+        shutil.copytree(tmp_path / "earlier", node.data / "lancedb")
+        (node.data / "projections.db").unlink()
+        node.server.start()
+        assert node.server.stop() == 0
+
+    assert [name for name, marker in markers.items() if node.find_marker_locations(marker)] == ["kept"]
+    assert "lancedb" in node.find_marker_locations(markers["kept"])
+    assert main(["verify", "--data-dir", str(node.data)]) == 0
+
+
 @pytest.mark.drill
 @pytest.mark.timeout(300)
 def test_a_deleted_session_is_in_no_file_of_an_index(node: Node, doomed: Subject, survivor: Subject) -> None:

@@ -121,7 +121,7 @@ def learn(node: Node, person: Person) -> None:
     node.request("GET", f"/users/{person.user_id}/knowledge")
     node.request("POST", f"/sessions/{person.session_id}/search", {"query": f"the way to {person.cue}"})
     node.wait_for_long_term(person.quote, is_present=True)
-    assert node.find_marker_locations(person.text)
+    node.wait_for_long_term(person.text, is_present=True)
     assert node.find_marker_locations(person.cue)
 
 

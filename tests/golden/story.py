@@ -432,12 +432,13 @@ async def write_memories(client: StoryClient, *, with_files: bool) -> int:
 
 
 async def send_read(http: aiohttp.ClientSession, request: recall_story.Request, keys: Mapping[str, str]) -> Any:
-    """Return the response to a read of `recall_story`, without what differs from run to run: durations and the log's length."""
+    """Return the response to a read of `recall_story`, without what differs from run to run: durations, stores and the log's length."""
     headers = {"X-API-Key": keys[request.key]}
     async with http.request(request.method, request.path, json=request.body, headers=headers) as response:
         assert response.status == 200, (request, await response.text())
         body = json.loads(
-            await response.read(), object_hook=lambda fields: {n: v for n, v in fields.items() if n != "took_ms"}
+            await response.read(),
+            object_hook=lambda fields: {n: v for n, v in fields.items() if n not in {"took_ms", "store", "stores"}},
         )
     body.pop("index", None)
     return body

@@ -238,17 +238,24 @@ async def test_similar_facts_stay_apart_and_do_not_lift_their_neighbours(api, mo
     assert {sum(hit["explain"]["evidence"].values()) for hit in others} == {0}
 
 
-async def test_a_scope_that_cannot_be_searched_whole_is_refused(api, ann, monkeypatch):
-    for module, name, limit, named in (
-        (wide_scope, "SCOPE_SESSIONS_MAX", 2, "3 sessions"), (reads, "SCOPE_SESSIONS_MAX", 1, "1 users"), (reader, "LINES_MAX", 6, "6 facts"),
-    ):  # fmt: skip
+async def test_without_lancedb_a_scope_that_cannot_be_searched_whole_is_degraded(api, ann, monkeypatch):
+    for module, name, limit in ((wide_scope, "SCOPE_SESSIONS_MAX", 2), (reads, "SCOPE_SESSIONS_MAX", 1)):
         with monkeypatch.context() as patch:
             patch.setattr(module, name, limit)
-            error = await search(api, "x", status=400, everybody=True)
+            body = {"query": "bicycle", "kinds": ["facts", "notes"], "everybody": True}
 
-            assert error["code"] == "scope_too_wide"
-            assert named in error["detail"]
+            response = await api.call("POST", "/search", body)
+
+            assert (response["results"][0]["text"], response["degraded"]) == ("Rides a bicycle", True)
             assert await find_texts(api) == ABOUT_ANN | IN_CLINIC | IN_KITCHEN
+
+
+async def test_one_session_with_too_many_lines_is_refused(api, ann, monkeypatch):
+    monkeypatch.setattr(reader, "LINES_MAX", 1)
+
+    error = await search(api, "x", status=400)
+
+    assert (error["code"], "more than 1 facts" in error["detail"]) == ("scope_too_wide", True)
 
 
 async def test_each_long_hit_has_the_passage_that_matches(api):

@@ -127,9 +127,9 @@ def _normalize_response(response: HttpResponse) -> Any:
 
 
 def _strip_timings(value: Any) -> Any:
-    """Return a part of a response body without the `took_ms` timings of its stages."""
+    """Return a part of a response body without the `took_ms` timings of its stages, and the stores that served it."""
     if isinstance(value, dict):
-        return {key: _strip_timings(part) for key, part in value.items() if key != "took_ms"}
+        return {key: _strip_timings(part) for key, part in value.items() if key not in {"took_ms", "stores"}}
     return [_strip_timings(part) for part in value] if isinstance(value, list) else value
 
 

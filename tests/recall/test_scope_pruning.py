@@ -19,11 +19,12 @@ from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.lance.feed import FeedOptions, LanceFeed, NearestChunks
 from engram.projections.lance.indexes import LanceHit
-from engram.projections.lance.rows import ColumnValues, SearchScope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSIONS_MAX
+from engram.recall.lance_filter import build_filter_sql
 from engram.recall.ranking.filters import Comparison
 from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
 from engram.recall.search import NO_CUTS, NO_DEPENDENCIES, Searcher
@@ -199,6 +200,7 @@ async def test_a_scope_within_the_limit_is_not_pruned(wide_scope: WideScope) -> 
             "beyond_top_k",
             "below_min_score",
             "took_ms",
+            "store",
         }
         assert document["took_ms"].keys() == {"load", "rank", "fetch"}
 
@@ -369,7 +371,7 @@ async def test_the_store_is_asked_about_the_agent_or_user_that_all_have() -> Non
     assert neighbours.calls == [
         (SearchScope("default", user_id="ann"), NEAREST_ROWS),
         (SearchScope("default", session_ids=["s1", "s2"]), NEAREST_ROWS),
-        (SearchScope("default", ["s1", "s2"], conditions=(ColumnValues("session_id", ["s1", "s2"]),)), NEAREST_ROWS),
+        (SearchScope("default", ["s1", "s2"], where=build_filter_sql(where)), NEAREST_ROWS),
     ]
 
 

@@ -1,6 +1,7 @@
 """Searches and contexts over more sessions than are searched together, through the API, with a real LanceDB."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -10,20 +11,25 @@ import aiohttp
 import pytest
 
 from engram.api.app import build_application
+from engram.api.memory import reads
 from engram.api.server import HttpServer
-from engram.commands import MessageDraft, MessageVectors, append_messages, create_session
-from engram.events import Chunk, encode
+from engram.commands import MessageDraft, MessageVectors, RecordDraft, append_messages, create_session, put_records
+from engram.events import NOTES_COLLECTION, Chunk, encode
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed
+from engram.projections.lance.line_feed import LineFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary import wide_scope
 from engram.recall import scope_pruning
 from engram.recall.context.reader import ContextReader
+from engram.recall.lines import pruning as line_pruning
+from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.util.clock import SystemClock
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Letters, Node, Words, running_node
 from tests.cluster.waiting import wait_until
+from tests.projections.embedded import files_with
 
 pytestmark = pytest.mark.slow
 
@@ -41,8 +47,11 @@ class Service:
         self.node, self.feed, self.feeding, self.client = node, feed, feeding, client
         self.key: str | None = None
 
-    async def say(self, session_id: str, text: str, *, role: str = "user", **owner: str) -> None:
-        body = {"role": role, "content": text, "session": {"user_id": f"of-{session_id}", "agent_id": "bot", **owner}}
+    async def say(
+        self, session_id: str, text: str, *, role: str = "user", metadata: object = None, **owner: str
+    ) -> None:
+        session = {"user_id": f"of-{session_id}", "agent_id": "bot", **owner}
+        body = {"role": role, "content": text, "metadata": metadata or {}, "session": session}
         assert (await self.client.request("POST", f"/sessions/{session_id}/messages", json=body))[0] in {200, 204}
 
     async def bury(self, prefix: str) -> None:
@@ -55,6 +64,31 @@ class Service:
 
         await wait_until(has_caught_up, "LanceDB has all vectors", within_s=60, every_s=0.01)
 
+    async def describe(self, session_id: str, word: str) -> None:
+        """Give a session's user a fact, and the session a statement and a note, all with a word; wait for LanceDB."""
+        await self.client.request("PUT", f"/users/of-{session_id}/core-memory", json={"fact": f"Keeps {word}"})
+        statement = {"relation": "sells", "object": word, "valid_from": "2020-01-01T00:00:00Z"}
+        await self.client.request("POST", f"/sessions/{session_id}/knowledge", json={"statements": [statement]})
+        session = await self.node.store.session(session_id, "default")
+        [message] = await self.node.store.messages(session.session_key, limit=1)
+        note = json.dumps({"text": f"Fond of {word}", "kind": "likes", "quote": "x"})
+        draft = RecordDraft(
+            "note", note, NOTES_COLLECTION, message_id=message.message_id, source_index=message.log_index
+        )
+        self.node.log.propose(
+            encode(put_records(tenant="default", session_id=session_id, drafts=[draft], at_ms=NOW_MS))
+        )
+
+        async def is_copied() -> bool:
+            return bool(files_with(self.node.folder / "wide", f"Fond of {word}"))
+
+        await wait_until(is_copied, "LanceDB has the note", within_s=60, every_s=0.01)
+
+    async def find_lines(self, query: str = "bees", **body: object) -> tuple[set[str], bool]:
+        response = await self.search(**{"query": query, "kinds": ["facts", "statements", "notes"], **body})
+        assert response["explain"]["store"] == "lancedb"
+        return {hit["text"] for hit in response["results"] if query in hit["text"]}, response.get("degraded", False)
+
     async def use_key(self, **limits: str) -> None:
         operator = (await self.client.create_key(None, rights=["operator"]))[1]["key"]
         self.key = (await self.client.create_key(operator, rights=["read"], **limits))[1]["key"]
@@ -64,7 +98,7 @@ class Service:
             "query": QUERY,
             "explain": True,
             "repeats": True,
-            "top_k": 50,
+            "top_k": 3,
             **(body if "agent_id" in body else {"everybody": True, **body}),
         }
         status, response = await self.client.request("POST", "/search", self.key, json=body)
@@ -81,14 +115,21 @@ class Service:
 
 @pytest.fixture
 async def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Service]:
-    for module in (wide_scope, scope_pruning):
+    for module in (wide_scope, scope_pruning, reads):
         monkeypatch.setattr(module, "SCOPE_SESSIONS_MAX", SESSIONS_MAX)
+    for module in (wide_scope, scope_pruning, reads, line_pruning):
         monkeypatch.setattr(module, "CHOSEN_SESSIONS", CHOSEN)
     monkeypatch.setattr(scope_pruning, "WIDE_NEAREST_ROWS", 3)
     async with running_node(tmp_path) as node, asyncio.TaskGroup() as tasks:
         metrics, store = Metrics(version="0"), LanceStore(str(tmp_path / "wide"), model="letters", dimension=8)
         feed = LanceFeed(
-            store, node.store, clock=SystemClock(), observer=metrics, log_last_index=0, options=FeedOptions(0.05)
+            store,
+            node.store,
+            clock=SystemClock(),
+            observer=metrics,
+            log_last_index=0,
+            options=FeedOptions(0.05),
+            line_embedder=LINE_EMBEDDER,
         )
         feeding = tasks.create_task(feed.run())
         searcher = Searcher(
@@ -129,18 +170,18 @@ async def test_what_lancedb_lacks_is_searched_too(service: Service, monkeypatch:
         return []
 
     monkeypatch.setattr(service.node.store, "chunks_embedded_after", read_nothing)
-    await service.say("a3", "ZX-48213 came after all")
+    await service.say("a3", "ZX-48213 came after all, by cattle boat")
     for number in range(CHOSEN):
         await service.say(f"new{number}", HAY)
 
-    assert {"first", "a3"} <= set(found_sessions(await service.search()))
+    assert {"first", "a3"} <= set(found_sessions(await service.search(top_k=4)))
 
 
 async def test_without_lancedb_the_latest_sessions_are_searched(service: Service) -> None:
     service.feeding.cancel()
     await asyncio.wait([service.feeding])
 
-    response = await service.search()
+    response = await service.search(top_k=50)
 
     assert set(found_sessions(response)) == {f"a{number}" for number in range(SESSIONS - SESSIONS_MAX, SESSIONS)}
     assert (response["explain"]["chosen_by"], response["degraded"]) == ("latest", True)
@@ -238,3 +279,110 @@ async def test_a_context_has_old_matches_and_the_old_instructions_of_its_user(se
     assert context["explain"]["search"]["sessions"] == CHOSEN
     assert NEEDLE in str(context)
     assert "always answer in French" in context["context"]
+
+
+@pytest.mark.parametrize(
+    "where",
+    [
+        {"eq": {"metadata.topic": "billing"}},
+        {"not": {"contains": {"metadata.topic": "turn"}}, "gt": {"metadata.amount": 5}},
+        {"or": [{"eq": {"metadata.tags": "late"}}, {"roles": ["tool"]}]},
+    ],
+)
+async def test_lancedb_applies_a_filter_on_metadata(service: Service, where: object) -> None:
+    await service.say("bill", "Charged twice", metadata={"topic": "billing", "amount": 10, "tags": ["late"]})
+    for number in range(8):
+        await service.say(f"return{number}", NEEDLE, metadata={"topic": "returns", "amount": 10})
+    await service.bury("b")
+
+    response = await service.search(query="a cattle boat", filter=where)
+
+    assert (found_sessions(response), response.get("degraded")) == (["bill"], None)
+    assert response["explain"]["store"] == "lancedb"
+
+
+async def test_fewer_hits_than_asked_for_are_degraded_if_the_scope_has_more(service: Service) -> None:
+    response = await service.search(top_k=20)
+
+    assert (len(response["results"]), response["degraded"]) == (SESSIONS_MAX, True)
+
+
+async def test_a_search_is_degraded_while_lancedb_is_far_behind(
+    service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def read_nothing(*_: int) -> list[object]:
+        return []
+
+    monkeypatch.setattr(service.node.store, "chunks_embedded_after", read_nothing)
+    for number in range(SESSIONS):
+        await service.say(f"new{number}", HAY)
+
+    assert (await service.search())["degraded"]
+
+
+async def test_the_same_words_of_different_users_are_no_repeats_but_those_of_the_assistant_are(
+    service: Service,
+) -> None:
+    for number in range(4):
+        await service.say(f"u{number}", "A cattle boat", metadata={"new": True})
+        await service.say(f"u{number}", "That little boat", role="assistant", metadata={"new": True})
+
+    response = await service.search(query="boat", repeats=False, top_k=8, filter={"eq": {"metadata.new": True}})
+
+    assert sorted((hit["role"], hit.get("times", 1)) for hit in response["results"]) == [
+        ("assistant", 4),
+        *[("user", 1)] * 4,
+    ]
+
+
+BEES = {"Keeps bees", "sells: bees", "Fond of bees"}
+
+
+@pytest.fixture
+async def described(service: Service) -> Service:
+    """An old session is about bees, and later ones are about other things."""
+    await service.say("keeper", HAY, metadata={"topic": "garden"})
+    await service.describe("keeper", "bees")
+    await service.bury("b")
+    for number, word in enumerate(("trains", "invoices", "engines")):
+        await service.describe(f"b{number}", word)
+    await service.bury("c")
+    return service
+
+
+async def test_old_facts_statements_and_notes_of_everybody_are_found(described: Service) -> None:
+    assert await described.find_lines() == (BEES, False)
+    assert await described.find_lines(agent_id="bot", top_k=2) == (BEES - {"Keeps bees"}, False)
+    assert await described.find_lines(kinds=["facts"]) == ({"Keeps bees"}, False)
+
+
+async def test_lancedb_applies_filters_to_lines(described: Service) -> None:
+    by_time = await described.find_lines(filter={"before": "2021-01-01T00:00:00Z"})
+    by_message = await described.search(query="trains", kinds=["notes"], filter={"eq": {"metadata.topic": "garden"}})
+
+    assert by_time == ({"sells: bees"}, False)
+    assert [hit["text"] for hit in by_message["results"]] == ["Fond of bees"]
+
+
+async def test_a_key_finds_only_the_lines_that_it_may_read(described: Service) -> None:
+    await described.use_key(session_prefix="b")
+
+    assert await described.find_lines() == (set(), False)
+    assert await described.find_lines("trains", top_k=2) == ({"sells: trains", "Fond of trains"}, False)
+
+
+async def test_a_line_that_lancedb_lacks_is_found_too(described: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def write_nothing(*_: object) -> int:
+        return 0
+
+    monkeypatch.setattr(LineFeed, "write_batch", write_nothing)
+    await described.client.request("PUT", "/users/without-chats/core-memory", json={"fact": "Keeps owls"})
+
+    assert await described.find_lines("owls") == ({"Keeps owls"}, False)
+
+
+async def test_a_statement_that_the_users_home_has_ended_is_not_found(described: Service) -> None:
+    statement = {"relation": "sells", "object": "candles", "replaces": True}
+    await described.client.request("POST", "/users/of-keeper/knowledge", json={"statements": [statement]})
+
+    assert (await described.find_lines())[0] == BEES - {"sells: bees"}

@@ -34,7 +34,7 @@ from engram.recall.context.request import ContextOwner, Scope
 from engram.recall.files.selection import FileScope
 from engram.recall.ranking.filters import Condition, needs_labels
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
-from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest, SessionLines
+from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest
 from engram.recall.text.date_parsing import infer_utc_offset_min, may_mention_time
 
 RECENT_MESSAGES = 20
@@ -58,7 +58,7 @@ async def search(context: QueryContext[AsOfQuery]) -> Reply:
     rank lower than the user's, unless the query asks what the assistant said.
 
     A message that was repeated four times or more, possibly with other numbers in it, is found once: the latest one,
-    with its count in `times`. A query that names a number finds the message with that number.
+    with its count in `times`. Different users do not repeat one another. A query that names a number finds the message with that number.
 
     With `kinds`, the pinned facts, clients' statements and notes of the same sessions are ranked together with the
     messages, and so are the facts and statements about the session's user, and the files of its user and agent.
@@ -77,22 +77,20 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     order:
 
     1. For a context with `scope=agent` over more than 2 000 sessions: up to 192 of its own user.
-    2. Those in which LanceDB's indexes find the query's words or vector: up to half of the messages, and 96 sessions if
-       the scope has more than 2 000.
+    2. Those in which LanceDB finds the query's words or vector, among the messages that pass the whole filter.
     3. Those with messages that LanceDB does not hold yet.
-    4. Those that changed last; in a scope of more than 2 000 sessions, until 192 are chosen.
-
-    Only the latest sessions are chosen with `as_of`, and while LanceDB is unavailable, is busy for two seconds, has no
-    vectors of this model, or has over 250 000 rows and no index yet. Word statistics are those of the chosen sessions.
-
-    Sessions that a filter allows by `session_id`, `agent_id` and `user_id` are chosen first. LanceDB applies the
-    conditions that must all hold and that are bounds on the time, or `eq` or `in` on those three fields, `role` or
-    `name`. It has no metadata: such a filter finds only messages in sessions that were chosen for another reason.
+    4. With a filter, in a scope of more than 2 000 sessions: a random sample, by which the word statistics of the whole
+       scope are estimated. Otherwise they are those of the chosen sessions.
+    5. Those that changed last; in a scope of more than 2 000 sessions, until 192 are chosen.
 
     With `kinds`, the pinned facts, clients' statements and notes of the same sessions are searched too, and the facts
-    and statements about the user of `user_id`, or about everybody. All of them are ranked, so such a search is refused
-    (`scope_too_wide`) beyond 2 000 sessions, 2 000 users or 50 000 of these items. Files are those of `user_id` and of
-    `agent_id`; they cannot be searched for everybody.
+    and statements about the user of `user_id`, or about everybody. Beyond 2 000 sessions, 2 000 users or 50 000 of these
+    items, LanceDB chooses their sessions in the same way. One session with more than 50 000 is refused
+    (`scope_too_wide`). Files are those of `user_id` and of `agent_id`; they cannot be searched for everybody.
+
+    The result is `degraded` if LanceDB could not search the whole scope: with `as_of`, and while it is unavailable, is busy
+    for two seconds, is being refilled, has no vectors of this model, or has over 250 000 rows without an index. It is
+    also `degraded` if the chosen sessions have fewer than `top_k` hits and others may have more.
     """
     body = await context.read_body(_owner_query_decoder)
     owner = _parse_search_owner(body)
@@ -147,25 +145,24 @@ async def _run_search(
     body, now_ms, where, kinds = parsed
     started_s = context.node.clock.monotonic_s()
     query = body.query.lstrip()[:QUERY_CHARS_MAX]
-    lines, are_files_missing = ((), False) if kinds is DEFAULT_KINDS else await _read_lines(context, parsed, scope)
-    result = await context.memory.search(
-        scope.sessions if "messages" in kinds else (),
-        SearchRequest(
-            query,
-            top_k=body.top_k or DEFAULT_TOP_K,
-            now_ms=now_ms,
-            utc_offset_min=await _resolve_utc_offset_min(body, get_latest_offset),
-            min_score=body.min_score,
-            where=where,
-            explain=bool(body.explain),
-            include_repeats=bool(body.repeats),
-            relevant_only=bool(body.relevant_only),
-            rerank=body.rerank is not False,
-            response_size=ResponseSizeLimiter("use a lower `top_k`"),
-            lines=lines,
-            keys=await context.memory.search_keys(scope),
-        ),
+    request = SearchRequest(
+        query,
+        top_k=body.top_k or DEFAULT_TOP_K,
+        now_ms=now_ms,
+        utc_offset_min=await _resolve_utc_offset_min(body, get_latest_offset),
+        min_score=body.min_score,
+        where=where,
+        explain=bool(body.explain),
+        include_repeats=bool(body.repeats),
+        relevant_only=bool(body.relevant_only),
+        rerank=body.rerank is not False,
+        response_size=ResponseSizeLimiter("use a lower `top_k`"),
+        keys=await context.memory.search_keys(scope),
     )
+    request, are_files_missing = (
+        (request, False) if kinds is DEFAULT_KINDS else await _add_lines(context, parsed, scope, request)
+    )
+    result = await context.memory.search(scope.sessions if "messages" in kinds else (), request)
     characters = sum([len(hit.message.text) for hit in result.hits])
     if characters <= INLINE_CHARACTERS_MAX:
         results = _view_hits(result.hits, query, characters)
@@ -185,13 +182,13 @@ async def _run_search(
     )
 
 
-async def _read_lines(
-    context: RequestContext, parsed: _ParsedSearch, scope: SearchScope
-) -> tuple[Sequence[SessionLines], bool]:
-    """Return what is searched besides messages, and whether files are missing from it."""
-    lines = await context.memory.lines(scope, parsed.kinds, parsed.now_ms, include_history=bool(parsed.body.history))
+async def _add_lines(
+    context: RequestContext, parsed: _ParsedSearch, scope: SearchScope, request: SearchRequest
+) -> tuple[SearchRequest, bool]:
+    """Return the request with what is searched besides messages, and whether files are missing from it."""
+    request = await context.memory.add_lines(scope, request, parsed.kinds, include_history=bool(parsed.body.history))
     files = await context.memory.file_passages(scope) if "files" in parsed.kinds else FileScope()
-    return [*lines, *files.lines], files.degraded
+    return request._replace(lines=[*request.lines, *files.lines]), files.degraded
 
 
 async def _resolve_utc_offset_min(

@@ -14,6 +14,7 @@ from engram.node.embedder_setup import stored_vector_space
 from engram.node.storage import open_configured_redis
 from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
+from engram.projections.lance.line_feed import LineFeed
 from engram.projections.lance.store import LanceError
 from engram.projections.lance.table_name import create_lance_store
 from engram.projections.primary import db_file
@@ -21,6 +22,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis import backfill as redis_filling
 from engram.projections.redis.client import RedisChangedError, RedisFailedError
 from engram.recall.documents.lance_fields import build_search_fields
+from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
@@ -60,9 +62,14 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
     space = await stored_vector_space(config, store)
     counts = await store.counts()
     lance = create_lance_store(config.lance_uri, config.data_dir, log.state.store_id, space)
+    lines = LineFeed(lance, store, LINE_EMBEDDER)
     try:
         with progress.step("writing vectors to LanceDB", counts.messages - counts.pending_embeddings) as advance:
             rows = await lance_feed.rebuild(lance, store, advance)
+        with progress.step("writing facts, statements and notes to LanceDB", counts.facts + counts.records) as advance:
+            await lines.clear()
+            while written := await lines.write_batch():
+                advance(written)
         with progress.step("writing documents to LanceDB", counts.records) as advance:
             documents = await document_feed.rebuild(
                 lance, store, advance, clock=SystemClock(), describe=build_search_fields
@@ -71,6 +78,7 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
         raise StorageError(f"LanceDB at {config.lance_uri}: {error}") from error
     finally:
         await lance.stop()
+        await lines.store.stop()
     and_documents = f", and {documents} documents" if documents else ""
     progress.report(f"LanceDB at {config.lance_uri} holds {rows} vectors of {space.model}{and_documents}")
 

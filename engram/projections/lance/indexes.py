@@ -28,6 +28,12 @@ QUERY_LENGTH: Final = 32.0
 """The index measures Euclidean distance, which is what other tools get by default. From a long query that orders rows as the cosine does.
 From one of length 1, the zero vector of a text without words would be nearer than most matches."""
 
+COUNTED_WORDS_MAX: Final = 16
+COUNTED_ROWS_MAX: Final = 2_000_000
+"""Words of one search, the longest first, and their number times the rows of the table: counting takes 20 ms a word in 120 000 rows."""
+
+WORD_COUNT_MAX: Final = 5_000
+
 TEXT_INDEX: Final = "engram_text"
 VECTOR_INDEX: Final = "engram_vector"
 VECTOR_DIMENSION_STEP: Final = 8
@@ -120,6 +126,17 @@ def search_words(table: LanceTable, text: str, where: str, k: int, *, indexed_on
         return []
     search = table.open_for_search().search(import_lancedb().query.MatchQuery(text, "text"))
     return [LanceHit(*row) for row in _run_search(search, "_score", where, k, indexed_only=indexed_only)]
+
+
+def count_words(table: LanceTable, words: Sequence[str], where: str, backlog: IndexBacklog) -> dict[str, float]:
+    """Return how many rows that match a filter have a word, going by the indexed ones. Very common words get no count."""
+    row_count, counts = sum(fragment.rows for fragment in table.list_fragments()), {}
+    for word in sorted(words, key=len, reverse=True)[: min(COUNTED_WORDS_MAX, COUNTED_ROWS_MAX // row_count)]:
+        search = table.open_for_search().search(import_lancedb().query.MatchQuery(word, "text")).fast_search()
+        count = len(search.where(where, prefilter=True).select(["_score"]).limit(WORD_COUNT_MAX).to_arrow())
+        if 0 < count < WORD_COUNT_MAX:  # the index has no stop words
+            counts[word] = count * row_count / (row_count - backlog.unindexed_rows)
+    return counts
 
 
 def _run_search(search: Any, score_column: str, where: str, k: int, *, indexed_only: bool) -> list[tuple[Any, ...]]:

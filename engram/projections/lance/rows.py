@@ -4,10 +4,12 @@ Values are written into filters as SQL literals, since LanceDB takes no paramete
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any, Final, Literal, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from engram.events import SessionRestriction
+from engram.projections.lance.labels import build_labels
 from engram.projections.lance.table import Database, LanceTable, fragment_ids_of
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 
@@ -22,6 +24,8 @@ UNCOMPRESSED = {"lance-encoding:compression": "none"}
 Lance stores vectors as they are. They are float32, although half of that would do, because DuckDB refuses a table with float16."""
 
 TABLE: Final = "memories"
+LINES_TABLE: Final = "lines"
+"""Has the same columns; see `line_feed.py`."""
 
 SAMPLE_COLUMNS: Final = ("log_index", "tenant", "session_id", "message_id")
 
@@ -45,13 +49,8 @@ class StoredChunk(NamedTuple):
     when_ms: int
     log_index: int
     vector: bytes
-
-
-class ColumnValues(NamedTuple):
-    """The condition that a column has one of some values."""
-
-    column: Literal["session_id", "agent_id", "user_id", "role", "name"]
-    values: Sequence[str]
+    labels: list[str]
+    label_keys: list[str]
 
 
 class SearchScope(NamedTuple):
@@ -62,10 +61,17 @@ class SearchScope(NamedTuple):
     agent_id: str | None = None
     user_id: str | None = None
     session_prefix: str | None = None
-    conditions: Sequence[ColumnValues] = ()
-    first_ms: int | None = None
-    last_ms: int | None = None
-    """The earliest and the latest time of a message."""
+    where: str | None = None
+    """A further condition, as SQL."""
+    line_kinds: Sequence[str] = ()
+    """If there are any, lines of these kinds are searched, and not messages."""
+    counted_words: Sequence[str] = ()
+    """The rows with each of these are counted, whatever `where` says."""
+
+    @classmethod
+    def within(cls, tenant: str, restriction: SessionRestriction) -> "SearchScope":
+        """Return the scope of all sessions that a restriction allows."""
+        return cls(tenant, None, restriction.agent_id, restriction.user_id, restriction.session_prefix)
 
 
 class TableLocation(NamedTuple):
@@ -84,10 +90,10 @@ class LanceErasure(NamedTuple):
     tenant: str
     session_id: str
     message_id: str | None
-    """None: the whole session, or a document."""
+    """None: the whole session, a record or a fact."""
     up_to_index: int
     record: str | None = None
-    """The name of a document; None: a message or the whole session."""
+    """The name of a record, or the id of a fact; None: a message or the whole session."""
 
 
 def build_schema(arrow: Any, space: EmbeddingSpace, store_id: str | None = None) -> Any:
@@ -107,6 +113,8 @@ def build_schema(arrow: Any, space: EmbeddingSpace, store_id: str | None = None)
         arrow.field("when", arrow.timestamp("ms", "UTC"), nullable=False),
         arrow.field("log_index", arrow.int64(), nullable=False),
         arrow.field("vector", arrow.list_(arrow.float32(), space.dimension), nullable=False),
+        arrow.field("labels", arrow.list_(text), nullable=False),
+        arrow.field("label_keys", arrow.list_(text), nullable=False),
     ]
     return arrow.schema(
         [field.with_metadata(UNCOMPRESSED) for field in fields],
@@ -138,6 +146,7 @@ def to_arrow_table(arrow: Any, columns: Any, rows: Sequence[EmbeddedRow]) -> Any
     """Return `rows` as an Arrow table with the columns of `build_schema`; their vectors have its dimension."""
     vectors = np.frombuffer(b"".join(row.vector for row in rows), dtype="<f2").astype("<f4")
     dimension = columns.field("vector").type.list_size
+    labels = [build_labels(row.metadata) for row in rows]
     values = {
         "session_id": [row.session_id for row in rows],
         "message_id": [row.message_id for row in rows],
@@ -151,14 +160,17 @@ def to_arrow_table(arrow: Any, columns: Any, rows: Sequence[EmbeddedRow]) -> Any
         "text": [row.text[row.start : row.end] for row in rows],
         "when": [row.when_ms for row in rows],
         "log_index": [row.log_index for row in rows],
+        "vector": arrow.FixedSizeListArray.from_arrays(arrow.array(vectors), dimension),
+        "labels": [each for each, _ in labels],
+        "label_keys": [each for _, each in labels],
     }
-    arrays = [arrow.array(values[field.name], field.type) for field in columns if field.name != "vector"]
-    arrays.append(arrow.FixedSizeListArray.from_arrays(arrow.array(vectors), dimension))
+    arrays = [arrow.array(values[field.name], field.type) for field in columns]
     return arrow.Table.from_arrays(arrays, schema=columns)
 
 
 def to_stored_chunk(row: EmbeddedRow) -> StoredChunk:
     """Return the row that LanceDB should have for one of the primary store."""
+    labels, label_keys = build_labels(row.metadata)
     return StoredChunk(
         tenant=row.tenant,
         session_id=row.session_id,
@@ -173,6 +185,8 @@ def to_stored_chunk(row: EmbeddedRow) -> StoredChunk:
         when_ms=row.when_ms,
         log_index=row.log_index,
         vector=row.vector,
+        labels=labels,
+        label_keys=label_keys,
     )
 
 
@@ -205,11 +219,10 @@ def scope_filter(scope: SearchScope) -> str:
         parts.append(f"user_id = {quote_sql_string(scope.user_id)}")
     if scope.session_prefix is not None:
         parts.append(f"starts_with(session_id, {quote_sql_string(scope.session_prefix)})")
-    parts += [in_list_filter(*condition) for condition in scope.conditions]
-    if scope.first_ms is not None:
-        parts.append(f"CAST(`when` AS BIGINT) >= {scope.first_ms:d}")
-    if scope.last_ms is not None:
-        parts.append(f"CAST(`when` AS BIGINT) <= {scope.last_ms:d}")
+    if scope.line_kinds:
+        parts.append(in_list_filter("split_part(message_id, '/', 1)", scope.line_kinds))
+    if scope.where is not None:
+        parts.append(scope.where)
     return " AND ".join(parts)
 
 

@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import ParamSpec, TypeVar
+from typing import NamedTuple, ParamSpec, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -44,6 +44,16 @@ _log = logging.getLogger(__name__)
 
 class LanceError(Exception):
     """The long-term store failed; opening it again and repeating the call is safe."""
+
+
+class RowKey(NamedTuple):
+    """What tells a row from others, and where it is."""
+
+    tenant: str
+    session_id: str
+    message_id: str
+    log_index: int
+    row_id: int
 
 
 class LanceStore:
@@ -82,8 +92,20 @@ class LanceStore:
         self.backlog = IndexBacklog()
         """What the indexes lack."""
         self._untrimmed_rows = 0
+        self.is_new = False
+        """Whether the table was made since it was last opened."""
         self.cursor = 0
         """The table has every row whose vectors were logged at or below this index."""
+
+    def create_sibling(self, name: str, space: EmbeddingSpace) -> "LanceStore":
+        """Return another table of the same node, with a thread of its own; it is not open yet."""
+        return LanceStore(
+            self._uri,
+            **space._asdict(),
+            accepts_other_space=True,
+            table=lambda: name + self._get_table_name().removeprefix(TABLE),
+            store_id=self._store_id,
+        )
 
     async def open(self, *, log_last_index: int) -> None:
         """Open or create the table, and find the cursor.
@@ -109,6 +131,15 @@ class LanceStore:
         """Remove the rows of `erasures` from the table and from all of its files. Repeating it is cheap."""
         await self._run_in_thread(self._forget, erasures)
 
+    async def list_rows(self, where: str) -> list[RowKey]:
+        """Return the rows that match a filter. Their ids are valid until the table is changed."""
+        columns = await self._run_in_thread(lambda: self._table.select(RowKey._fields[:-1], where).to_pydict())
+        return list(map(RowKey, *columns.values()))
+
+    async def remove_rows(self, row_ids: Sequence[int]) -> None:
+        """Remove rows from the table and from all of its files."""
+        await self._run_in_thread(self._remove_rows, row_ids)
+
     async def find_sessions(self, tenant: str, up_to: int) -> Mapping[str, int]:
         """Return a tenant's sessions that have rows up to a log index, each with its lowest one; scans all rows."""
         where = f"tenant = {lance_rows.quote_sql_string(tenant)} AND log_index <= {up_to}"
@@ -129,6 +160,15 @@ class LanceStore:
     async def search_words(self, text: str, scope: SearchScope, k: int) -> list[LanceHit]:
         """Return the `k` chunks of `scope` that match the words of `text` best, best first."""
         return await self._run_in_thread(self._search, partial(indexes.search_words, text=text), scope, k)
+
+    async def count_words(self, scope: SearchScope) -> Mapping[str, float]:
+        """Return about how many rows of `scope` have each of its `counted_words`, as far as the index tells that quickly."""
+        if not (scope.counted_words and self.backlog.has_segments):
+            return {}
+        where = lance_rows.scope_filter(scope._replace(where=None))
+        return await self._run_in_thread(
+            lambda: indexes.count_words(self._table, scope.counted_words, where, self.backlog)
+        )
 
     async def read_range(self, after: int, up_to: int) -> list[StoredChunk]:
         """Return the rows with log indexes above `after`, up to and including `up_to`; scans that column of all rows."""
@@ -271,7 +311,7 @@ class LanceStore:
         return self._database
 
     def _release_table(self) -> None:
-        self._open_table = None
+        self._open_table, self.is_new = None, False
         self._highest_log_indexes = {}
         self.backlog = IndexBacklog()
         self.cursor = 0
@@ -282,6 +322,7 @@ class LanceStore:
         self._database.drop_table(self._table_name)
         columns = lance_rows.build_schema(self._database.arrow, self.space, self._store_id)
         self._open_table = self._database.create_table(self._table_name, columns)
+        self.is_new = True
 
     def _clear(self) -> None:
         self._connect()
@@ -333,7 +374,10 @@ class LanceStore:
 
     def _forget(self, erasures: Sequence[LanceErasure]) -> None:
         erasures = [erasure for erasure in erasures if erasure.record is None]
-        self._table.remove(lance_rows.find_erased_rows(self._table, erasures, lance_rows.erasures_filter(erasures)))
+        self._remove_rows(lance_rows.find_erased_rows(self._table, erasures, lance_rows.erasures_filter(erasures)))
+
+    def _remove_rows(self, row_ids: Sequence[int]) -> None:
+        self._table.remove(row_ids)
         self._table.sweep()
         self.backlog = indexes.find_backlog(self._table)
 

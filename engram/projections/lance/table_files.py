@@ -45,7 +45,7 @@ class TableFiles:
     def _list_folders(self) -> list[Path]:
         assert self._root is not None, "the caller has checked it"
         suffix = table_suffix(self._uri, self._data_dir, self._store_id)
-        return [self._root / f"{name}{suffix}.lance" for name in (rows.TABLE, document_rows.TABLE)]
+        return [self._root / f"{name}{suffix}.lance" for name in (rows.TABLE, rows.LINES_TABLE, document_rows.TABLE)]
 
 
 def remove_temporary_folders(data_dir: Path) -> None:

@@ -3,10 +3,10 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from engram.projections.lance.rows import StoredChunk, to_stored_chunk
+from engram.projections.lance.rows import LINES_TABLE, TABLE, StoredChunk, to_stored_chunk
 from engram.projections.lance.store import LanceStore
 from engram.projections.maintenance.comparison import StoreDifference
-from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import EmbeddedRow
 
 RANGE_ROWS: Final = 1_000
 """Rows of a range: a few MB with their texts and vectors."""
@@ -62,20 +62,30 @@ async def find_differences(
         after = comparison.end
 
 
-async def compare_range(lance: LanceStore, source: PrimaryReads, after: int) -> RangeComparison:
-    """Compare the messages of a range of log indexes after `after`.
+async def compare_range(
+    lance: LanceStore, read_rows: Callable[[int, int], Awaitable[Sequence[EmbeddedRow]]], after: int, table: str = TABLE
+) -> RangeComparison:
+    """Compare a range of log indexes after `after` with what `read_rows` returns for a cursor and a limit.
 
     Raises:
         LanceError: LanceDB failed.
     """
     cursor = lance.cursor
-    rows = await source.chunks_embedded_after(after, RANGE_ROWS)
+    rows = await read_rows(after, RANGE_ROWS)
     end = rows[-1].log_index if len(rows) >= RANGE_ROWS else None
     actual = await lance.read_range(after, min(LOG_INDEX_MAX if end is None else end, cursor))
     expected = [to_stored_chunk(row) for row in rows if row.log_index <= cursor and lance.space.contains(row)]
+    if table == LINES_TABLE:
+        # A line may wait for its new version, and the last bits of its vector depend on the processor.
+        waiting = {(row.tenant, row.session_id, row.message_id) for row in await read_rows(cursor, RANGE_ROWS)}
+        actual, expected = (
+            [row._replace(vector=b"") for row in each if row[:3] not in waiting] for each in (actual, expected)
+        )
     pair = _find_first_mismatch(actual, expected)
     return RangeComparison(
-        None if end is None or end >= cursor else end, len(rows), None if pair is None else _build_difference(pair)
+        None if end is None or end >= cursor else end,
+        len(rows),
+        None if pair is None else _build_difference(pair, table),
     )
 
 
@@ -92,7 +102,7 @@ def _index_by_key(rows: Sequence[StoredChunk]) -> Mapping[tuple[int, str, str, s
     return {(row.log_index, row.tenant, row.session_id, row.message_id, row.chunk): row for row in rows}
 
 
-def _build_difference(pair: ChunkPair) -> StoreDifference:
+def _build_difference(pair: ChunkPair, table: str) -> StoreDifference:
     row = pair.expected or pair.actual
     assert row is not None
     if pair.actual is None:
@@ -104,5 +114,5 @@ def _build_difference(pair: ChunkPair) -> StoreDifference:
             name for name, one, two in zip(StoredChunk._fields, pair.actual, pair.expected, strict=True) if one != two
         ]
         what = f"{', '.join(names)} differ" if len(names) > 1 else f"{names[0]} differs" if names else "is there twice"
-    key = f"message {row.message_id}, chunk {row.chunk}"
-    return StoreDifference("lancedb", "memories", row.session_id, key, row.log_index, what)
+    key = f"message {row.message_id}, chunk {row.chunk}" if table == TABLE else row.message_id
+    return StoreDifference("lancedb", table, row.session_id, key, row.log_index, what)

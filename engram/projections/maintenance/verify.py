@@ -12,11 +12,14 @@ from typing import Final
 from engram.projections.entries import LogEntry, ReadEntries
 from engram.projections.lance.document_rows import SearchDataBuilder
 from engram.projections.lance.documents import DocumentTable
+from engram.projections.lance.line_feed import LineEmbedder, LineFeed
+from engram.projections.lance.rows import LINES_TABLE
 from engram.projections.lance.store import LanceError, LanceStore
 from engram.projections.maintenance import document_comparison, lance_comparison, redis_comparison
 from engram.projections.maintenance.comparison import StoreDifference, compare_stores
 from engram.projections.maintenance.integrity_check import UncheckedTable, check_live_store, table_names
 from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.lance_comparison import RangeComparison
 from engram.projections.maintenance.replay import replay_until_caught_up, replay_up_to
 from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
 from engram.projections.primary.read_only_store import AnyStore
@@ -98,7 +101,9 @@ class StoreVerifier:
                     advance(step)
                 await self._sleep(0)
 
-    async def compare_lancedb(self, lance: LanceStore, describe: SearchDataBuilder) -> None:
+    async def compare_lancedb(
+        self, lance: LanceStore, describe: SearchDataBuilder, line_embedder: LineEmbedder
+    ) -> None:
         """Compare LanceDB with the read models, as far as it was fed; `lance` is closed afterwards.
 
         `describe` returns the search data of documents.
@@ -106,32 +111,41 @@ class StoreVerifier:
         Raises:
             LanceError: LanceDB failed.
         """
-        documents = DocumentTable(lance, describe)
+        documents, lines = DocumentTable(lance, describe), LineFeed(lance, self._stored, line_embedder)
 
         async def wait() -> None:
             await self._sleep(FEED_WAIT_S)
             await lance.open_existing()
             await documents.open_existing()
+            await lines.store.open_existing()
 
         try:
             if (skip_reason := await lance.open_existing()) is not None:
                 self._job.add_note(f"LanceDB is not compared: {skip_reason}")
                 return
-            with self._job.begin_step("comparing LanceDB", await lance.count()) as advance:
-                compare_range = partial(lance_comparison.compare_range, lance, self._stored)
-                async for difference in lance_comparison.find_differences(compare_range, wait, advance):
-                    self._job.findings.append(difference)
+            compare_messages = partial(lance_comparison.compare_range, lance, self._stored.chunks_embedded_after)
+            await self._compare_table("LanceDB", await lance.count(), compare_messages, wait)
+            if await lines.store.open_existing() is None and (count := await lines.store.count()):
+                compare_lines = partial(lance_comparison.compare_range, lines.store, lines.read_rows, table=LINES_TABLE)
+                await self._compare_table("the facts, statements and notes in LanceDB", count, compare_lines, wait)
             if (skip_reason := await documents.open_existing()) is not None:
                 self._job.add_note(f"the documents in LanceDB are not compared: their table {skip_reason}")
             elif documents.exists:
-                await self._compare_documents(documents, wait)
+                compare_documents = partial(document_comparison.compare_range, documents, self._stored)
+                await self._compare_table("the documents in LanceDB", await documents.count(), compare_documents, wait)
         finally:
             await lance.stop()
+            await lines.store.stop()
 
-    async def _compare_documents(self, documents: DocumentTable, wait: Callable[[], Awaitable[None]]) -> None:
-        with self._job.begin_step("comparing the documents in LanceDB", await documents.count()) as advance:
-            compare_range = partial(document_comparison.compare_range, documents, self._stored)
-            async for difference in lance_comparison.find_differences(compare_range, wait, advance):
+    async def _compare_table(
+        self,
+        subject: str,
+        rows: int,
+        compare: Callable[[int], Awaitable[RangeComparison]],
+        wait: Callable[[], Awaitable[None]],
+    ) -> None:
+        with self._job.begin_step(f"comparing {subject}", rows) as advance:
+            async for difference in lance_comparison.find_differences(compare, wait, advance):
                 self._job.findings.append(difference)
 
     async def compare_redis(
@@ -163,6 +177,7 @@ async def verify_running_node(
     clock: Clock,
     sleep: Callable[[float], Awaitable[None]],
     describe: SearchDataBuilder,
+    line_embedder: LineEmbedder,
 ) -> None:
     """Compare the read models of a running node with its log and, where nothing differs, `lance` with them.
 
@@ -184,6 +199,6 @@ async def verify_running_node(
     if job.findings:
         return
     try:
-        await verifier.compare_lancedb(lance, describe)
+        await verifier.compare_lancedb(lance, describe, line_embedder)
     except LanceError as error:
         job.add_note(f"LanceDB is not compared, it failed: {error}")

@@ -13,6 +13,7 @@ from engram.disk.database import Connection
 from engram.projections.primary.message_columns import MODEL_SQL
 from engram.projections.primary.queries import EMBEDDING_STATUSES, snapshot
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace, EmbeddingStatus, PendingEmbedding
+from engram.projections.primary.schema import decode_metadata
 from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
 
 _SLOTS_PER_ENTRY: Final = first_slot(1)
@@ -110,14 +111,17 @@ def chunks_embedded_after(connection: Connection, cursor: int, limit: int) -> li
     """Return chunks whose vectors were given after the log index `cursor`, in log order; paged as `pending_embeddings` is."""
     query = (
         "SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.ordinal, v.chunk, v.start,"
-        f' v."end", m.role, c.name, coalesce(m.occurred_at_ms, m.at_ms), c.text, {MODEL_SQL}, v.vector, m.slot'
+        f' v."end", m.role, c.name, coalesce(m.occurred_at_ms, m.at_ms), c.text, {MODEL_SQL}, v.vector, m.slot, c.metadata'
         " FROM vectors v CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal"
         " CROSS JOIN contents c ON c.slot = m.slot CROSS JOIN sessions s ON s.session_key = v.session_key"
         " LEFT JOIN profiles p ON p.session_key = s.session_key"
         " WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot LIMIT ?"
     )
     rows = fetch_whole_entries(connection, query, cursor, limit)
-    return [EmbeddedRow._make((*row[1:-1], slot_log_index(row[0]), slot_log_index(row[-1]))) for row in rows]
+    return [
+        EmbeddedRow._make((*row, slot_log_index(slot), slot_log_index(message_slot), decode_metadata(metadata)))
+        for slot, *row, message_slot, metadata in rows
+    ]
 
 
 def embedding_space(connection: Connection) -> EmbeddingSpace | None:

@@ -9,7 +9,7 @@ from engram.disk.bulk import update_or_delete_rows
 from engram.disk.database import Connection
 from engram.projections.state_machine.erasures import ErasureKind, record_trace_subject
 from engram.projections.state_machine.state import ReplacedVersion
-from engram.session_ids import parse_namespace_labels
+from engram.session_ids import is_files_session
 
 _SET: Final = """
 UPDATE traces SET replaced_at_ms = ?4, value_bytes = ?5 WHERE session_key = ?1 AND subject = ?2 AND log_index = ?3
@@ -64,12 +64,12 @@ def find_expired(connection: Connection, before_ms: int, limit: int) -> list[Exp
 
 
 def mark_removed(connection: Connection, versions: Sequence[ExpiredVersion]) -> None:
-    """Note that the log has lost these values, and request their erasure from the long-term store, which copies documents late."""
+    """Note that the log has lost these values, and request their erasure from the long-term store, which copies records late."""
     update_or_delete_rows(connection, _SET, [(*version[:3], None, None) for version in versions])
     documents = {
         (each.name, each.session_key, each.tenant, each.session_id): each.log_index
         for each in sorted(versions)
-        if parse_namespace_labels(each.session_id) is not None
+        if not is_files_session(each.session_id)
     }
     update_or_delete_rows(
         connection,

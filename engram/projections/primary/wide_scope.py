@@ -20,6 +20,10 @@ SCOPE_SESSIONS_MAX: Final = 2_000
 CHOSEN_SESSIONS: Final = 192
 """Sessions that are searched if a scope has more than SCOPE_SESSIONS_MAX, and LanceDB can tell which."""
 
+SAMPLE_MESSAGES: Final = 2_400
+SAMPLE_SESSIONS_MIN: Final = 32
+"""The size of the random sample that the statistics of a filtered search come from."""
+
 
 @dataclass(frozen=True)
 class WideScope(Sequence[SessionRow]):
@@ -80,6 +84,16 @@ def read_latest(
             active = active_sessions(connection, tenant=tenant, reach=reach, before=None, limit=limit - len(rows))
             rows += (each.session for each in active)
     return rows
+
+
+def read_sample(connection: Connection, scope: WideScope) -> list[SessionRow]:
+    """Return sessions of `scope` with about SAMPLE_MESSAGES, by a hash of their keys: the next search gets nearly the same."""
+    share = max(SAMPLE_MESSAGES / max(1, scope.message_count), SAMPLE_SESSIONS_MIN / scope.session_count)
+    selection = select_sessions(scope.tenant, scope.reach, clients_only=True)
+    is_drawn = f"message_count > 0 AND s.session_key % 2147483647 * 1327217885 % 2147483647 < {share * 2147483647:.0f}"
+    return selected_sessions(
+        connection, PRESENT, selection._replace(condition=f"{selection.condition} AND {is_drawn}"), limit=NO_LIMIT
+    )
 
 
 def read_by_ids(connection: Connection, scope: WideScope, session_ids: Iterable[str]) -> list[SessionRow]:

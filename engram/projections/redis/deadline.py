@@ -15,6 +15,7 @@ BUSY_TICK_SHARE: Final = 1 / 8
 async def idle_timeout(seconds: float) -> AsyncIterator[None]:
     """Like `asyncio.timeout`, but time in which the event loop is busy hardly counts."""
     loop = asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
 
     def tick(remaining_s: float, began_s: float) -> None:
         nonlocal timer

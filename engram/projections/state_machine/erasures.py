@@ -35,7 +35,7 @@ SESSIONLESS_KINDS = frozenset({ErasureKind.ENTRY, ErasureKind.KEY, ErasureKind.D
 MESSAGE_ERASING_KINDS = frozenset({ErasureKind.SESSION, ErasureKind.MESSAGE})
 """Kinds that erase messages."""
 
-LONG_TERM_KINDS = MESSAGE_ERASING_KINDS | {ErasureKind.RECORD}
+LONG_TERM_KINDS = MESSAGE_ERASING_KINDS | {ErasureKind.RECORD, ErasureKind.FACT}
 """Kinds that must be erased from the long-term store, too."""
 
 

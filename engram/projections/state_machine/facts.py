@@ -162,6 +162,8 @@ class _FactUnpinnedRules(DeletionRules[FactUnpinned]):
         batch.mark_updated(session, event)
         batch.add_tombstone(event, event.fact_id)
         if fact is None:
+            # After a rebuild from an erased log, the long-term store may still have the fact.
+            batch.request_erasure(event, ErasureKind.FACT, event.fact_id, None)
             return Verdict(Outcome.UNKNOWN, 0)
         if is_new_in_batch:
             batch.transient_items.append((FACT, fact))

@@ -31,7 +31,7 @@ from engram.projections.state_machine.state import (
     Verdict,
     slot_log_index,
 )
-from engram.session_ids import parse_namespace_labels
+from engram.session_ids import is_files_session
 
 
 class RecordState(NamedTuple):
@@ -205,8 +205,8 @@ class _RecordDeletedRules(DeletionRules[RecordDeleted]):
         batch.mark_updated(session, event)
         batch.add_tombstone(event, record_trace_subject(event.name))
         if _remove_current_version(batch, session, event.name) is None:
-            if parse_namespace_labels(event.session_id) is not None:
-                # After a rebuild from an erased log, the long-term store may still have the document.
+            if not is_files_session(event.session_id):
+                # After a rebuild from an erased log, the long-term store may still have the record.
                 batch.request_erasure(event, ErasureKind.RECORD, event.name, None)
             return Verdict(Outcome.UNKNOWN, 0)
         if event.expected_index is not None:

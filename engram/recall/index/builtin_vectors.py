@@ -4,6 +4,7 @@ They are made when a search first needs them, and always by the built-in model: 
 """
 
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 import numpy as np
 
@@ -12,6 +13,8 @@ from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import EmbeddingSpace, VectorRow
 from engram.recall.index.embedding_spaces import VectorsBySpace
 from engram.recall.index.index_thread import IndexThread
+
+BUILTIN_SPACE: Final = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
 
 
 class LazyBuiltinEmbedder:

@@ -82,7 +82,11 @@ def merge_word_forms(postings: QueryPostings, slots: Sequence[int]) -> QueryPost
 
 
 def compute_lexical_scores(
-    postings: QueryPostings, rows: ScopeFrame, term_idf: Floats, assistant_weight: float
+    postings: QueryPostings,
+    rows: ScopeFrame,
+    term_idf: Floats,
+    assistant_weight: float,
+    episode_idf: Floats | None = None,
 ) -> dict[str, Floats]:
     """Return the components of each row's lexical score, each in BM25's units."""
     row = row_bm25(postings, rows, term_idf, assistant_weight)
@@ -90,7 +94,7 @@ def compute_lexical_scores(
         "row": row,
         "reply": add_reply_score(row, rows),
         "talk": compute_talk_gain(row, postings, rows, term_idf),
-        "episode": EPISODE_WEIGHT * episode_bm25(postings, rows, len(term_idf)),
+        "episode": EPISODE_WEIGHT * episode_bm25(postings, rows, len(term_idf), episode_idf),
     }
 
 
@@ -103,7 +107,7 @@ def sum_lexical_scores(components: Mapping[str, Floats], rows: ScopeFrame) -> Fl
     return total
 
 
-def idf(documents: int, document_counts: Numbers) -> Floats:
+def idf(documents: float, document_counts: Numbers | Floats) -> Floats:
     """Return the inverse document frequency of terms that `document_counts` of the `documents` contain."""
     return np.array(
         [math.log((documents + 1) / (count + 0.5)) for count in document_counts.tolist()]
@@ -176,7 +180,7 @@ def turns_bm25(postings: QueryPostings, rows: ScopeFrame, term_idf: Floats) -> F
     return summed
 
 
-def episode_bm25(postings: QueryPostings, rows: ScopeFrame, terms: int) -> Floats:
+def episode_bm25(postings: QueryPostings, rows: ScopeFrame, terms: int, term_idf: Floats | None = None) -> Floats:
     """Step 5: of each row, the BM25 of its whole episode taken as one document."""
     if not len(postings.rows):
         return np.zeros(len(rows.lengths))
@@ -187,7 +191,7 @@ def episode_bm25(postings: QueryPostings, rows: ScopeFrame, terms: int) -> Float
     (starts,) = begins.nonzero()
     slots, numbers = postings.slots[starts], episodes[starts]
     documents = len(rows.episode_lengths)
-    term_idf = idf(documents, np.bincount(slots, minlength=terms))
+    term_idf = idf(documents, np.bincount(slots, minlength=terms)) if term_idf is None else term_idf
     counts = np.add.reduceat(postings.counts, starts)
     gains = (
         saturate_term_frequency(counts, rows.episode_lengths[numbers], rows.mean_episode_length, EPISODE_B)

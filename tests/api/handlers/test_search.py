@@ -116,7 +116,14 @@ async def test_an_explained_search_counts_the_excluded_messages(http: ClientSess
     explanation = (await (await http.post(SEARCH, json=options)).json())["explain"]
 
     assert explanation.pop("took_ms").keys() == {"load", "filter", "rank", "fetch"}
-    assert explanation == {"sessions": 2, "messages": 3, "filtered_out": 1, "beyond_top_k": 1, "below_min_score": 0}
+    assert explanation == {
+        "sessions": 2,
+        "messages": 3,
+        "filtered_out": 1,
+        "beyond_top_k": 1,
+        "below_min_score": 0,
+        "store": "memory",
+    }
 
 
 async def test_a_context_is_within_its_budget_and_says_what_it_holds(http: ClientSession) -> None:

@@ -36,7 +36,7 @@ async def query_vectors_stub(main_node: Node) -> AsyncIterator[QueryVectorsStub]
     services = main_node.services()
     assert isinstance(services.recorder, Recorder)
     ours, theirs = socket.socketpair()
-    handlers = MainHandlers(services, services.recorder, main_node.feed)
+    handlers = MainHandlers(services, services.recorder, main_node.feed, None)
     async with open_channel(ours) as channel, open_channel(theirs, handlers.rpc_handlers()):
         yield QueryVectorsStub(channel)
 

@@ -13,10 +13,10 @@ import pyarrow as pa
 import pytest
 
 from engram.projections.lance import indexes, table
-from engram.projections.lance.rows import TABLE, ColumnValues, LanceErasure, SearchScope, build_schema, to_arrow_table
+from engram.projections.lance.rows import TABLE, LanceErasure, SearchScope, build_schema, to_arrow_table
 from engram.projections.lance.store import LanceError, LanceStore
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
-from tests.projections.embedded import AT_MS, LOG_END, MODEL, NEVER, Rows, as_query, files_with, row, store_at
+from tests.projections.embedded import LOG_END, MODEL, NEVER, Rows, as_query, files_with, row, store_at
 from tests.projections.index_files import index_files_with
 from tests.projections.lance.test_feed import EAGER, running
 
@@ -170,8 +170,8 @@ async def test_texts_without_a_vector_do_not_come_before_a_weak_match(tmp_path: 
         (SearchScope("other", agent_id="agent0"), set()),
         (SearchScope("other", session_prefix="s10"), {404, 405, 406, 407}),
         (SearchScope("default", session_prefix="s1_"), set()),
-        (SearchScope("default", conditions=[ColumnValues("session_id", ["s1", "s2"])]), {8, 9, 10, 11}),
-        (SearchScope("default", agent_id="agent1", first_ms=AT_MS + 2, last_ms=AT_MS + 13), {12, 13}),
+        (SearchScope("default", where="session_id IN ('s1', 's2')"), {8, 9, 10, 11}),
+        (SearchScope("default", agent_id="agent1", where="log_index <= 13"), {12, 13}),
     ],
 )
 async def test_indexed_searches_see_their_scope_only(store: LanceStore, scope: SearchScope, expected: set[int]) -> None:

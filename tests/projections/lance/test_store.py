@@ -326,7 +326,7 @@ def filler(kind: pa.DataType) -> Any:
     """Return a value of a column's type."""
     if pa.types.is_fixed_size_list(kind):
         return [0.5] * kind.list_size
-    return "x" if pa.types.is_string(kind) else 5
+    return "x" if pa.types.is_string(kind) else [] if pa.types.is_list(kind) else 5
 
 
 @pytest.mark.parametrize("damaged", ["_versions/*.manifest", "data/*.lance"])

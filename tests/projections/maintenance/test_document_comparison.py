@@ -11,6 +11,7 @@ from engram.events import RecordDeleted, record_name
 from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.maintenance.verify import StoreVerifier
 from engram.recall.documents.lance_fields import build_search_fields
+from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.util.clock import SystemClock
 from tests.projections.document_scene import ANN, HOUR_S, MINUTE_S, DocumentHarness
 from tests.projections.embedded import store_at
@@ -24,7 +25,7 @@ async def no_sleep(_: float) -> None:
 async def findings(harness: DocumentHarness) -> list[str]:
     job = MaintenanceJob("verify", 1)
     verification = StoreVerifier(job, harness.log.read, harness.store, clock=SystemClock(), sleep=no_sleep)
-    await verification.compare_lancedb(store_at(harness.folder / "lancedb"), build_search_fields)
+    await verification.compare_lancedb(store_at(harness.folder / "lancedb"), build_search_fields, LINE_EMBEDDER)
     assert job.notes == []
     return list(map(str, job.findings))
 

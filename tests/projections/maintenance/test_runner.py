@@ -25,6 +25,7 @@ from engram.projections.redis.client import RedisStore
 from engram.projections.redis.layout import KeySpace
 from engram.projections.redis.projection import RedisProjection
 from engram.recall.documents.lance_fields import build_search_fields
+from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.util.clock import SystemClock
 from tests.projections.damage import drop_row_from_index
 from tests.projections.histories import History, MemoryLog, appended, apply, created, deleted, embedded, to_entries
@@ -116,7 +117,16 @@ async def running_node(
 
     async def compare(job: MaintenanceJob) -> None:
         lance = LanceStore(uri, model=MODEL, dimension=DIMENSION)
-        await verify_running_node(job, log.read, store, lance, clock=clock, sleep=rest, describe=build_search_fields)
+        await verify_running_node(
+            job,
+            log.read,
+            store,
+            lance,
+            clock=clock,
+            sleep=rest,
+            describe=build_search_fields,
+            line_embedder=LINE_EMBEDDER,
+        )
 
     rewriting = ObservedLock()
     maintenance = MaintenanceRunner(

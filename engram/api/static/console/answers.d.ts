@@ -168,6 +168,7 @@ export interface ContextExplained {
   search: ScopeExplained | null;
   took_ms: Record<string, number>;
   vectors?: Record<string, string[]>;
+  stores?: Record<string, "primary" | "redis">;
 }
 
 export interface ContextTurns {
@@ -1236,6 +1237,7 @@ export interface ScopeExplained {
   sessions_left_out?: number;
   messages_left_out?: number;
   chosen_by?: "latest" | "nearest" | null;
+  store?: "lancedb" | "memory" | null;
 }
 
 export interface SearchQuery {

@@ -13,6 +13,7 @@ from engram.knowledge.normalization import normalize_relation
 from engram.knowledge.statements import (
     COLLECTION,
     SourcedStatement,
+    Statement,
     Topic,
     ValidityPeriod,
     compute_validity_periods,
@@ -230,7 +231,7 @@ def _build_line(period: ValidityPeriod, utc_offset_min: int) -> KnowledgeLine:
     )
 
 
-def format_statement(period: ValidityPeriod) -> str:
+def format_statement(period: ValidityPeriod | Statement) -> str:
     """Return `lives in: Porto`, preceded by the subject unless that is the user."""
     relation = normalize_relation(period.relation) if "_" in period.relation else period.relation
     return f"{period.subject} {relation}: {period.object}".lstrip()
