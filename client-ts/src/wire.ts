@@ -651,7 +651,7 @@ export interface DeletedRecords {
  * shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now`
  * or than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by
  * four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
- * message. An indented line right below a heading says that the section has guesses.
+ * message. Indented lines right below a heading say that the section has guesses, or what is not shown of a file.
  */
 export interface Context {
   /** The text for the prompt. */

@@ -228,8 +228,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
     one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now` or
     than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by four
-    spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message. An
-    indented line right below a heading says that the section has guesses.
+    spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message. Indented
+    lines right below a heading say that the section has guesses, or what is not shown of a file.
     """
 
     context: Annotated[str, Meta(description="the text for the prompt")]
