@@ -275,7 +275,7 @@ def _parse_weekend(_match: re.Match[str], today: date) -> _DayRange:
 
 
 def _parse_today_or_yesterday(match: re.Match[str], today: date) -> _DayRange:
-    day = today - timedelta(days=1 if match["word"] in _YESTERDAY else 0)
+    day = today - timedelta(days=(match["word"] in _YESTERDAY) + bool(match["before"]))
     return _DayRange(day, day)
 
 
@@ -318,7 +318,7 @@ TIME_PATTERNS = tuple(
         (r"\bthis (?P<unit>week|month|year)\b", _parse_current_unit, ["this"]),
         (rf"\b(?:last|past|on|this) (?P<weekday>{'|'.join(WEEKDAYS)})\b", _parse_weekday, WEEKDAYS),
         (r"\b(?:last|past|this|over the) weekend\b", _parse_weekend, ["weekend"]),
-        (rf"\b(?P<word>{_NEAR_DAYS})\b", _parse_today_or_yesterday, _word.findall(_NEAR_DAYS)),
+        (rf"\b(?P<before>day before )?(?P<word>{_NEAR_DAYS})\b", _parse_today_or_yesterday, _word.findall(_NEAR_DAYS)),
         (rf"\b(?:in|during|since|of) {_YEAR}", _parse_year, ()),
     )
 )

@@ -252,3 +252,9 @@ def test_hint_words_skip_only_patterns_that_would_not_match(text: str) -> None:
             date_parsing, "TIME_PATTERNS", [each._replace(hint_words=()) for each in date_parsing.TIME_PATTERNS]
         )
         assert parse_times(text, NOW_MS) == parsed
+
+
+def test_the_day_before_yesterday_is_two_days_ago() -> None:
+    now_ms = 1_777_593_600_000
+
+    assert parse_times("the day before yesterday", now_ms).days == parse_times("2 days ago", now_ms).days != []
