@@ -118,15 +118,8 @@ async def running_node(
     async def compare(job: MaintenanceJob) -> None:
         lance = LanceStore(uri, model=MODEL, dimension=DIMENSION)
         await verify_running_node(
-            job,
-            log.read,
-            store,
-            lance,
-            clock=clock,
-            sleep=rest,
-            describe=build_search_fields,
-            line_embedder=LINE_EMBEDDER,
-        )
+            job, log.read, store, lance, clock=clock, sleep=rest, describe=build_search_fields, line_embedder=LINE_EMBEDDER
+        )  # fmt: skip
 
     rewriting = ObservedLock()
     maintenance = MaintenanceRunner(

@@ -111,7 +111,9 @@ async def test_a_reader_does_not_wait_long_for_a_write_that_hangs(server: RedisS
 async def test_time_in_which_the_loop_is_busy_hardly_counts_against_redis() -> None:
     async with idle_timeout(0.008):
         for _ in range(10):
-            time.sleep(0.01)  # noqa: ASYNC251 - the work of other requests
+            busy_until_s = time.perf_counter() + 0.01
+            while time.perf_counter() < busy_until_s:
+                pass  # the work of other requests
             await asyncio.sleep(0)
 
     with pytest.raises(TimeoutError):

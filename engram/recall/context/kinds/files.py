@@ -63,8 +63,8 @@ class _PassagePiece(NamedTuple):
     log_index: int
     chosen: ChosenPassage
     day: str
-    wanted_count: int
-    """With fewer passages of its file, a notice counts them. A strict context wants only those that fit, unless the file is named."""
+    needed_count: int
+    """With fewer passages of its file, a notice counts them. A strict context needs only those that fit, unless the file is named."""
 
 
 class _PassageSection(ListSection, frozen=True, kw_only=True):
@@ -160,10 +160,10 @@ def _choose_heading(pieces: Sequence[_PassagePiece], missing_count: int = 0) -> 
 
 def _format_notice(piece: _PassagePiece, shown_count: int = 0) -> str:
     """Return the line on a file's age and on what a model does not see of it; without a count, the longest that it can be."""
-    details, shown_count = piece.chosen.details, shown_count or max(piece.wanted_count - 1, 1)
+    details, shown_count = piece.chosen.details, shown_count or max(piece.needed_count - 1, 1)
     # An answer in the memories may quote the earlier version: the date tells which of the two is newer.
     remarks = [f"updated {piece.day}"] * details.is_replacement
-    remarks += [f"only {shown_count} of {details.passage_count} passages shown"] * (shown_count < piece.wanted_count)
+    remarks += [f"only {shown_count} of {details.passage_count} passages shown"] * (shown_count < piece.needed_count)
     if unread := ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in details.unread.items()):
         remarks.append(f"not read: {unread}")
     return INDENT + " ".join(f"([{piece.chosen.passage.file}]: {'; '.join(remarks)}.)".split()) if remarks else ""
@@ -177,9 +177,9 @@ def _build_pieces(selection: PassageSelection, inputs: ContextInputs) -> Iterato
             text, line_id = f"(stored {day}; text not shown)", passage.line_id.removesuffix("-0")
             passage = replace(passage, line_id=line_id, text=text, tokens=count_tokens(text), page=None, headings=())
             chosen = each._replace(passage=passage, details=FileDetails())
-        is_whole_wanted = inputs.request.recall != "strict" or each.file_key in selection.named_files
-        wanted_count = chosen.details.passage_count if is_whole_wanted else counts[each.file_key]
-        yield _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, day, wanted_count)
+        needs_whole_file = inputs.request.recall != "strict" or each.file_key in selection.named_files
+        needed_count = chosen.details.passage_count if needs_whole_file else counts[each.file_key]
+        yield _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, day, needed_count)
 
 
 def _format_prefix(piece: _PassagePiece) -> str:
