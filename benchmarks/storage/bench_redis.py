@@ -32,8 +32,8 @@ from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
 from tests.server_process import ServerProcess, find_free_port
 
 RESULTS = Path(__file__).parents[1] / "results"
-WINDOW = 24
-"""The window of messages that Redis holds by default: SHORT_TERM_COUNT, 20, and 4 that a context looks back."""
+WINDOW = 64
+"""The window of messages that Redis holds by default."""
 
 TEXT = "The ferry to the island leaves at nine, and the tickets are sold on board, so bring some coins. "
 BATCH = 500

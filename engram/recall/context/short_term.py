@@ -8,6 +8,7 @@ from engram.projections.primary.rows import FactRow, SessionName, SessionRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.redis.reader import RedisReader
 from engram.projections.state_machine.state import PRESENT
+from engram.session_ids import home_session_id
 
 ShortTermStore = Literal["redis", "primary"]
 
@@ -46,6 +47,8 @@ class ShortTermReads:
     def __init__(self, reads: ConversationReads, memory: ShortTermMemory) -> None:
         self._reads = reads
         self._redis, self._count_read = memory
+        self._home_facts: dict[int, Sequence[FactRow]] = {}
+        """Of the conversation's user, by the home's key: they come along, since a round trip costs more than a read."""
         self.stores: dict[str, ShortTermStore] = {}
         """Where the `conversation` and the `facts` came from; `primary` if any part did."""
 
@@ -64,21 +67,26 @@ class ShortTermReads:
         sessions = [session for session in sessions if session.fact_count]
         if not sessions:
             return {}
-        copies = None
-        if self._redis is not None and len(sessions) <= FACT_SESSIONS_MAX:
-            copies = await self._read_copies(self._redis, sessions, 0)
+        unread = [session for session in sessions if session.session_key not in self._home_facts]
+        copies: list[Conversation] | None = None if unread else []
+        if unread and self._redis is not None and len(unread) <= FACT_SESSIONS_MAX:
+            copies = await self._read_copies(self._redis, unread, 0)
         self._note_read("facts", "primary" if copies is None else "redis")
         if copies is None:
             return await self._reads.facts_by_session([session.session_key for session in sessions])
-        return {copy.session.session_key: copy.facts for copy in copies}
+        facts = self._home_facts | {copy.session.session_key: copy.facts for copy in copies}
+        return {session.session_key: facts[session.session_key] for session in sessions}
 
     async def _read_conversation(self, redis: RedisReader, session: SessionRow, limit: int) -> Conversation | None:
         horizon = self._reads.horizon
         has_later_messages = limit > 0 and session.updated_index > horizon
-        copies = await self._read_copies(redis, [session], redis.window if has_later_messages else limit)
+        home = limit and session.user_id and await self._reads.session(home_session_id(session.user_id), session.tenant)
+        sessions = [session, home] if home and home.fact_count else [session]
+        copies = await self._read_copies(redis, sessions, redis.window if has_later_messages else limit)
         if copies is None:
             return None
-        [copy] = copies
+        copy, *homes = copies
+        self._home_facts = {each.session.session_key: each.facts for each in homes}
         recent = [message for message in copy.recent if message.log_index <= horizon][-limit:]
         has_earlier_messages = len(copy.recent) < copy.session.message_count or len(recent) == limit
         if limit and has_earlier_messages and (len(recent) < limit or not any(map(has_user_text, recent))):

@@ -14,7 +14,8 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.deadline import idle_timeout
 from engram.projections.redis.reader import RedisReader
 from engram.recall.context.short_term import ShortTermReads
-from tests.projections.histories import appended, embedded, pinned, session_deleted
+from engram.session_ids import home_session_id
+from tests.projections.histories import appended, created, embedded, pinned, session_deleted
 from tests.projections.redis_scene import QUICK, RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
@@ -78,6 +79,21 @@ async def test_a_read_right_after_a_write_has_it_written_at_once(server: RedisSe
             await harness.read()
 
     assert harness.stores == ["redis"] * 20
+
+
+async def test_the_facts_of_the_user_come_with_the_conversation(server: RedisServer, primary: PrimaryStore) -> None:
+    harness, home_id = RedisHarness(primary, server.url), home_session_id("ann")
+    await harness.write(created(user_id="ann"), appended("m1"))
+    await harness.write(created(home_id, user_id="ann"), pinned("f1", session_id=home_id))
+    home, memory = await primary.session(home_id, TENANT_DEFAULT), harness.memory
+    async with harness.fed():
+        await memory.conversation("s", TENANT_DEFAULT, 4)
+        before = commands(server, "hgetall")
+
+        facts = await memory.facts([home])
+
+        assert (facts, memory.stores["facts"]) == (await primary.facts_by_session([home.session_key]), "redis")
+        assert commands(server, "hgetall") == before
 
 
 async def test_an_earlier_state_is_read_from_redis_while_its_messages_are_there(
