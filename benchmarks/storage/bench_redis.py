@@ -32,8 +32,8 @@ from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
 from tests.server_process import ServerProcess, find_free_port
 
 RESULTS = Path(__file__).parents[1] / "results"
-WINDOW = 64
-"""The window of messages that Redis holds by default."""
+WINDOW = 24
+"""Messages of a session that a fill writes: those that a context reads by default."""
 
 TEXT = "The ferry to the island leaves at nine, and the tickets are sold on board, so bring some coins. "
 BATCH = 500
