@@ -167,7 +167,7 @@ def test_a_search_that_cannot_run_says_why_and_can_be_changed(page: Page, settin
     expect(page.get_by_role("navigation", name="Kinds")).to_be_visible()
 
 
-def test_too_many_sessions_are_searched_for_messages_only(browser: Browser, tmp_path: Path) -> None:
+def test_thousands_of_sessions_are_searched_for_every_kind(browser: Browser, tmp_path: Path) -> None:
     stories = [Story("oboe", "ann", "shop", 0, "00:00", "> I play the oboe.\n+ reeds Needs reeds for the oboe.")]
     stories += [Story(f"empty-{number}", "bob", "shop", 1, "00:00", "") for number in range(SCOPE_SESSIONS_MAX)]
     with (
@@ -175,16 +175,14 @@ def test_too_many_sessions_are_searched_for_messages_only(browser: Browser, tmp_
         browser.new_context(base_url=node.url) as context,
     ):
         import_sessions(node.url, stories)
-        # Until LanceDB has the message, only the latest sessions are searched.
-        while not call_api(node, "POST", "/search", {"query": "oboe", "everybody": True})["results"]:
+        # Until LanceDB has the message and the fact, only the latest sessions are searched.
+        while len(search(node, "oboe", everybody=True)) < 2:
             node.leave_alone()
-        page = context.new_page()
 
-        for settings in (f"&filter={ROLE_FILTER}", ""):
-            open_screen(page, f"#/search?q=oboe{settings}")
-            expect(page.locator(".omission")).to_contain_text("left out facts, statements and notes, because only")
-            expect(page.locator(".hit .kind")).to_have_text(["Message"])
-        expect(open_screen(page, "#/search?q=oboe&user=ann").locator("a.hit")).to_have_count(2)
+        page = open_screen(context.new_page(), "#/search?q=oboe")
+
+        assert sorted(page.locator(".hit .kind").all_inner_texts()) == ["Fact", "Message"]
+        expect(page.locator(".omission")).to_have_count(0)
 
 
 def test_a_trace_is_repeated_with_its_kinds_and_history(page: Page, node: ServerProcess) -> None:
