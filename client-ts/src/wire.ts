@@ -671,7 +671,10 @@ export interface Context {
   index: number;
   /** With `format=anthropic`: the system prompt. */
   system?: string | null;
-  /** With `format=openai` or `anthropic`: the messages, ready to send. */
+  /**
+   * With `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in
+   * `context`.
+   */
   messages?: Array<Turn> | null;
   /** Of a prompt: those of the provider's call. */
   arguments?: Record<string, unknown> | null;
@@ -1117,7 +1120,10 @@ export interface ContextTurns {
   strict?: boolean | null;
 }
 
-/** What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed. */
+/**
+ * What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed, unless the path names a
+ * user.
+ */
 export interface OwnersQuery {
   /** What to search for; not blank, at most 256 KiB in UTF-8. */
   query: string;

@@ -736,7 +736,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     system: str | None = None
     """With `format=anthropic`: the system prompt."""
     messages: Turns = None
-    """With `format=openai` or `anthropic`: the messages, ready to send."""
+    """With `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in
+    `context`."""
     arguments: dict[str, Any] | None = None
     """Of a prompt: those of the provider's call."""
     degraded: bool = False
@@ -1143,7 +1144,7 @@ class ContextTurns(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class OwnersQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed."""
+    """What to look for, and in whose sessions: `user_id`, `agent_id` or `everybody` is needed, unless the path names a user."""
 
     query: str
     """What to search for; not blank, at most 256 KiB in UTF-8."""

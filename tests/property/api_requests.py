@@ -205,6 +205,11 @@ CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     ),
     "list_user_messages": st.builds(lambda owner, past: ApiRequest("list_user_messages", (owner,), writes_ago=past), OWNER, PAST),
     "get_user_chat_context": st.builds(lambda owner, past: ApiRequest("get_user_chat_context", (owner,), writes_ago=past), OWNER, PAST),
+    "get_user_context": st.builds(lambda owner, text: ApiRequest("get_user_context", (owner,), query={"query": text}), OWNER, TEXT),
+    "build_user_context": st.builds(lambda owner, text: ApiRequest("build_user_context", (owner,), body={"query": text}), OWNER, TEXT),
+    "search_of_user": st.builds(
+        lambda owner, text, past: ApiRequest("search_of_user", (owner,), body=search_body(text), writes_ago=past), OWNER, TEXT, PAST
+    ),
     "get_chat_context": st.builds(lambda session, past: ApiRequest("get_chat_context", (session,), writes_ago=past), SESSION, PAST),
     "build_prompt": st.builds(lambda session, past: ApiRequest("build_prompt", (session,), body={}, writes_ago=past), SESSION, PAST),
     "build_user_prompt": st.builds(lambda owner, past: ApiRequest("build_user_prompt", (owner,), body={}, writes_ago=past), OWNER, PAST),

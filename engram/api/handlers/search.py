@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.api.handlers.context import parse_owner
+from engram.api.handlers.context import apply_path_user, parse_owner
 from engram.api.handlers.message_filters import parse_message_filter
 from engram.api.handlers.recalls import find_repeated_recalls, record_recall, restore_traced_now
 from engram.api.http.responses import Reply, json_reply
@@ -92,7 +92,15 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     for two seconds, is being refilled, has no vectors of this model, or has over 250 000 rows without an index. It is
     also `degraded` if the chosen sessions have fewer than `top_k` hits and others may have more.
     """
-    body = await context.read_body(_owner_query_decoder)
+    return await _search_owner(context, await context.read_body(_owner_query_decoder))
+
+
+async def search_of_user(context: QueryContext[AsOfQuery]) -> Reply:
+    """Search all sessions of a user, as `POST /search` does with that `user_id`."""
+    return await _search_owner(context, apply_path_user(context, await context.read_body(_owner_query_decoder)))
+
+
+async def _search_owner(context: RequestContext, body: OwnersQuery) -> Reply:
     owner = _parse_search_owner(body)
     parsed = await _parse_search(context, body)
     sessions = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
@@ -169,8 +177,8 @@ async def _run_search(
     else:
         results = await asyncio.to_thread(_view_hits, result.hits, query, characters)
     await record_recall(
-        context, "search", body, session_id=context.path_params[0] if context.path_params else None, now_ms=now_ms, index=context.read_index,
-        tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s,
+        context, "search", body, session_id=context.path_params[0] if isinstance(body, SearchQuery) else None, now_ms=now_ms,
+        index=context.read_index, tokens=None, results=len(results), took_s=context.node.clock.monotonic_s() - started_s,
     )  # fmt: skip
     return json_reply(
         SearchResults(
@@ -274,6 +282,11 @@ ROUTES: Sequence[Route] = (
     Route(
         "POST", "/search", search_of_owner, needs="read", tag="memory", request=[OwnersQuery], response=SearchResults, on_any_node=True,
         problems=["scope_too_wide", "unsupported_filter", "answer_too_large", *READ_PROBLEMS], example={"query": "where does Ann live?", "user_id": "ann"},
+    ),
+    Route(
+        "POST", "/users/{user_id}/search", search_of_user, needs="read", tag="memory", request=[OwnersQuery], response=SearchResults,
+        on_any_node=True, problems=["scope_too_wide", "unsupported_filter", "answer_too_large", *READ_PROBLEMS],
+        example={"query": "where does Ann live?", "top_k": 5},
     ),
     Route(
         "POST", "/sessions/{session_id}/search", search, needs="read", tag="memory", request=[SearchQuery], response=SearchResults,

@@ -6,8 +6,7 @@ from aiohttp import web
 
 from engram.api.app import Application
 from engram.api.auth.origin_guard import is_cross_origin
-from engram.api.handlers import facts, messages, search, sessions, summaries, user_chat
-from engram.api.handlers.context import build_context_of_owner, get_chat_context, get_context, get_context_of_owner
+from engram.api.handlers import context, facts, messages, search, sessions, summaries, user_chat
 from engram.api.http.responses import build_problem_response
 from engram.api.http.router import split_target
 from engram.api.middleware import names_other_cluster
@@ -27,13 +26,16 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         facts.list_facts,
         messages.get_message,
         messages.list_messages,
-        build_context_of_owner,
-        get_chat_context,
-        get_context,
-        get_context_of_owner,
+        context.build_context_of_owner,
+        context.build_user_context,
+        context.get_chat_context,
+        context.get_context,
+        context.get_context_of_owner,
+        context.get_user_context,
         search.search,
         search.search_files,
         search.search_of_owner,
+        search.search_of_user,
         sessions.get_session,
         sessions.list_sessions,
         summaries.list_summaries,

@@ -185,6 +185,8 @@ async def test_a_restricted_key_reads_and_creates_only_its_own_sessions(keyed: K
     assert [session["session_id"] for session in listed["sessions"]] == ["chat-1"]
     _, results = await keyed.request("POST", "/search", key, json={"query": "who drinks tea", "user_id": "ann"})
     assert {hit["session_id"] for hit in results["results"]} == {"chat-1"}
+    _, results = await keyed.request("POST", "/users/ann/search", key, json={"query": "who drinks tea"})
+    assert {hit["session_id"] for hit in results["results"]} == {"chat-1"}
     _, events = await keyed.request("GET", "/events", key)
     assert {event["session_id"] for event in events["events"]} == {"chat-1"}
     for outside in ("chat-2", "mail-1", "mail-9"):

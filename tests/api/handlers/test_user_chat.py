@@ -1,6 +1,7 @@
 """The chat loop over plain HTTP, by a user's id or a session's."""
 
 from typing import Any
+from urllib.parse import urlencode
 
 import pytest
 from aiohttp import ClientSession
@@ -67,3 +68,46 @@ async def test_a_session_of_another_owner_with_the_default_id_is_not_touched(
 
 async def test_the_body_cannot_name_another_owner(http: ClientSession) -> None:
     assert await add(http, "/users/ann/messages", "Hello.", session={"user_id": "bob"}) == (400, "invalid_value")
+
+
+READS = [("GET", "context"), ("POST", "context"), ("POST", "search")]
+
+
+async def read(http: ClientSession, method: str, path: str, as_of: int | None = None, **fields: str) -> Any:
+    fields = {"query": "my kayak", "now": "2031-05-12T20:00:00Z", **fields}
+    in_url = (fields if method == "GET" else {}) | ({} if as_of is None else {"as_of": as_of})
+    return await send_request(http, method, f"{path}?{urlencode(in_url)}", None if method == "GET" else fields)
+
+
+@pytest.mark.parametrize(("method", "route"), READS)
+@pytest.mark.parametrize(
+    ("options", "colors"), [({}, ["red", "blue"]), ({"agent_id": "shop"}, ["red"]), ({"as_of": 1}, ["red"])]
+)
+async def test_a_user_in_the_path_is_read_and_traced_like_one_in_the_parameters(
+    http: ClientSession, method: str, route: str, options: dict[str, Any], colors: list[str]
+) -> None:
+    await add(http, "/sessions/ann/messages", "My kayak is red.", session={"user_id": "ann", "agent_id": "shop"})
+    await add(http, "/users/ann/messages", "My other kayak is blue.")
+    await add(http, "/users/bob/messages", "My kayak is green.")
+
+    response = await read(http, method, f"/users/ann/{route}", **options)
+
+    assert [color for color in ("red", "blue", "green") if f"is {color}" in str(response)] == colors
+    assert response == await read(http, method, f"/{route}", user_id="ann", **options)
+    traces = (await send_request(http, "GET", "/recalls"))["recalls"]
+    [by_parameter, by_path] = [(each.get("session_id"), each["parameters"]) for each in traces]
+    assert by_path == by_parameter
+
+
+@pytest.mark.parametrize(("method", "route"), READS)
+async def test_a_user_id_must_agree_with_the_path(http: ClientSession, method: str, route: str) -> None:
+    await add(http, "/users/ann/messages", "My kayak is red.")
+
+    assert "is red" in str(await read(http, method, f"/users/ann/{route}", user_id="ann"))
+    assert await read(http, method, f"/users/bob/{route}", user_id="ann") == (400, "invalid_value")
+
+
+async def test_a_search_of_a_user_cannot_be_widened_to_everybody(http: ClientSession) -> None:
+    body = {"query": "kayak", "everybody": True}
+
+    assert await send_request(http, "POST", "/users/ann/search", body) == (400, "invalid_value")

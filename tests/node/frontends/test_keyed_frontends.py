@@ -74,6 +74,20 @@ def test_frontends_serve_requests_with_a_valid_key(node: Node, clients: Sequence
     assert len({response.process for response in read} - {node.main_process}) == FRONTENDS
 
 
+@pytest.mark.parametrize(
+    ("method", "route", "body"),
+    [("GET", "context", None), ("POST", "context", {}), ("POST", "search", {"query": "hi"})],
+)
+def test_frontends_serve_the_reads_of_a_user(
+    node: Node, clients: Sequence[Client], method: str, route: str, body: object
+) -> None:
+    _, key = node.make_key(["read"])
+
+    read = request_each(clients, method, f"/users/ann/{route}", body, X_API_Key=key)
+
+    assert {(response.status, response.process == node.main_process) for response in read} == {(200, False)}
+
+
 def test_requests_without_a_valid_key_are_refused(node: Node, clients: Sequence[Client]) -> None:
     key_id, key = node.make_key(["read"])
     wrong = key[:-1] + ("a" if key[-1] != "a" else "b")

@@ -252,7 +252,12 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: Annotated[int, Meta(description="the log index that the context was read at")]
     system: Annotated[str, Meta(description="with `format=anthropic`: the system prompt")] | None = None
     messages: (
-        Annotated[list[Turn], Meta(description="with `format=openai` or `anthropic`: the messages, ready to send")]
+        Annotated[
+            list[Turn],
+            Meta(
+                description="with `format=openai` or `anthropic`: the messages, ready to send. By default there are none: the text is in `context`"
+            ),
+        ]
         | None
     ) = None
     arguments: Annotated[dict[str, Any], Meta(description="of a prompt: those of the provider's call")] | None = None
