@@ -36,49 +36,59 @@ markdown_extensions:
       # The same anchors as on GitHub, so that a link works in both places.
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
 
+# The addresses of pages that were merged into others.
+plugins:
+  - search
+  - redirects:
+      redirect_maps:
+        file-formats.md: files.md
+        forgetting.md: privacy.md
+        glossary.md: concepts.md
+        hermes.md: coding-agents.md
+        knowledge.md: users.md
+        moving-data.md: backups.md
+        open-webui.md: agents.md
+        platforms.md: index.md
+        scaling.md: cluster.md
+        time-travel.md: debugging.md
+        upgrading.md: operations.md
+
 nav:
   - Home: index.md
   - Tutorial: tutorial.md
   - Concepts: concepts.md
-  - How-to guides:
-      - Build:
-          - client.md
-          - typescript.md
-          - chat.md
-          - agents.md
-          - coding-agents.md
-          - hermes.md
-          - open-webui.md
-          - mem0.md
-          - users.md
-          - files.md
-          - file-formats.md
-          - forgetting.md
-          - knowledge.md
-          - learning.md
-          - models.md
-          - debugging.md
-          - time-travel.md
-          - console.md
-      - Operate:
-          - operations.md
-          - upgrading.md
-          - security.md
-          - cluster.md
-          - moving-data.md
-          - scaling.md
-          - runbook.md
-  - Reference:
+  - Build:
+      - chat.md
+      - privacy.md
+      - users.md
+      - files.md
+      - imports.md
+      - learning.md
+      - models.md
+      - debugging.md
+      - console.md
+  - Connect:
+      - client.md
+      - typescript.md
       - api.md
+      - agents.md
+      - coding-agents.md
+      - mem0.md
+  - Operate:
+      - operations.md
+      - security.md
+      - backups.md
+      - cluster.md
+      - runbook.md
+  - Understand:
+      - recall.md
+      - reliability.md
+      - benchmarks.md
+  - Reference:
       - routes.md
       - errors.md
       - settings.md
       - Command line: cli.md
+      - rules.md
       - metrics.md
       - events.md
-      - platforms.md
-      - glossary.md
-  - Internals:
-      - recall.md
-      - reliability.md
-      - benchmarks.md

@@ -1,4 +1,4 @@
-"""Memory for Open WebUI: a filter and an event function. docs/open-webui.md says how to install them."""
+"""Memory for Open WebUI: a filter and an event function. docs/agents.md#open-webui says how to install them."""
 
 import asyncio
 import logging

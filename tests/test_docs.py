@@ -10,12 +10,12 @@ from engram import errors
 from engram.api.http.responses import PROBLEMS
 from engram.observability.metrics import Metrics
 from engram.settings.catalog import SETTINGS
-from tools.reference import cli_page, events_page, metrics_page, settings_page
+from tools.reference import cli_page, events_page, metrics_page, rules_page, settings_page
 from tools.reference.markup import BANNER
 from tools.reference.pages import DOCS, render_all_pages
 
 PROJECT = Path(__file__).parents[1]
-FOLDERS = ("", "benchmarks", "client", "client-ts", "tests", "tests/everyday")
+FOLDERS = ("", "benchmarks", "client", "client-ts", "deploy/helm/engram", "tests", "tests/everyday")
 PAGES_OUTSIDE_SITE = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
 PAGES = [*PAGES_OUTSIDE_SITE, *sorted(DOCS.glob("*.md"))]
 
@@ -80,6 +80,13 @@ class TestGeneratedPages:
         assert "| `tokens` | integer | cl100k_base tokens of `text`. |" in page
         assert "| `limits` *optional* | [TenantLimits](#tenantlimits) | None: unchanged. |" in page
 
+    def test_rules_have_the_end_of_a_docstring_and_name_its_module(self) -> None:
+        section = rules_page.render_page().split("\n## Guesses\n")[1].split("\n## ")[0]
+
+        assert "are never guessed" in section
+        assert "Selects guesses" not in section
+        assert section.endswith("Source: `engram/recall/context/selection/guess_selection.py`.\n")
+
 
 class TestErrors:
     def test_every_code_that_an_error_can_have_has_a_status(self) -> None:
@@ -108,6 +115,13 @@ def link_resolves(target: Path, anchor: str) -> bool:
 
 
 class TestPages:
+    def test_the_manual_stays_short(self) -> None:
+        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
+        written = [text for text in texts if not text.startswith(BANNER)]
+
+        assert len(written) <= 26
+        assert sum(len(text.split()) for text in written) <= 30_000
+
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_links_outside_the_site_resolve(self, page: Path) -> None:
         links = re.findall(r"\]\((?!https?://)([^)#\s]*)#?([^)\s]*)\)", page.read_text())

@@ -1,6 +1,18 @@
 """The last step of a stop: it finishes all pending erasures, so that a node which ends without an error leaves no deleted text behind.
 
 It runs when the log has stopped and is applied, so no deletion can follow. With nothing to erase it costs a few queries.
+
+## Erasure
+
+A stopping node first finishes its erasures, also those that a killed run has left. If LanceDB has not erased within six seconds, the node
+deletes its local tables, and writes them again after the next start. If that is not possible, as in a bucket, or if Redis does not answer,
+it exits with 1, and the erasure stays pending.
+
+If forgetting a user takes over 25 seconds, the answer is 504: the data is already unreadable, and a retry waits for the erasure. A later
+HTTP write that names no owner recreates its session without one. The id of a session deleted earlier stays if another owner has reused it.
+
+An erasure drops the traces that have a query, a `system` or a filter: those of its session, and those of all users and agents in the
+tenant.
 """
 
 import asyncio

@@ -136,7 +136,7 @@ LANCE_URI = Setting[str | None](
     is_path=True,
     group=Group.NODE,
     default_text="`lancedb` in the data folder",
-    description="The location of the [long-term store](operations.md#the-long-term-store): a folder, or a LanceDB URI "
+    description="The location of the [long-term store](rules.md#lancedb): a folder, or a LanceDB URI "
     f"with one of the schemes {_LANCE_SCHEMES}. Outside the data folder each node writes to its own table, "
     "`memories_{store id}`, so nodes can share a location. Delete the table yourself when you retire its "
     "node.",
@@ -148,7 +148,7 @@ FRONTENDS = Setting[int | None](
     group=Group.NODE,
     default_text="`auto`",
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
-    "than one core](operations.md#more-than-one-core). `auto` starts them when several clients keep the "
+    "than one core](rules.md#frontend-processes). `auto` starts them when several clients keep the "
     "node busy: one per core, but at most 8 and at most one per 512 MB of memory, and none on a single "
     "core. Frontends need Linux.",
 )
@@ -189,7 +189,7 @@ VERIFY_HOUR = Setting[int | None](
     3,
     parsers.parse_hour,
     group=Group.NODE,
-    description="The hour in UTC at which the node [verifies its data](reliability.md#on-a-running-node) each day. "
+    description="The hour in UTC at which the node [verifies its data](reliability.md#verify) each day. "
     "With `off` it verifies only on request.",
 )
 
@@ -228,7 +228,7 @@ METRICS_KEY = Setting[str | None](
     secret=True,
     group=Group.SECURITY,
     description="An API key of at least 32 characters that can only read `/metrics`, [for "
-    "Prometheus](security.md#keys-of-prometheus-and-of-jobs). Setting it does not make the node require "
+    "Prometheus](security.md#keys). Setting it does not make the node require "
     "keys.",
 )
 METRICS_KEY_FILE = Setting[Path | None](
@@ -357,7 +357,7 @@ SESSION_DAYS = Setting(
     0,
     parsers.integer_parser(0, 36_500),
     group=Group.MEMORY,
-    description="A session is [forgotten](users.md#keep-sessions-for-a-time) after this many days without a write. 0 "
+    description="A session is [forgotten](privacy.md#keep-sessions-for-a-time) after this many days without a write. 0 "
     "keeps sessions for ever.",
 )
 HISTORY_DAYS = Setting[int | None](
@@ -366,7 +366,7 @@ HISTORY_DAYS = Setting[int | None](
     parsers.integer_parser(1, 36_500),
     group=Group.MEMORY,
     description="History older than this many days is [reduced to what the current memory "
-    "needs](moving-data.md#keep-less-history). If unset, all history is kept.",
+    "needs](backups.md#keep-less-history). If unset, all history is kept.",
 )
 RECORD_HISTORY_DAYS = Setting(
     "ENGRAM_RECORD_HISTORY_DAYS",
@@ -398,7 +398,7 @@ RECALL_CACHE_MB = Setting(
     128,
     parsers.integer_parser(1, 1_048_576),
     group=Group.MEMORY,
-    description="RAM for the search indexes of the sessions in use. The [caches](operations.md#memory) for documents, "
+    description="RAM for the search indexes of the sessions in use. The [caches](operations.md#what-a-node-needs) for documents, "
     "facts, notes and files follow from it.",
 )
 REDIS_URL = Setting[str | None](
@@ -407,7 +407,7 @@ REDIS_URL = Setting[str | None](
     parsers.parse_redis_url,
     secret=True,
     group=Group.MEMORY,
-    description="Serve recent messages and facts [from Redis](operations.md#short-term-memory-in-redis): "
+    description="Serve recent messages and facts [from Redis](operations.md#redis-and-lancedb): "
     "`redis://[user:password@]host:port/database`, or `rediss://` for TLS. If unset, the node's own store "
     "serves them.",
 )
@@ -432,7 +432,7 @@ EMBEDDER_MODEL = Setting[str | None](
     parsers.parse_text,
     is_path=True,
     group=Group.SEARCH,
-    description="For `minilm` and `multilingual`: [another pretrained model](models.md#use-another-pretrained-model). "
+    description="For `minilm` and `multilingual`: [another pretrained model](rules.md#pretrained-models). "
     "Give its folder, or its name on huggingface.co, such as `intfloat/e5-small-v2`. `name@revision` "
     "selects a branch, tag or commit.",
 )
@@ -537,7 +537,7 @@ EMBEDDER_SENDS = Setting[frozenset[str]](
     default_text="`messages`",
     group=Group.SEARCH,
     description="What an embedding server gets besides queries: `messages`, and optionally `files` and `notes`, separated "
-    "by commas. It covers the [files and notes](models.md#files-and-notes) that are stored from then on. A model "
+    "by commas. It covers the [files and notes](rules.md#embedding) that are stored from then on. A model "
     "inside the node embeds them all, whatever this says.",
 )
 EMBEDDER_HOSTS = Setting[frozenset[str]](
@@ -545,7 +545,7 @@ EMBEDDER_HOSTS = Setting[frozenset[str]](
     frozenset(),
     parsers.comma_list_parser(parsers.parse_host_and_port),
     group=Group.SEARCH,
-    description="Embedding servers that a request to [re-embed](operations.md#another-embedding-model) may name, as "
+    description="Embedding servers that a request to [re-embed](models.md#change-the-embedder) may name, as "
     "`host` or `host:port`, separated by commas. This machine and the server at `OPENAI_BASE_URL` are "
     "always allowed.",
 )
@@ -624,7 +624,7 @@ KNOWLEDGE_EXTRACTOR = Setting(
     parsers.one_of_parser("rules", "mock", "openai", "off"),
     group=Group.LEARNING,
     description="What is extracted from messages.\n\n"
-    "* `rules`: [statements](knowledge.md) that users make about themselves and others, found without a "
+    "* `rules`: [statements](users.md#statements) that users make about themselves and others, found without a "
     "model. `mock` is another name for it.\n"
     "* `openai`: the same, and a chat model writes [notes](learning.md) about each user. Without an API "
     "key or a base URL, the node warns and writes no notes.\n"

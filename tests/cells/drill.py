@@ -1,4 +1,4 @@
-"""The recipe of docs/scaling.md on one machine: `make drill-cells`.
+"""The recipe of docs/cluster.md#several-clusters on one machine: `make drill-cells`.
 
 Users are written to two clusters through nginx, and moved by commands that are killed at each step. Both clusters are backed up to S3
 by the chart's job, lose their disks, and are restored. After each part every user must be in one cell, unchanged. At the end DuckDB

@@ -1,4 +1,4 @@
-"""The manual's `forget` tool, with OpenAI's SDK and a scripted model that repeats the secret wherever it can."""
+"""The example of a `forget` tool, with OpenAI's SDK and a scripted model that repeats the secret wherever it can."""
 
 import json
 import re
@@ -48,9 +48,3 @@ def test_the_secret_is_in_no_later_context(
     assert re.search(r"\n\nToday:\n.*\n</recalled_memory>\n\nWhat is my door code\?$", last), "nothing is recalled"
     assert turns == ["I have a dog.", "Nice."]
     assert user.view().counts.messages == 4
-
-
-def test_the_manual_shows_the_tool_as_it_is() -> None:
-    shown = re.search(r"```python\n(FORGET_TOOL.*?)```", (PROJECT / "docs" / "forgetting.md").read_text(), re.DOTALL)
-
-    assert shown[1] in EXAMPLE.read_text()

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.pages import code_blocks, mask_variable_parts
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PAGES = [PROJECT / "client" / "README.md", PROJECT / "docs" / "client.md"]
@@ -25,7 +26,8 @@ def run(page: Path, url: str, folder: Path, python: Path | None = None) -> str:
     """
     command = [python or sys.executable, "-W", "error", "-c", program(page).replace("http://127.0.0.1:3000", url)]
     environ = {"ENGRAM_URL": url, **({} if python else {"PYTHONPATH": f"{PROJECT}:{PROJECT / 'client'}"})}
-    done = subprocess.run(command, cwd=folder, env=environ, check=True, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, cwd=folder, env=environ, check=False, capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stderr
     return done.stdout
 
 
@@ -38,11 +40,11 @@ def test_the_program_of_a_page_runs(page: Path, node: ServerProcess, tmp_path: P
 
 
 @pytest.mark.node
-def test_the_guide_to_chat_apps_prints_what_it_says(tmp_path: Path) -> None:
-    page, today = PROJECT / "docs" / "chat.md", re.compile(r"\w+day, \d{4}-\d\d-\d\d")
+@pytest.mark.parametrize("name", ["chat.md", "privacy.md", "users.md", "recall.md", "mem0.md"])
+def test_a_guide_prints_what_it_says(name: str, tmp_path: Path) -> None:
+    page = PROJECT / "docs" / name
 
     with ServerProcess(tmp_path, find_free_port()) as node:  # the shared one has what other pages say of Ann
         printed = run(page, node.url, tmp_path)
 
-    shown = "".join(re.findall(r"```text\n(.*?)```", page.read_text(), re.DOTALL))
-    assert today.sub("", printed) == today.sub("", shown)
+    assert mask_variable_parts(printed) == mask_variable_parts(code_blocks(page, "text"))

@@ -1,16 +1,20 @@
 """The examples that ask a model, as a person would run them: against a server that refuses what the real APIs refuse."""
 
+import json
 import os
 import re
+import runpy
 import subprocess
 import sys
 from collections.abc import Iterator
 from importlib.util import find_spec
-from pathlib import Path
 
+import httpx2
 import pytest
+from anthropic import Anthropic
 
 from engram_client import Engram
+from tests.chat_apis.rules import check_anthropic
 from tests.chat_apis.server import UNKNOWN, ModelServer
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -34,7 +38,8 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
-PAGES = [PROJECT / "docs" / name for name in ("client.md", "agents.md")]
+SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "langchain_chat": "agents.md"}
+"""Examples of which a page shows a part."""
 
 
 @pytest.fixture(scope="module")
@@ -86,9 +91,29 @@ def test_example_recalls_mondays_message_on_friday(
     assert roles == ([["user", "assistant"] * 2] if name in IN_DEFAULT_SESSION else [["user", "assistant"]] * 2)
 
 
-def test_the_manual_shows_the_examples_as_they_are() -> None:
-    code_blocks = [block for page in PAGES for block in re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)]
+def test_the_tool_loop_gives_claude_its_call_and_the_result(engram: Engram) -> None:
+    answer = runpy.run_path(str(PROJECT / "examples" / "anthropic_tools.py"))["answer"]
+    call = {"type": "tool_use", "id": "toolu_1", "name": "track_order", "input": {"order": 101}}
+    replies, prompts = [[call], [{"type": "text", "text": "In Porto."}]], []
 
-    for name in NEEDS:
-        program = Path(PROJECT / "examples" / f"{name}.py").read_text()
-        assert [block for block in code_blocks if block in program], f"no page shows a part of {name}.py"
+    def respond(request: httpx2.Request) -> httpx2.Response:
+        prompts.append(json.loads(request.content)["messages"])
+        return httpx2.Response(200, json={"type": "message", "role": "assistant", "content": replies.pop(0)})
+
+    http = httpx2.Client(transport=httpx2.MockTransport(respond))
+    with Anthropic(api_key="none", base_url="http://model.invalid", http_client=http) as model:
+        reply = answer(engram.user("ann").session("ann-orders"), model, "Where is order 101?")
+
+    assert reply == "In Porto."
+    check_anthropic(prompts[-1])
+    _, asked, answered = prompts[-1]
+    assert asked["content"][0].items() >= call.items()
+    assert "Order 101 is in Porto." in json.dumps(answered["content"][0]["content"])
+
+
+@pytest.mark.parametrize(("name", "page"), SHOWN.items())
+def test_the_manual_shows_the_examples_as_they_are(name: str, page: str) -> None:
+    code_blocks = re.findall(r"```python\n(.*?)```", (PROJECT / "docs" / page).read_text(), re.DOTALL)
+    program = (PROJECT / "examples" / f"{name}.py").read_text()
+
+    assert [block for block in code_blocks if block in program], f"{page} shows no part of {name}.py"

@@ -42,12 +42,12 @@ _GUIDES = {
     "documents": "[concepts](concepts.md)",
     "files": "[files](files.md)",
     "core memory": "[concepts](concepts.md)",
-    "knowledge": "[knowledge](knowledge.md)",
+    "knowledge": "[statements](users.md#statements)",
     "learning": "[learning](learning.md)",
     "events": "[events](events.md)",
     "cluster": "[cluster](cluster.md)",
     "access": "[security](security.md)",
-    "service": "[operations](operations.md), [moving data](moving-data.md)",
+    "service": "[operations](operations.md), [backups](backups.md)",
 }
 
 _ERROR_GUIDES = {

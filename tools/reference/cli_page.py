@@ -36,15 +36,17 @@ Run `engram COMMAND` or `python -m engram COMMAND`. `engram COMMAND --help` prin
 _GUIDES = {
     "[console](console.md)": ("demo",),
     "[files](files.md)": ("add",),
-    "[reading the past](time-travel.md)": ("diff", "replay"),
-    "[operations](operations.md)": ("serve", "reembed"),
+    "[reading the past](debugging.md#read-the-past)": ("diff", "replay"),
+    "[operations](operations.md)": ("serve",),
+    "[models](models.md#change-the-embedder)": ("reembed",),
     "[reliability](reliability.md)": ("verify", "rebuild"),
-    "[moving data](moving-data.md)": ("backup", "export", "restore", "import"),
+    "[backups](backups.md)": ("backup", "export", "restore"),
+    "[importing chats](imports.md), [exports](backups.md#import-an-export)": ("import",),
     "[cluster](cluster.md)": ("cluster",),
     "[events](events.md)": ("log",),
     "[learning](learning.md)": ("learn",),
     "[security](security.md)": ("key", "tenant"),
-    "[scaling](scaling.md)": ("user",),
+    "[several clusters](cluster.md#several-clusters)": ("user",),
 }
 
 _CODE = re.compile(r"`[^`]*`|(?<![\w/-])(--[a-z][a-z-]*|[A-Z]+(?:_[A-Z]+)+\b|(?:GET )?/[a-z][\w/]*|http://|\.env\b)")

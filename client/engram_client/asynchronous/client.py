@@ -383,7 +383,7 @@ class AsyncEngram:
         """Import what `export` yielded, here or elsewhere, in chunks of any size. What exists already is not changed.
 
         If something else exists under the same id, `on_conflict` "skip" leaves the line out. `deletions` "skip" ignores the
-        deletions in the export; docs/moving-data.md has more.
+        deletions in the export; docs/backups.md has more.
 
         Raises:
             ConflictError: Something else exists under the same id; the lines before it are imported.

@@ -33,7 +33,7 @@ settingsSecret: ""
 tls:
   secret: ""
 
-# Certificates by which nodes know one another: a Secret that docs/operations.md makes. Empty: none. To change over a cluster that
+# Certificates by which nodes know one another: a Secret that README.md makes. Empty: none. To change over a cluster that
 # runs, install with the mode `both`, and when all nodes have it with `required`.
 nodesTls:
   secret: ""
@@ -42,7 +42,7 @@ nodesTls:
 # Names under which clients reach the nodes beside those of the Service, as in an Ingress.
 hosts: []
 
-# Copies of the log: docs/operations.md.
+# Copies of the log: docs/backups.md.
 backup:
   enabled: true
   schedule: "17 3 * * *"
@@ -54,7 +54,7 @@ backup:
   keySecret: ""
   size: 20Gi
   className: ""
-  # Copy each backup to S3-compatible storage with rclone, and delete it there after keepDays, too: docs/scaling.md.
+  # Copy each backup to S3-compatible storage with rclone, and delete it there after keepDays, too: README.md.
   upload:
     # An existing bucket, and a prefix that no other cluster uses: backups/cell-a. Empty: no upload.
     path: ""

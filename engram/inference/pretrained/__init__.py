@@ -8,4 +8,13 @@ numpy is about as fast as a neural network runtime for these small models, and i
 * `sentence_model.py` embeds texts with the prefixes and pooling that `model_settings.py` reads from the model's files. `embedder.py` runs it in
   threads for a node.
 * `cross_encoder.py` scores a text against a query. `reranker.py` runs it in threads for a node.
+
+## Pretrained models
+
+An embedder or reranker must be a BERT, RoBERTa, XLM-RoBERTa or DistilBERT, in `model.safetensors` or ONNX, with mean or first-token
+pooling. Run others, such as MPNet, in a model server. `HF_TOKEN` gives access to private models. Do not change a model's folder while a
+node uses it.
+
+Prefixes come from `EMBEDDING_QUERY_PREFIX` and `EMBEDDING_TEXT_PREFIX`, else from `config_sentence_transformers.json`; an `e5` model gets
+`query:` and `passage:`. A model is identified by its weights and prefixes, wherever it comes from.
 """

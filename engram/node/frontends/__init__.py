@@ -9,4 +9,14 @@ process to record the events. It proxies every other request to the main process
 * In a frontend, `process` is the entry point, `application` selects the requests that it serves, `authentication` checks keys, `proxy`
   forwards the other requests, and `main_client` calls the main process.
 * Between them, `rpc_methods` lists the messages, `shared_state` is shared memory, and `fd_passing` sends open connections.
+
+## Frontend processes
+
+* They answer the common reads and prepare writes of messages, with the same guarantees. The main process handles other writes, documents,
+  statements, notes, imports, exports, streams, reads of the past, linearizable reads, rate-limited tenants and `ENGRAM_OPERATOR_KEY`.
+* Work is spread by connection, so keep connections open, and let a proxy use several. With `auto`, the main process serves a single busy
+  one.
+* `ENGRAM_RECALL_CACHE_MB` is divided among the processes, and `/metrics` covers them all. One that dies is restarted: resend its requests.
+* A node also has a low-priority process for LanceDB and verification, which ends after an idle minute, and temporary ones for texts over 64
+  KB.
 """

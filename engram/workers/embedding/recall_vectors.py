@@ -1,4 +1,14 @@
-"""Gets the recall model on every node that needs it, and on the leader records its vectors of messages, notes and files."""
+"""Gets the recall model on every node that needs it, and on the leader records its vectors of messages, notes and files.
+
+## Recall model
+
+* It embeds in the background, and pauses while the node is busy; `engram_recall_vectors_pending` counts what waits. It ranks once it has
+  read three quarters of an owner's messages, or all of their files or notes. The owner is the user, else the agent, else the session.
+* It changes only English contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
+* It reads the first 12 800 characters of a message.
+* Its vectors are events in the log, so all members, `as_of` and `engram replay` give the same context. A backup has them, and an export
+  does not. `explain` names the models that ranked, and a node that lacks the model says `degraded`.
+"""
 
 import asyncio
 import logging

@@ -1,4 +1,18 @@
-"""Passages of files in a context."""
+"""Passages of files in a context.
+
+## Passages
+
+* A passage has up to 800 bytes, and as much again of footnotes. It never crosses a page or a heading.
+* If no passage matches, files get at most 500 unused tokens. Where a context has no [guesses](rules.md#guesses), it has no guessed
+  passages.
+* A request gets a whole file by its name with the extension, or in English by a part of the name. The newest file is "this" or "it" for an
+  hour and three messages, "the document" for a day, and "the file I uploaded" at any time.
+* A follow-up keeps its file: if one of the user's last six messages clearly meant a file, its five best passages come first.
+* A passage has the date in its nearest heading or its file's name: `2026-05-14`, `20260514`, `14.05.2026`, `14 May 2026` or `May_2026`. In
+  `03-04-2026` the day is first. Dates in the text do not count, and searches use none.
+* A node indexes about 1 MB a second, after an upgrade or rebuild and on a follower at the first question. A context waits two seconds for
+  that, and is then `degraded`. The default `ENGRAM_RECALL_CACHE_MB` holds the indexes of 30 to 55 MB of text; others are opened from disk.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence

@@ -1,4 +1,18 @@
-"""A context as messages that are ready to send to a model's API. Pure."""
+"""A context as messages that are ready to send to a model's API. Pure.
+
+## Messages for a model
+
+* In a context with `format=openai`, what is recalled is a first `system` message; with `anthropic` it is the field `system`. The session's
+  opening system messages follow, and those of other sessions are then not recalled.
+* Claude's thinking stays only in the last four steps of the turn under way, and only if all before it is unchanged.
+* The turn under way and the exchange before it are whole if they fit. If the newest call cannot fit with its results, these become plain
+  text.
+* A tool call is followed by its results, even if they were added later. If only some calls of a message have one, the others get a result
+  that says so; if none has, they are omitted as `unpaired`. Output that names no call becomes a user's line, `tool: 14 degrees`.
+* `tokens` counts the text and the JSON beside it, an image or file as 1 000, and four characters of a signature as one. Fields that the API
+  does not accept are dropped. Images, files or arguments of over a quarter of the budget can become `[… left out …]`.
+* Reasoning in tags such as `<think>` stays in the conversation, but searches, memories, summaries and notes use only the answer.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,22 @@
-"""A packed prompt as the arguments of a provider's call: the app's words, the conversation, and what is recalled. Pure."""
+"""A packed prompt as the arguments of a provider's call: the app's words, the conversation, and what is recalled. Pure.
+
+## Prompts
+
+The rules of [messages for a model](rules.md#messages-for-a-model) apply, and these:
+
+* Roles alternate, and the user is first and last. Neighbouring turns of one role are joined, and a missing turn is filled with a note such
+  as `(no answer)`. A system message after the opening ones, of which eight count, comes in a user's turn as `system: …`.
+* The system message may take three quarters of `max_tokens`. A longer `system` is refused; a longer stored one is shortened, with a mark.
+* The conversation has `SHORT_TERM_COUNT` to twice as many messages, in up to half of what the system message leaves. If a long message does
+  not allow that, only the system message stays cached.
+* The memory and the date are those of the question. One that has waited over an hour gets the current date, and its turn keeps no thinking.
+  A `now` within an hour of the node's clock sets only the time zone. After an answer, the block is a turn of its own.
+* While tools run, the prompt only grows, unless something is erased or room is lacking. Calls and results have at least an eighth of the
+  budget. When they outgrow it, memories and older turns give way, then long texts are cut, and then the oldest calls are left out.
+* Cache markers that were stored with messages are left out. With OpenAI's markers, `arguments` also has `prompt_cache_options`.
+* If an item of the Responses API is missing, or its reasoning takes over a quarter of the budget and does not fit, the others come back
+  without reasoning and ids.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain

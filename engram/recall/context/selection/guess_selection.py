@@ -2,6 +2,24 @@
 
 No score tells that "lilies or a pothos?" needs "my cat chews leaves", but the model that reads both can. So guesses have an order, and
 no threshold. Each comes with the messages without which it could mislead: an answer with its request, and both with a correction.
+
+## Guesses
+
+Of a very large scope, the 4 096 best messages are considered. Guesses that did not fit are not in `omitted`. A context has none:
+
+* with `long_term_top_k`, `similarity_threshold` or `turns`; `max_matches` limits the other memories and keeps the guesses;
+* for small talk, though slang such as "ttyl" is taken for a request;
+* for a question about a period, such as "What did we talk about yesterday?", unless `recall` is `full`.
+
+These messages, and the answers to them, are never guessed, but can be matches:
+
+* those outside the user's own sessions, so the context of an agent without a user has no guessed messages;
+* system messages, results of tools, and pasted texts of more than 2 000 words besides the commonest;
+* [private messages](rules.md#private-messages), and the source of a statement that has ended;
+* those with a note that was replaced, or is of the kind `health` or `people`, also with `profile=False`.
+
+A standing instruction may have been withdrawn, so it is cut out of a guess. Otherwise a private or outdated message can be a guess for any
+request.
 """
 
 from collections.abc import Collection, Iterator

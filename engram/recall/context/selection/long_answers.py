@@ -1,4 +1,11 @@
-"""Ranks long answers, to be shown whole: a passage of a draft, a plan or a script is of little use. From the indexes alone. Pure."""
+"""Ranks long answers, to be shown whole: a passage of a draft, a plan or a script is of little use. From the indexes alone. Pure.
+
+## Long answers
+
+With `broad` and `full`, up to eight long answers are shown whole if they or their requests match well. Each comes with its request, and
+with the long answers of the next two exchanges, which may be revisions. With `broad` they add at most 2 000 tokens, unless the first is
+longer. A bare question gets two at most, in unused room. A request with `long_term_top_k`, `similarity_threshold` or `turns` gets none.
+"""
 
 import re
 from typing import Final

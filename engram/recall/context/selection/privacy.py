@@ -1,4 +1,24 @@
-"""Keeps secrets, and subjects that the user asked not to bring up, out of a context unless its question asks for them. Pure."""
+"""Keeps secrets, and subjects that the user asked not to bring up, out of a context unless its question asks for them. Pure.
+
+## Private messages
+
+A private message is never guessed. It is a memory only if it matches the question clearly, or the question names what it is: "my Stripe
+key". `omitted` lists up to ten that were held back, as `private`. The conversation, searches and whole turns still have them.
+
+**Secrets** are passwords, keys, PINs, card numbers and recovery phrases, recognized by their form or by a label near them. Messages that
+repeat one of the latest 64 are private, too. A sentence with a secret is no standing instruction, and a passage of a file with one is no
+guess.
+
+**A plea** such as "Please stop bringing up my divorce" is recognized by a small classifier, trained on model-written pleas in 13 languages
+and on LongMemEval (MIT). "Off the record" near the start of a message always counts. The latest 64 pleas hold, each until its message is
+forgotten. A plea covers:
+
+* its own exchange, and the one before it if it says "that" or names no subject;
+* messages with the word for its subject;
+* if it is very clear, messages with a rare word of the reply that brought the subject up, and up to eight that resemble the plea most.
+
+If the classifier is unsure, the subject is still guessed, but only together with the plea. Pleas do not change the profile.
+"""
 
 import re
 from collections.abc import Collection, Iterator, Sequence
