@@ -1,9 +1,11 @@
 /** Paginated lists. */
 
 import { checkNoExtraArguments, checkOptions } from "./arguments.ts";
-import type { ApiCall } from "./call.ts";
+import type { ApiCall, CallOptions } from "./call.ts";
 import { NotFoundError } from "./errors.ts";
+import * as routes from "./routes.ts";
 import type { Transport } from "./transport.ts";
+import type * as wire from "./wire.ts";
 
 /** Items per page during an iteration: the most that a node returns. */
 const PAGE_SIZE_MAX = 200;
@@ -63,6 +65,33 @@ export class Pages<T> implements AsyncIterable<T> {
       yield* page.items;
       cursor = page.next_cursor;
     } while (cursor !== null);
+  }
+}
+
+/** The messages of a user's sessions. A cursor has the cursor of the next session, that of the next message, and its session. */
+export class UserMessages extends Pages<wire.MessageView> {
+  #sessions: Pages<wire.SessionView>;
+  #listMessages: (sessionId: string) => Pages<wire.MessageView>;
+
+  constructor(transport: Transport, user_id: string, { agent_id, ...options }: { agent_id?: string } & CallOptions) {
+    const call = { ...options, route: routes.LIST_MESSAGES, owner: { user_id } };
+    const extractMessages = (page: wire.MessageList) => page.messages;
+    super(transport, call, extractMessages);
+    this.#listMessages = (sessionId) => new Pages(transport, { ...call, pathParams: [sessionId] }, extractMessages, true);
+    const sessionsCall = { ...options, route: routes.LIST_SESSIONS, query: { user_id, agent_id } };
+    this.#sessions = new Pages(transport, sessionsCall, (page: wire.SessionList) => page.sessions);
+  }
+
+  /** Return up to `limit` messages, 1 to 200, all of one session. A page may be empty although another one follows. */
+  override async page(cursor?: string | null, options: { limit?: number } = {}): Promise<Page<wire.MessageView>> {
+    let [nextSession, nextMessage, ...idParts] = (cursor ?? "").split(".");
+    if (!nextMessage) {
+      const { items: [session], next_cursor } = await this.#sessions.page(nextSession || null, { limit: 1 });
+      if (!session) return { items: [], next_cursor: null };
+      [nextSession, idParts] = [next_cursor ?? "", [session.session_id]];
+    }
+    const { items, next_cursor } = await this.#listMessages(idParts.join(".")).page(nextMessage || null, options);
+    return { items, next_cursor: next_cursor ? [nextSession, next_cursor, ...idParts].join(".") : nextSession || null };
   }
 }
 

@@ -20,6 +20,7 @@ import {
 } from "./learning.ts";
 import { Mentions, USER_MENTION_ROUTES } from "./mentions.ts";
 import type { Drafted } from "./message_batches.ts";
+import { Pages, UserMessages } from "./pagination.ts";
 import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
 import * as routes from "./routes.ts";
 import {
@@ -84,6 +85,28 @@ export class User {
     return new Session(this.#transport, defaultSessionId(this.id, owner.agent_id), { ...owner, user_id: this.id }, true);
   }
 
+  /**
+   * The user's sessions, or those with `agent_id`, the one with the latest message first; none for an unknown user. Each has its `title`
+   * and its `last` message, for a list of chats. One that gets a message meanwhile is missing from later pages.
+   */
+  sessions(options: AgentOption & CallOptions = {}): Pages<wire.SessionView> {
+    const { agent_id, ...others } = checkOptions("user.sessions", options, ["agent_id", ...CALL_OPTIONS]);
+    const query = { user_id: this.id, agent_id, order: "active", preview: true };
+    return new Pages(
+      this.#transport,
+      { ...others, route: routes.LIST_SESSIONS, query },
+      (page: wire.SessionList) => page.sessions,
+    );
+  }
+
+  /**
+   * The messages of all the user's sessions, or of those with `agent_id`; none for an unknown user. They come session by session, the
+   * oldest session first, which takes two requests for each. For those of one session, call `user.session(id).messages()`.
+   */
+  messages(options: AgentOption & CallOptions = {}): Pages<wire.MessageView> {
+    return new UserMessages(this.#transport, this.id, checkOptions("user.messages", options, ["agent_id", ...CALL_OPTIONS]));
+  }
+
   /** Add a message to the user's default session, or to that of `agent_id`. The other options are those of a session's `add`. */
   async add(content: string, options: MessageOptions & AgentOption = {}): Promise<wire.Written> {
     if (options?.agent_id === undefined) return await this.session().add(content, options);
@@ -103,7 +126,7 @@ export class User {
     return await this.session(undefined, { agent_id }).rewind(to, others);
   }
 
-  /** Store a file, so that the user's contexts have the passages that fit. It is the same as `user.files.add`. */
+  /** Store a file, so that the user's contexts have its relevant passages. It is the same as `user.files.add`. */
   async addFile(name: string, content: FileContent, options: CallOptions = {}): Promise<wire.FileStored> {
     return await this.files.add(name, content, options);
   }
@@ -119,7 +142,7 @@ export class User {
 
   /**
    * Return what a model should know to answer `query`: facts, statements, standing instructions and related messages of all the
-   * user's sessions. `user.prompt()` also has the running conversation.
+   * user's sessions. It has `messages` only if `format` is "openai" or "anthropic". `user.prompt()` also has the running conversation.
    */
   context(query: string | undefined, options: UserContextOptions & { format: "openai" | "anthropic" }): Promise<ModelContext>;
   context(query?: string, options?: UserContextOptions): Promise<ContextResult>;

@@ -171,3 +171,22 @@ test("a diff has what came between two moments", async () => {
   const diff = await user.diff(first.index, second.index, { query: "boat" });
   assert.deepEqual(texts(diff.context.added), ["My boat is green."]);
 });
+
+test("a user lists their sessions and all their messages", async () => {
+  const ann = engram.user(uniqueId("ann"));
+  const [trip, work] = [ann.session(uniqueId("trip.v1.2")), ann.session(uniqueId("work"), { agent_id: "desk" })];
+  const contents = (messages) => messages.map((message) => message.content);
+  assert.deepEqual([await ann.sessions().all(), await ann.messages().all()], [[], []]);
+  await trip.add("Book Oslo.");
+  await work.add("Write a memo.");
+  await ann.add("Hello.");
+  await trip.add("And Bergen.");
+  await engram.user(uniqueId("bob")).add("Book Lima.");
+
+  assert.deepEqual((await ann.sessions().all()).map((each) => each.last.text), ["And Bergen.", "Hello.", "Write a memo."]);
+  assert.deepEqual((await ann.sessions({ agent_id: "desk" }).all()).map((each) => each.session_id), [work.id]);
+  assert.deepEqual(contents(await ann.messages({ agent_id: "desk" }).all()), ["Write a memo."]);
+  const pages = [await ann.messages().page(null, { limit: 1 })];
+  while (pages.at(-1).next_cursor) pages.push(await ann.messages().page(pages.at(-1).next_cursor, { limit: 1 }));
+  assert.deepEqual(pages.map((page) => contents(page.items)), [["Book Oslo."], ["And Bergen."], ["Write a memo."], ["Hello."]]);
+});

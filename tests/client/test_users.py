@@ -214,3 +214,51 @@ def test_a_method_of_mem0_gets_a_hint_to_methods_that_exist(name: str) -> None:
             for part in path.split("."):
                 target = user.session() if part == "session" else getattr(target, part)
             assert callable(target)
+
+
+@pytest.fixture
+def chatty_user(engram: Engram, session_id: str) -> User:
+    """A user with three sessions, the first of which has the latest message, and a fact."""
+    ann = engram.user(f"ann {session_id}")
+    ann.session(f"{session_id}.trip").add("Book Oslo.")
+    ann.session(f"{session_id}.work", agent_id="desk").add("Write a memo.")
+    ann.add("Hello.")
+    ann.session(f"{session_id}.trip").add("And Bergen.")
+    ann.pin("Ann is vegan.")
+    engram.user(f"bob {session_id}").add("Book Lima.")
+    return ann
+
+
+def test_a_users_sessions_have_titles_and_the_latest_comes_first(chatty_user: User) -> None:
+    titles = [session.title for session in chatty_user.sessions()]
+
+    assert titles == ["Book Oslo", "Hello", "Write a memo"]
+    assert [session.title for session in chatty_user.sessions(agent_id="desk")] == ["Write a memo"]
+
+
+def test_a_users_messages_are_those_of_all_sessions(chatty_user: User) -> None:
+    contents = [message.content for message in chatty_user.messages()]
+
+    assert contents == ["Book Oslo.", "And Bergen.", "Write a memo.", "Hello."]
+    assert [message.content for message in chatty_user.messages(agent_id="desk")] == ["Write a memo."]
+
+
+@pytest.mark.parametrize(("is_deleted", "second_page"), [(False, ["And Bergen."]), (True, [])])
+def test_a_cursor_continues_in_its_session_and_after_it(
+    chatty_user: User, session_id: str, second_page: list[str], *, is_deleted: bool
+) -> None:
+    first = chatty_user.messages().page(limit=1)
+    if is_deleted:
+        chatty_user.session(f"{session_id}.trip").delete()
+
+    second = chatty_user.messages().page(first.next_cursor)
+    third = chatty_user.messages().page(second.next_cursor)
+
+    contents = [[message.content for message in page.items] for page in (first, second, third)]
+    assert contents == [["Book Oslo."], second_page, ["Write a memo."]]
+
+
+def test_an_unknown_user_has_no_sessions_and_no_messages(engram: Engram, session_id: str) -> None:
+    nobody = engram.user(f"nobody {session_id}")
+
+    assert (nobody.sessions().all(), nobody.messages().all()) == ([], [])

@@ -16,7 +16,7 @@ from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.files import AsyncFiles
 from engram_client.asynchronous.graph import AsyncSharedGraph
 from engram_client.asynchronous.learning import AsyncLearning
-from engram_client.asynchronous.pagination import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages, read_sessions_page
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.asynchronous.user import AsyncUser
@@ -56,7 +56,6 @@ from engram_client.wire import (
     Imported,
     Ready,
     SearchResults,
-    SessionList,
     SessionMade,
     SessionView,
     UserList,
@@ -81,7 +80,6 @@ _read_cluster = make_json_reader(ClusterView)
 _read_created_session = make_json_reader(SessionMade)
 _read_ready = make_json_reader(Ready)
 
-_read_sessions_page = make_page_reader(SessionList, lambda page: page.sessions)
 _read_users_page = make_page_reader(UserList, lambda page: [user.user_id for user in page.users])
 
 
@@ -331,7 +329,7 @@ class AsyncEngram:
         """
         query = {"user_id": user_id, "agent_id": agent_id, "prefix": prefix}
         return AsyncPages(
-            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=_read_sessions_page, query=query)
+            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=read_sessions_page, query=query)
         )
 
     def documents(self, *namespace: str, user_id: str | None = None, agent_id: str | None = None) -> AsyncDocuments:

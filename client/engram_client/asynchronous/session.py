@@ -15,7 +15,7 @@ from engram_client.asynchronous.hits import forget_other_kind
 from engram_client.asynchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, AsyncKnowledge
 from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes, build_answer_call, build_learn_call
 from engram_client.asynchronous.mentions import SESSION_MENTION_ROUTES, AsyncMentions
-from engram_client.asynchronous.pagination import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages, read_messages_page
 from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.errors import EngramError, InvalidError, NotFoundError
 from engram_client.hints import refuse_search_options
@@ -64,7 +64,6 @@ from engram_client.wire import (
     Format,
     HitView,
     LearningProgress,
-    MessageList,
     MessagesDone,
     MessageView,
     NewMessage,
@@ -99,7 +98,6 @@ _read_session = make_json_reader(SessionView)
 _read_consolidation = make_json_reader(Consolidation)
 
 _read_events_page = make_page_reader(EventHistory, lambda page: page.events)
-_read_messages_page = make_page_reader(MessageList, lambda page: page.messages)
 _read_summaries_page = make_page_reader(SummaryList, lambda page: page.summaries)
 
 
@@ -196,7 +194,7 @@ class AsyncSession:
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> AsyncPages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
         query = {"order": order, "as_of": as_of}
-        call = self._build_call(routes.LIST_MESSAGES, _read_messages_page, query=query)
+        call = self._build_call(routes.LIST_MESSAGES, read_messages_page, query=query)
         return AsyncPages(self._transport, call, empty_if_no_session=True)
 
     async def latest(self, count: int) -> list[MessageView]:

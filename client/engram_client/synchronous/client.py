@@ -42,7 +42,7 @@ from engram_client.synchronous.events import Events
 from engram_client.synchronous.files import Files
 from engram_client.synchronous.graph import SharedGraph
 from engram_client.synchronous.learning import Learning
-from engram_client.synchronous.pagination import Pages
+from engram_client.synchronous.pagination import Pages, read_sessions_page
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
 from engram_client.synchronous.user import User
@@ -57,7 +57,6 @@ from engram_client.wire import (
     Imported,
     Ready,
     SearchResults,
-    SessionList,
     SessionMade,
     SessionView,
     UserList,
@@ -82,7 +81,6 @@ _read_cluster = make_json_reader(ClusterView)
 _read_created_session = make_json_reader(SessionMade)
 _read_ready = make_json_reader(Ready)
 
-_read_sessions_page = make_page_reader(SessionList, lambda page: page.sessions)
 _read_users_page = make_page_reader(UserList, lambda page: [user.user_id for user in page.users])
 
 
@@ -328,7 +326,7 @@ class Engram:
         """
         query = {"user_id": user_id, "agent_id": agent_id, "prefix": prefix}
         return Pages(
-            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=_read_sessions_page, query=query)
+            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=read_sessions_page, query=query)
         )
 
     def documents(self, *namespace: str, user_id: str | None = None, agent_id: str | None = None) -> Documents:

@@ -6,13 +6,18 @@ from dataclasses import replace
 from typing import Final, Generic, TypeVar
 
 from engram_client.errors import NotFoundError
-from engram_client.http.call import ApiCall, Page
+from engram_client.http import routes
+from engram_client.http.call import ApiCall, Page, make_page_reader
 from engram_client.synchronous.transport import Transport
+from engram_client.wire import MessageList, MessageView, SessionList
 
 T = TypeVar("T")
 
 PAGE_SIZE_MAX: Final = 200
 """Items per page during an iteration: the most that a node returns."""
+
+read_sessions_page = make_page_reader(SessionList, lambda page: page.sessions)
+read_messages_page = make_page_reader(MessageList, lambda page: page.messages)
 
 
 class Pages(Generic[T]):
@@ -52,3 +57,30 @@ class Pages(Generic[T]):
             if page.next_cursor is None:
                 return
             page = self.page(page.next_cursor, limit=PAGE_SIZE_MAX)
+
+
+class UserMessages(Pages[MessageView]):
+    """The messages of a user's sessions. A cursor has the cursor of the next session, that of the next message, and its session."""
+
+    def __init__(self, transport: Transport, user_id: str, agent_id: str | None) -> None:
+        call = ApiCall(route=routes.LIST_MESSAGES, read_response=read_messages_page, owner={"user_id": user_id})
+        super().__init__(transport, call)
+        query = {"user_id": user_id, "agent_id": agent_id}
+        self._sessions = Pages(
+            transport, ApiCall(route=routes.LIST_SESSIONS, read_response=read_sessions_page, query=query)
+        )
+
+    def page(self, cursor: str | None = None, *, limit: int = 50) -> Page[MessageView]:
+        """Return up to `limit` messages, 1 to 200, all of one session. A page may be empty although another one follows."""
+        next_session, _, position = (cursor or "").partition(".")
+        next_message, _, session_id = position.partition(".")
+        if not next_message:
+            sessions = self._sessions.page(next_session or None, limit=1)
+            if not sessions.items:
+                return Page([], None)
+            session_id, next_session = sessions.items[0].session_id, sessions.next_cursor or ""
+        messages = Pages(self._transport, replace(self._call, path_params=[session_id]), empty_if_no_session=True)
+        page = messages.page(next_message or None, limit=limit)
+        return Page(
+            page.items, f"{next_session}.{page.next_cursor}.{session_id}" if page.next_cursor else next_session or None
+        )

@@ -50,7 +50,7 @@ from engram_client.synchronous.hits import forget_other_kind
 from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.learning import SESSION_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
 from engram_client.synchronous.mentions import SESSION_MENTION_ROUTES, Mentions
-from engram_client.synchronous.pagination import Pages
+from engram_client.synchronous.pagination import Pages, read_messages_page
 from engram_client.synchronous.transport import Transport
 from engram_client.wire import (
     AnswerView,
@@ -65,7 +65,6 @@ from engram_client.wire import (
     Format,
     HitView,
     LearningProgress,
-    MessageList,
     MessagesDone,
     MessageView,
     NewMessage,
@@ -100,7 +99,6 @@ _read_session = make_json_reader(SessionView)
 _read_consolidation = make_json_reader(Consolidation)
 
 _read_events_page = make_page_reader(EventHistory, lambda page: page.events)
-_read_messages_page = make_page_reader(MessageList, lambda page: page.messages)
 _read_summaries_page = make_page_reader(SummaryList, lambda page: page.summaries)
 
 
@@ -197,7 +195,7 @@ class Session:
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
         query = {"order": order, "as_of": as_of}
-        call = self._build_call(routes.LIST_MESSAGES, _read_messages_page, query=query)
+        call = self._build_call(routes.LIST_MESSAGES, read_messages_page, query=query)
         return Pages(self._transport, call, empty_if_no_session=True)
 
     def latest(self, count: int) -> list[MessageView]:

@@ -39,6 +39,7 @@ from engram_client.synchronous.files import Files
 from engram_client.synchronous.knowledge import USER_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.learning import USER_NOTE_ROUTES, Notes, build_answer_call, build_learn_call
 from engram_client.synchronous.mentions import USER_MENTION_ROUTES, Mentions
+from engram_client.synchronous.pagination import Pages, UserMessages, read_sessions_page
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.transport import Transport
 from engram_client.uploads import FileSource
@@ -57,6 +58,7 @@ from engram_client.wire import (
     RewindDone,
     Role,
     SearchResults,
+    SessionView,
     UserDifferenceView,
     UserGone,
     UserView,
@@ -64,7 +66,7 @@ from engram_client.wire import (
 )
 
 _CALL_HINTS: Final = {
-    "get_all": "user.session().messages(), user.facts() or user.notes.list()",
+    "get_all": "user.messages(), user.facts() or user.notes.list()",
     "delete": "user.mentions.forget(user.mentions.find(subject)), user.session().forget(message) or user.unpin(fact)",
     "delete_all": "user.forget()",
     "update": "user.add(correction), or user.pin(fact, replaces=fact_id)",
@@ -116,6 +118,24 @@ class User:
             {"user_id": self.user_id, "agent_id": agent_id, "metadata": metadata},
         )
 
+    def sessions(self, *, agent_id: str | None = None) -> Pages[SessionView]:
+        """Return the user's sessions, or those with `agent_id`, the one with the latest message first; none for an unknown user.
+
+        Each has its `title` and its `last` message, for a list of chats. One that gets a message meanwhile is missing from later pages.
+        """
+        query: dict[str, Any] = {"user_id": self.user_id, "agent_id": agent_id, "order": "active", "preview": True}
+        return Pages(
+            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=read_sessions_page, query=query)
+        )
+
+    def messages(self, *, agent_id: str | None = None) -> Pages[MessageView]:
+        """Return the messages of all the user's sessions, or of those with `agent_id`; none for an unknown user.
+
+        They come session by session, the oldest session first, which takes two requests for each. For those of one session, call
+        `user.session(session_id).messages()`.
+        """
+        return UserMessages(self._transport, self.user_id, agent_id)
+
     def add(
         self,
         content: str,
@@ -138,7 +158,7 @@ class User:
         return self.session(agent_id=agent_id).add_all(messages)
 
     def add_file(self, file: FileSource, *, name: str | None = None) -> FileStored:
-        """Store a file, so that the user's contexts have the passages that fit. Arguments and errors are those of `user.files.add`."""
+        """Store a file, so that the user's contexts have its relevant passages. Arguments and errors are those of `user.files.add`."""
         return self.files.add(file, name=name)
 
     def search(
@@ -157,7 +177,7 @@ class User:
         explain: bool = False,
         **unknown: Never,
     ) -> SearchResults:
-        """Return the user's messages, or other `kinds` of memory, that fit a query best, best first; none for an unknown user.
+        """Return the user's messages, or other `kinds` of memory, that match a query best, best first; none for an unknown user.
 
         The options are those of `engram.search`. Hits may be about something else: to forget a subject, use `user.mentions`.
         """
@@ -200,8 +220,9 @@ class User:
     ) -> Context:
         """Return what a model should know to answer `query`: facts, statements, standing instructions, related messages and passages.
 
-        It covers all the user's sessions, and is empty for an unknown user. The options are those of `engram.context`. For a context
-        that also has the running conversation, call `user.prompt()`.
+        It covers all the user's sessions, and is empty for an unknown user. The options are those of `engram.context`. The result's
+        `text` is for a prompt; its `messages` are None unless `format` is "openai" or "anthropic". For a context that also has the
+        running conversation, call `user.prompt()`.
         """
         params = build_context_params(
             query, max_tokens=max_tokens, format=format, long_term_top_k=long_term_top_k, now=now, today=today,
