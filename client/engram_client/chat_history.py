@@ -17,8 +17,10 @@ Shortening hides messages from the framework, while searches and contexts still 
 | Google ADK | | a rewind | `search_memory` returns 10 matches and 200 guesses, which have no `id`; `recall="strict"` turns those off. |
 
 LangGraph's `EngramStore` is no checkpointer, and ignores `embed` and `dims`. Only a namespace's first item sets its user, so to add
-`user_of` later, copy the items. Times to live are in minutes, and restart at a read. An item, like a file of Anthropic's memory tool, has
-at most 256 KiB, and its key 200 characters. That tool does not rename a folder of over 100 files or 500 KB atomically. Strands' store drops
+`user_of` later, copy the items. Times to live (`default_ttl`) are in minutes, and restart at a read unless
+`refresh_ttl=False`. An item, like a file of Anthropic's memory tool, has
+at most 256 KiB, and its key 200 characters. That tool does not rename a folder of over 100 files or 500 KB atomically; for `AsyncAnthropic` it is
+`AsyncEngramMemoryTool`. Strands' store drops
 results under `min_score` (0.3).
 """
 

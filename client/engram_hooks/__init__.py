@@ -24,4 +24,7 @@ takes several times as long to load as a whole hook.
 * Standing instructions and open points are found by English phrases. The hooks add no passages of files; the tools find them.
 * Codex passes `engram-mcp` only the variables in its `env_vars` in `config.toml`: add those that you use, and `XDG_DATA_HOME` if it is set.
 * The next hook restarts the node when `.env` or the installed version has changed. `engram-hooks stop` stops it until then.
+* A prompt waits in the hooks' folder until its turn ends, and the node sees it as a query, also if it is blocked.
+* `install` follows `CLAUDE_CONFIG_DIR`, `CODEX_HOME` and `HERMES_HOME`, and registers the MCP server as `engram-repository`. A checkout's
+  last name is in `.git/engram-name`.
 """

@@ -24,4 +24,5 @@ the note is erased with its message. A note deletes nothing: which ones are curr
   with a corrected or forgotten note is never read again.
 * Imported and moved messages bring their notes along. An import never turns learning on or widens it, and lists what it left out in
   `not_taken_over`.
+* The profile covers all the user's sessions that the API key can read, whatever the scope. A guest who writes alone is taken for the user.
 """

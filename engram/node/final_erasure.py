@@ -9,7 +9,8 @@ deletes its local tables, and writes them again after the next start. If that is
 it exits with 1, and the erasure stays pending.
 
 If forgetting a user takes over 25 seconds, the answer is 504: the data is already unreadable, and a retry waits for the erasure. A later
-HTTP write that names no owner recreates its session without one. The id of a session deleted earlier stays if another owner has reused it.
+HTTP write that names no owner recreates its session without one: delete those in `user.forget().sessions` again.
+The id of a session deleted earlier stays if another owner has reused it.
 
 An erasure drops the traces that have a query, a `system` or a filter: those of its session, and those of all users and agents in the
 tenant.

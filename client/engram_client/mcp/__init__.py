@@ -9,4 +9,5 @@
 * `add_file` reads nothing outside of its folder, no hidden files, and none that git ignores. `--files` cannot be combined with `--http`.
 * `--http` is stateless. Host names other than the local ones get 421 until you add `--allow-host NAME`.
 * There are also the resources `engram://context` and `engram://facts`, and the prompts `start` and `wrap_up`.
+* With `--repository`, `add_file` takes only plain text, removes its secrets, and the file is the user's in all repositories.
 """

@@ -8,7 +8,8 @@ Nothing of mem0 is needed. docs/mem0.md says what differs.
 A memory holds 256 KiB; longer text is split, and numbered by `text_piece`. Owner ids have at most 200 characters, without spaces.
 
 A filter must name an owner. `AND`, `OR` and `NOT` nest, the operators are `eq`, `ne`, `in`, `nin`, `gt`, `gte`, `lt`, `lte`, `contains` and
-`icontains`, and `"*"` matches anything but null. Names other than the memory's own fields refer to metadata. Times without an offset are
+`icontains`, and `"*"` matches anything but null. Names other than the memory's own fields, `memory_ids` and `keywords` refer to
+metadata, and `categories` raises `ValueError` unless that has it. Times without an offset are
 UTC. The client checks negations and ids itself, on at most 100 000 memories. `delete_all` and `batch_delete` refuse unknown arguments and
 empty conditions.
 
@@ -21,6 +22,7 @@ With a chat model:
 * A note that replaces another is an `ADD`. Notes belong to the user and agent, across runs and collections. `prompt` is ignored.
 * An `add` that races with the deletion of its owners' last message can lose its notes, but not its text. Reads load all of the user's
   notes.
+* `update` takes 300 characters for a note. Changing a message's text drops its notes.
 """
 
 import warnings

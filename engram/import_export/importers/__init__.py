@@ -26,4 +26,5 @@ Times and ids of the source are kept, and missing ids are hashes of the content,
   with a known id is a new message if it has another text, or a time at least a day away.
 * If customers are called `Contact` and staff `User`, pass `--role User assistant`; if `user_id` is a ticket's assignee,
   `--column user contact_id`.
+* Further columns that are recognized: `recipient_id`, `to`, `in_reply_to`, `author_id`, `sender_id`, `user_message` and `bot_response`.
 """

@@ -21,6 +21,7 @@ In keys, `:` is `%3A` and `%` is `%25`. A list holds twice `SHORT_TERM_COUNT` + 
 files also serve what lies beyond a list, and a user with facts in over 64 sessions. `explain.stores` says where a context was read.
 
 A deletion waits up to a second for Redis. The node then runs BGREWRITEAOF and BGSAVE until Redis's files are clean, for at most a tenth of
-the time. If access rules forbid these, INFO or CONFIG, have the files rewritten yourself, or use `save ""` and `appendonly no`. The node
+the time. If access rules forbid these, INFO or CONFIG, have the files rewritten yourself, or use `save ""` and `appendonly no` and delete the
+snapshot. The node
 cannot erase copies of those files, disconnected replicas, or the slow log (`slowlog-log-slower-than -1` turns that off).
 """
