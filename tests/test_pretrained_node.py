@@ -34,7 +34,9 @@ async def test_a_node_uses_the_model_in_a_folder(tmp_path: Path) -> None:
     assert begun["dimension"] == WIDTH
     assert hit == TopHit("m1", hit.similarity, degraded=False)
     assert hit.similarity is not None
-    with pytest.raises(ServerDiedError, match=f"the stored vectors are of model {begun['model']} with {WIDTH} dim"):
+    with pytest.raises(
+        ServerDiedError, match=f"the stored vectors are of model {begun['model']} with {WIDTH} .*ENGRAM_EMBEDDER_MODEL"
+    ):
         ServerProcess(tmp_path, port, {"ENGRAM_EMBEDDER_MODEL": other}).start()
 
 

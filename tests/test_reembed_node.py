@@ -235,7 +235,8 @@ async def test_after_a_move_the_old_settings_carry_on_and_other_ones_stop_the_st
         other = ServerProcess(tmp_path, free_port, {**agreed, "EMBEDDING_MODEL": "third", "EMBEDDING_DIMENSION": "8"})
         try:
             with pytest.raises(
-                Exception, match=r"exit code 2[\s\S]*new-model with 8 dimensions[\s\S]*`engram reembed`"
+                Exception,
+                match=r"exit code 2[\s\S]*new-model with 8 dimensions.*openai.*EMBEDDING_MODEL.*`engram reembed`",
             ):
                 await asyncio.to_thread(other.start)
         finally:

@@ -5,7 +5,7 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from engram.errors import ConfigError
-from engram.inference import builtin_embedder, factory
+from engram.inference import factory
 from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
 from engram.inference.factory import AnyEmbedder, EmbedderSpec, InferenceServer
 from engram.inference.remote.prefixes import PrefixedModel
@@ -143,10 +143,17 @@ async def check_embedding_space(store: PrimaryStore, embedder: LocalEmbedder | R
 
 def _check_same_space(stored: EmbeddingSpace, configured: EmbeddingSpace) -> None:
     if stored != configured:
-        is_builtin = stored == EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
         raise ConfigError(
             f"the stored vectors are of model {stored.model} with {stored.dimension} dimensions, but the settings name "
-            f"{configured.model} with {configured.dimension}: run `engram reembed` with these settings, or set the old ones "
-            "and move the running node by `engram reembed --url`"
-            + ('. To keep the stored vectors, set EMBEDDER="builtin"' if is_builtin else "")
+            f"{configured.model} with {configured.dimension}. To keep the stored vectors, set {_describe_settings(stored)}. "
+            "To change the embedder, run `engram reembed` with the new settings, or `engram reembed --url` on the running node"
         )
+
+
+def _describe_settings(space: EmbeddingSpace) -> str:
+    """Return the settings with which vectors of this space are made."""
+    kind = factory.spec_from_stored_vectors(*space).kind
+    if factory.IN_PROCESS_MODELS.get(kind) == space:
+        return f'EMBEDDER="{kind}"'
+    setting = "EMBEDDING_MODEL" if kind == "openai" else "ENGRAM_EMBEDDER_MODEL"
+    return f'EMBEDDER="{kind}", with {setting} and its other settings as before'

@@ -194,7 +194,9 @@ def test_vectors_of_another_model_stop_the_start_and_name_the_command(tmp_path: 
         server.stop()
     other = {"EMBEDDER": "openai", "OPENAI_BASE_URL": "http://127.0.0.1:9", "EMBEDDING_DIMENSION": "8"}
 
-    with pytest.raises(Exception, match=r"exit code 2[\s\S]*256 dimensions[\s\S]*`engram reembed`"):
+    with pytest.raises(
+        Exception, match=r"exit code 2[\s\S]*256 dimensions.*set EMBEDDER=\"builtin\"\. .*`engram reembed`"
+    ):
         ServerProcess(tmp_path, free_port, other).start()
 
 
