@@ -68,7 +68,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             ),
             Panel(
                 "Entries behind",
-                "What a read model has not folded yet. If it grows, reads lack new writes: look at the node's processor and disk.",
+                "What a read model has not applied yet. If it grows, reads lack new writes: look at the node's processor and disk.",
                 [("max by (instance, projection) (engram_projection_lag_entries$nodes)", "{{projection}} {{instance}}")],
             ),
             Panel(

@@ -862,17 +862,17 @@ export interface MessageReference {
 
 /** The reasons for the rank of a hit. */
 export interface HitExplained {
-  /** 1: the best of the rows that fit the filter. */
+  /** 1: the best of the messages that pass the filter. */
   rank: number;
   /** Cosine of the query and the text, or its notes if they are nearer; null without vectors. */
   similarity: number | null;
   /**
    * `row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
-   * `episode`: BM25 of its episode.
+   * `episode`: BM25 of its stretch of the conversation.
    */
   evidence: Record<string, number>;
   /**
-   * What each stage adds to `total`: the `lexical` and `dense` scores; cues such as `speaker`, `when`, `near` and
+   * What each stage adds to `total`: the `lexical` and `dense` scores; signals such as `speaker`, `when`, `near` and
    * `identifier`, 0 if the query has none; and for the first ten hits the `reranker`, if there is one.
    */
   lifts: Record<string, number>;
@@ -886,7 +886,7 @@ export interface HitExplained {
 export interface KeyExplained {
   /** The note of the message that has the key. */
   note_id: string;
-  /** The note's text, or the one of its cues that matches the query best. */
+  /** The note's text, or the one of its `cues` that matches the query best. */
   text: string;
 }
 
@@ -896,7 +896,7 @@ export interface ScopeExplained {
   sessions: number;
   /** The number of messages in them; here and below, items of the other `kinds` count as messages. */
   messages: number;
-  /** Messages that do not fit the filter. */
+  /** Messages that do not pass the filter. */
   filtered_out: number;
   /** Messages that match the filter, but are not among the best. */
   beyond_top_k: number;
@@ -2120,13 +2120,13 @@ export interface AnswerView {
   answer: string;
   /** Whether it has a valid citation; else do not rely on it. */
   supported: boolean;
-  /** What the answer rests on. */
+  /** What the answer is based on. */
   citations: Array<CitationView>;
   /** What the answer cost. */
   usage: TokenUsageView;
 }
 
-/** Words of the memory that an answer rests on. */
+/** Words of the memory that an answer is based on. */
 export interface CitationView {
   /** Checked to be in the cited item. */
   quote: string;
@@ -2250,7 +2250,7 @@ export interface FindingView {
   what: string;
 }
 
-/** Which projection to drop and rebuild. */
+/** Which read models to drop and rebuild. */
 export interface RebuildWanted {
   /** `projections`: the read models; `all`: one store after the other, Redis only if there is one. */
   what: "all" | "lancedb" | "projections" | "redis";
@@ -2877,7 +2877,7 @@ export interface Problem {
   detail: string;
   /** The stable error code, for programs. */
   code: string;
-  /** Finds the request in the node's log. */
+  /** Finds the request in the node's output. */
   request_id: string;
   /** With `not_ready` of `GET /ready`: all dependencies. */
   dependencies?: Array<DependencyView>;

@@ -914,14 +914,14 @@ class HitExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The reasons for the rank of a hit."""
 
     rank: int
-    """1: the best of the rows that fit the filter."""
+    """1: the best of the messages that pass the filter."""
     similarity: float | None = None
     """Cosine of the query and the text, or its notes if they are nearer; null without vectors."""
     evidence: dict[str, float] = {}
     """`row`: BM25 of the message; `reply`: what its reply adds; `talk`: what neighbouring turns add or subtract;
-    `episode`: BM25 of its episode."""
+    `episode`: BM25 of its stretch of the conversation."""
     lifts: dict[str, float] = {}
-    """What each stage adds to `total`: the `lexical` and `dense` scores; cues such as `speaker`, `when`, `near` and
+    """What each stage adds to `total`: the `lexical` and `dense` scores; signals such as `speaker`, `when`, `near` and
     `identifier`, 0 if the query has none; and for the first ten hits the `reranker`, if there is one."""
     total: float
     """The sum of `lifts`; `score` is its logistic function."""
@@ -935,7 +935,7 @@ class KeyExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     note_id: str
     """The note of the message that has the key."""
     text: str
-    """The note's text, or the one of its cues that matches the query best."""
+    """The note's text, or the one of its `cues` that matches the query best."""
 
 
 class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -946,7 +946,7 @@ class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     messages: int
     """The number of messages in them; here and below, items of the other `kinds` count as messages."""
     filtered_out: int
-    """Messages that do not fit the filter."""
+    """Messages that do not pass the filter."""
     beyond_top_k: int
     """Messages that match the filter, but are not among the best."""
     below_min_score: int
@@ -2239,13 +2239,13 @@ class AnswerView(Result, frozen=True, kw_only=True, omit_defaults=True):
     supported: bool
     """Whether it has a valid citation; else do not rely on it."""
     citations: "list[CitationView]" = []
-    """What the answer rests on."""
+    """What the answer is based on."""
     usage: "TokenUsageView"
     """What the answer cost."""
 
 
 class CitationView(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """Words of the memory that an answer rests on."""
+    """Words of the memory that an answer is based on."""
 
     quote: str
     """Checked to be in the cited item."""
@@ -2378,7 +2378,7 @@ class FindingView(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RebuildWanted(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """Which projection to drop and rebuild."""
+    """Which read models to drop and rebuild."""
 
     what: str
     """`projections`: the read models; `all`: one store after the other, Redis only if there is one."""
@@ -3042,7 +3042,7 @@ class Problem(Result, frozen=True, kw_only=True, omit_defaults=True):
     code: str
     """The stable error code, for programs."""
     request_id: str
-    """Finds the request in the node's log."""
+    """Finds the request in the node's output."""
     dependencies: "list[DependencyView]" = []
     """With `not_ready` of `GET /ready`: all dependencies."""
     reason: str = ""

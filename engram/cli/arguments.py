@@ -83,7 +83,7 @@ def _add_export_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     )
     export.add_argument("--session", dest="session_id", metavar="ID", help="events of this session only")
     export.add_argument(
-        "--user", dest="user_id", metavar="ID", help="events of this user's sessions, facts and documents only"
+        "--user", dest="user_id", metavar="ID", help="events of this user's sessions, pinned facts and documents only"
     )
     export.add_argument(
         "--tenant", metavar="NAME", help="tenant to export; default: the key's tenant, or the default tenant"
@@ -262,7 +262,7 @@ Everything else is set in the environment, or in .env in the current folder. The
   EMBEDDER           embedder for semantic search: auto, builtin, minilm, multilingual or openai (auto)
   OPENAI_API_KEY, OPENAI_BASE_URL
                      embeddings from OpenAI, or from a compatible server
-  REDIS_URL          serve short-term memory from Redis
+  REDIS_URL          serve recent messages and pinned facts from Redis
   LOG_LEVEL          off, error, warning, info or debug (info)
 
 All settings: {DOCS_DIR / "settings.md"}
@@ -302,7 +302,7 @@ def build_parser(version: str) -> argparse.ArgumentParser:
     verify = commands.add_parser(
         "verify",
         aliases=["check"],
-        help="check the whole log and all projections, and report any damage; changes nothing",
+        help="check the whole log and all read models, and report any damage; changes nothing",
         description="Check and replay the whole log, and compare the read models (projections.db, LanceDB and Redis) with "
         "the result. For each read model, name the first key that differs and its log entry. Nothing is "
         "changed.",
@@ -417,7 +417,7 @@ def _add_files_command(commands: "argparse._SubParsersAction[argparse.ArgumentPa
     add = commands.add_parser(
         "add",
         help="store files and folders as memory of a user or an agent; can be interrupted and resumed",
-        description="Store files, so that contexts have the passages that fit. A file in a folder is named by its path from "
+        description="Store files, so that contexts have their relevant passages. A file in a folder is named by its path from "
         "the folder's parent, as in notes/2026/may.md, and a single file by its base name. Unchanged files are not sent "
         "again. In folders, what git ignores, hidden files, links, Office's lock files, blank files and unknown formats are "
         "skipped. What was skipped or failed is listed with the cause. Needs the rights `read` and `write`, and `forget` "
@@ -464,7 +464,7 @@ def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.Argument
         nargs="?",
         choices=("projections", "lancedb", "redis", "all"),
         default="all",
-        help="the read models to rebuild; default: all",
+        help="what to rebuild; `projections` are the node's own read models; default: all",
     )
     _add_url_or_data_dir(rebuild)
     clean_ids = commands.add_parser(
@@ -496,7 +496,7 @@ def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
         diff,
         "compare this session",
         "compare the documents of this namespace, such as `users.ann`",
-        user_help="compare this user's sessions, facts, notes, statements, documents and files",
+        user_help="compare this user's sessions, pinned facts, notes, statements, documents and files",
         is_required=True,
     )
     diff.add_argument(
@@ -546,9 +546,9 @@ def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentP
     replay.add_argument("--to", required=True, metavar="INDEX|TIME", help="the last log index, or an RFC 3339 time")
     _add_session_options(
         replay,
-        "print this session: facts, summaries and messages, with their log indexes",
+        "print this session: pinned facts, summaries and messages, with their log indexes",
         "print the documents of this namespace",
-        user_help="print this user's facts, sessions, notes, statements, documents and files, with their log indexes",
+        user_help="print this user's pinned facts, sessions, notes, statements, documents and files, with their log indexes",
     )
     replay.add_argument("--tenant", metavar="NAME", help="tenant to show; default: the default tenant")
     source = replay.add_mutually_exclusive_group()
@@ -652,12 +652,12 @@ def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.Argument
         "--base-url",
         type=argument_types.parse_node_url,
         metavar="URL",
-        help="with --model: an embedding server that needs no key; default: the node's server",
+        help="with --model: an embedding server that needs no key; default: the one in the node's settings",
     )
     reembed.add_argument(
         "--files-and-notes",
         action="store_true",
-        help="with --url: show how many files and notes that node has yet to embed, and how much it withholds from a server",
+        help="with --url: show how many files and notes that node has yet to embed, and how much it withholds from an embedding server",
     )
     reembed.add_argument(
         "--send",
@@ -939,7 +939,7 @@ def _add_user_command(commands: "argparse._SubParsersAction[argparse.ArgumentPar
 
 
 def _add_log_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    log = commands.add_parser("log", help="inspect the log")
+    log = commands.add_parser("log", help="inspect the event log")
     show = log.add_subparsers(dest="log_command", required=True, metavar="COMMAND").add_parser(
         "show", help="print events, oldest first"
     )

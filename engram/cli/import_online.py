@@ -23,6 +23,7 @@ from engram.import_export.export_format import ExportReader
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
 from engram.import_export.learning_plan import LearningState
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 RESPONSE_TIMEOUT_S: Final = 120.0
 """A part takes less than a second; an overloaded node may wait for 30 s."""
@@ -73,7 +74,7 @@ async def _import_file(sender: "PartSender", file: str, from_line: int, progress
     results: list[Imported] = []
     last_line = from_line - 1
     try:
-        with progress.step(f"importing {file} (bytes)", size_bytes) as advance:
+        with progress.step(f"importing {file}", size_bytes, "byte") as advance:
             async with aclosing(_split_export(file, from_line)) as parts:
                 async for part in parts:
                     imported = await sender.send(part.lines)
@@ -95,7 +96,7 @@ def _report_refusals(imported: Imported, progress: ProgressReporter) -> Imported
     for refusal in imported.refusals:
         progress.report(f"left out: {refusal.detail}")
     if imported.refused > len(imported.refusals):
-        progress.report(f"left out: {imported.refused - len(imported.refusals)} more lines")
+        progress.report(f"left out: {format_count(imported.refused - len(imported.refusals), 'more line')}")
     imported.refusals = []
     return imported
 
@@ -115,15 +116,15 @@ def _format_resume_hint(line: int) -> str:
 def _format_summary(results: Sequence[Imported]) -> str:
     recorded, existing = sum(each.recorded for each in results), sum(each.there for each in results)
     others = {
-        "of what was deleted here since": sum(each.forgotten for each in results),
-        "of no use here": sum(each.left_out for each in results),
-        "deletions left out": sum(each.unwanted for each in results),
+        "skipped as deleted here since": sum(each.forgotten for each in results),
+        "not needed here (such as vectors of another embedder)": sum(each.left_out for each in results),
+        "skipped by --deletions skip": sum(each.unwanted for each in results),
     }
     details = "".join(f", {count} {label}" for label, count in others.items() if count)
     refused = sum(each.refused for each in results)
-    conflicts = f"; {refused} lines left out for conflicts" if refused else ""
+    conflicts = f"; {format_count(refused, 'line')} left out for conflicts" if refused else ""
     not_taken_over = format_not_taken_over({state for each in results for state in each.not_taken_over})
-    return f"{recorded} events are new here, {existing} were here already{details}{conflicts}{not_taken_over}"
+    return f"{format_count(recorded, 'event')} imported, {existing} already here{details}{conflicts}{not_taken_over}"
 
 
 def format_not_taken_over(states: Collection[LearningState]) -> str:

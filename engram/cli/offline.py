@@ -98,7 +98,7 @@ async def open_caught_up_store(
     store = await PrimaryStore.open(config.projections_path)
     try:
         if (unapplied := log.applied_index - store.applied_index) > 0:
-            with progress.step("folding the log", unapplied) as advance:
+            with progress.step("replaying the log", unapplied, "entry") as advance:
                 await replay_up_to(log.read, store, log.applied_index, advance)
         yield store
     finally:

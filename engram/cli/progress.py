@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from engram.util.wording import format_count
+
 if TYPE_CHECKING:
     from rich.console import Console
 
@@ -21,10 +23,13 @@ class ProgressReporter:
         self._console.print(text, markup=False)
 
     @contextmanager
-    def step(self, name: str, total: int) -> Iterator[Callable[[int], None]]:
-        """Show a step of `total` parts; call the yielded function with the number of parts done since the last call."""
+    def step(self, name: str, total: int, unit: str = "item") -> Iterator[Callable[[int], None]]:
+        """Show a step of `total` parts; call the yielded function with the number of parts done since the last call.
+
+        `unit` is what a part is, in the singular. A total of 0 may mean that it is not known.
+        """
         if not self._console.is_terminal:
-            self.report(f"{name}: {total}")
+            self.report(f"{name}: {format_count(total, unit)}" if total else name)
             yield lambda _: None
             return
         from rich import progress  # noqa: PLC0415 - likewise

@@ -13,6 +13,7 @@ from engram.import_export.backup_format import BackupHeader, BackupTrailer
 from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader
 from engram.log.consensus.types import Entry
 from engram.projections.redacted_log import filter_deletions
+from engram.util.wording import format_count
 
 
 class PostBackupDeletions(NamedTuple):
@@ -35,7 +36,7 @@ class PostBackupDeletions(NamedTuple):
             async with aclosing(self._read_deletions(file, reader)) as deletions:
                 async for events in deletions:
                     count += len(events)
-            progress.report(f"{file} has {count} deletions that are later than the backup: they are reapplied")
+            progress.report(f"{file} has {format_count(count, 'deletion')} later than the backup, to be reapplied")
             assert reader.head is not None
             if doubt := self._find_doubt(reader.head):
                 progress.report(f"warning: {file} {doubt}")

@@ -8,6 +8,7 @@ from engram.api.handlers.admin import FindingView, JobView, MoveView
 from engram.cli.node_client import RemoteError, open_client
 from engram.cli.progress import ProgressReporter
 from engram.projections.maintenance.comparison import StoreDifference
+from engram.util.wording import format_count
 
 POLL_S: Final = 0.5
 RESPONSE_TIMEOUT_S: Final = 30.0
@@ -28,7 +29,7 @@ async def verify_running_node(url: str, progress: ProgressReporter) -> int:
     for finding in job.findings:
         progress.report(str(_finding_to_difference(finding)))
     if job.findings:
-        progress.report("1 problem" if len(job.findings) == 1 else f"{len(job.findings)} problems")
+        progress.report(format_count(len(job.findings), "problem"))
         return 1
     progress.report(f"everything is as the log says, up to entry {job.index}")
     return 0
@@ -61,6 +62,7 @@ async def watch_job(
     fetch_status: Callable[[], Awaitable[JobStatusT]],
     step_name: Callable[[JobStatusT], str],
     progress: ProgressReporter,
+    unit: str = "item",
 ) -> JobStatusT:
     """Show the progress of a job until it ends, and return its final status. `step_name` returns the name of the current step."""
     reported_error = None
@@ -69,7 +71,7 @@ async def watch_job(
         job = await fetch_status()
     while job.state == "running":
         name, done = step_name(job), 0
-        with progress.step(name, job.total) as advance:
+        with progress.step(name, job.total, unit) as advance:
             while step_name(job) == name:
                 advance(job.done - done)
                 done = job.done

@@ -18,6 +18,7 @@ from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, Sess
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.mentions.items import KIND_BY_COLLECTION
 from engram.session_ids import describe_session, is_client_session, is_home_session
+from engram.util.wording import format_count
 
 PAGE_SIZE: Final = 200
 """Rows that are held at a time."""
@@ -57,10 +58,11 @@ async def print_overview(replayed: ReplayedState, out: TextIO, *, is_json: bool)
     async for row in _iter_sessions(replayed):
         changed = format_time(row.updated_at_ms)
         numbers = f"{row.session_key:>8} {row.message_count:>8} {row.fact_count:>6} {row.token_count:>8}"
-        records = f": {row.record_count} records" if row.record_count else ""
+        records = f": {format_count(row.record_count, 'item')}" if row.record_count else ""
         out.write(f"{numbers} {changed:<24} {describe_session(row.session_id)}{records}\n")
-    records = f", {counts.records} records" if counts.records else ""
-    out.write(f"{counts.sessions} sessions, {counts.messages} messages, {counts.facts} facts{records}\n")
+    records = f", {format_count(counts.records, 'other item')}" if counts.records else ""
+    totals = f"{format_count(counts.sessions, 'session')}, {format_count(counts.messages, 'message')}"
+    out.write(f"{totals}, {format_count(counts.facts, 'fact')}{records}\n")
     out.writelines(f"digest of {name:<10} {digest}\n" for name, digest in digests.items())
 
 
@@ -105,7 +107,9 @@ async def print_user(replayed: ReplayedState, user_id: str, out: TextIO, *, is_j
             await _write_session_json(store, row, {}, out)
         out.write("]}\n")
         return
-    out.write(f"{_format_log_position(store)}user {to_printable_line(user_id)}: {len(sessions)} sessions\n")
+    out.write(
+        f"{_format_log_position(store)}user {to_printable_line(user_id)}: {format_count(len(sessions), 'session')}\n"
+    )
     out.writelines(map(_format_fact, facts))
     async for record, file_text in _iter_user_records(store, rows):
         out.write(_format_record(record, file_text))
@@ -226,9 +230,10 @@ def _format_optional_time(at_ms: int) -> str | None:
 def _format_session_header(row: SessionRow) -> Sequence[str]:
     owners = [f"{name} {value}" for name, value in (("agent", row.agent_id), ("user", row.user_id)) if value]
     about = ", ".join([*owners, row.visibility, f"made {format_time(row.created_at_ms)}"])
-    counts = f"{row.message_count} messages, {row.fact_count} facts, {row.token_count} tokens"
+    numbers = ((row.message_count, "message"), (row.fact_count, "fact"), (row.token_count, "token"))
+    counts = ", ".join(format_count(*each) for each in numbers)
     waiting = f", {row.pending_embeddings} without vectors" if row.pending_embeddings else ""
-    records = f", {row.record_count} records" if row.record_count else ""
+    records = f", {format_count(row.record_count, 'other item')}" if row.record_count else ""
     title = f"session {row.session_id}" if is_client_session(row.session_id) else describe_session(row.session_id)
     return [f"{title}: {about}\n", f"{counts}{records}{waiting}\n"]
 
@@ -243,7 +248,7 @@ def _format_record(record: RecordVersion, file_text: str | None) -> str:
 
 
 def _format_summary(summary: SummaryRow) -> str:
-    coverage = f"{summary.message_count} messages from {format_time(summary.first_when_ms)}"
+    coverage = f"{format_count(summary.message_count, 'message')} from {format_time(summary.first_when_ms)}"
     return f"{summary.log_index:>8} {format_time(summary.at_ms)} summary of {coverage}: {to_printable_line(summary.text)}\n"
 
 

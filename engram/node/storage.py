@@ -137,7 +137,7 @@ class NodeStorage:
             try:
                 await self.projector.wait_applied(self.replica.commit_index, timeout_s=1.0)
             except NotReadyError:
-                _log.info("folding the log", extra={"lag_entries": lag})
+                _log.info("replaying the log", extra={"lag_entries": lag})
 
 
 @asynccontextmanager

@@ -171,8 +171,8 @@ class Projector:
         applied_index, last_index = self._store.applied_index, self._log.status().last_index
         if applied_index > last_index:
             raise CorruptionError(
-                f"the projections have applied entry {applied_index}, but the log ends at {last_index}: an older state "
-                "of the log was restored; restore the newer log. To go on with this one, move the projections' file away: "
+                f"the read models have applied entry {applied_index}, but the log ends at {last_index}: an older state "
+                "of the log was restored; restore the newer log. To go on with this one, move projections.db away: "
                 "it may be the only copy of the later entries"
             )
         if applied_index == 0:
@@ -180,8 +180,8 @@ class Projector:
         entries = await self._log.read(applied_index - 1, 1)
         if entries and entries[0].index == applied_index and entries[0].term != self._store.applied_term:
             raise CorruptionError(
-                f"the projections have applied entry {applied_index} of term {self._store.applied_term}, but the log "
-                f"has one of term {entries[0].term} there: it is another log; move the projections' file away to rebuild it"
+                f"the read models have applied entry {applied_index} of term {self._store.applied_term}, but the log "
+                f"has one of term {entries[0].term} there: it is another log; move projections.db away to rebuild it"
             )
 
     def _resolve_waiters(self, entries: Sequence[LogEntry], verdicts: Sequence[Sequence[Verdict]]) -> None:

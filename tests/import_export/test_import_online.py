@@ -84,8 +84,8 @@ def test_import_copies_a_node_into_a_running_one(nodes: tuple[ServerProcess, Ser
 
     assert (first.returncode, repeated.returncode) == (0, 0), first.stderr + repeated.stderr
     # of the deletion of a message its place and its end; that of a session that never came is of no use
-    assert "2007 events are new here, 0 were here already, 1 of no use here" in first.stderr
-    assert "0 events are new here, 2005 were here already, 3 of no use here" in repeated.stderr
+    assert "2007 events imported, 0 already here, 1 not needed here" in first.stderr
+    assert "0 events imported, 2005 already here, 3 not needed here" in repeated.stderr
     for path in ("/sessions/s1/core-memory", "/sessions/s2/context?query=text&max_tokens=500"):
         ours, theirs = [asyncio.run(get_json(url, path)) for url in (source.url, target.url)]
         assert without_indexes(ours) == without_indexes(theirs)
@@ -119,7 +119,7 @@ def test_conflict_is_reported_and_can_be_skipped(nodes: tuple[ServerProcess, Ser
     assert "nothing of it is known to be imported" in stopped.stderr
     assert "everything up to line 2 is imported" in behind.stderr
     assert "line 3: fact 'f1' of session 's1' is here with other content" in done.stderr
-    assert "998 events are new here" in done.stderr
+    assert "998 events imported" in done.stderr
     assert "2 lines left out for conflicts" in done.stderr
 
 

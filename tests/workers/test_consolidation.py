@@ -356,7 +356,7 @@ async def test_request_during_a_summary_gets_another_one(rig: Rig) -> None:
 async def test_there_is_nothing_to_summarize_in_the_newest_messages(rig: Rig) -> None:
     await rig.add_messages(WINDOW)
 
-    with pytest.raises(ConflictError, match=r"has 4 messages that are in no summary: the newest 4 stay"):
+    with pytest.raises(ConflictError, match=r"has 4 messages in no summary: the newest 4 stay"):
         await rig.worker.request_summary(await rig.session())
 
 

@@ -52,7 +52,7 @@ REMEMBER_DESCRIPTION: Final = (
     "One sentence that is clear by itself, with names instead of 'he' or 'it'. To correct a memory, say what it replaces."
 )
 PIN_DESCRIPTION: Final = (
-    "Only for what every conversation needs: a name, an allergy, a standing wish. For all else use remember. "
+    "Only for what every conversation needs: a name, an allergy, a standing instruction. For all else use remember. "
     "When it changes, say what it replaces."
 )
 KNOW_DESCRIPTION: Final = (

@@ -510,7 +510,8 @@ class MemoryTools:
         )
         total += len(await self._fetch_pinned_facts()) + len(await self._fetch_statements())
         file_count = len(await self.files.list_all())
-        stored = f"{total} memories" + (f" and {file_count} files" if file_count else "")
+        files = f" and {file_count} file{'s' * (file_count != 1)}" if file_count else ""
+        stored = f"{total} {'memory' if total == 1 else 'memories'}{files}"
         return f"Nothing {what}, of {stored}. {hint}".rstrip() if total or file_count else EMPTY_MEMORY_TEXT
 
     async def _get_by_location(self, location: MemoryLocation) -> MemoryRecord:

@@ -22,7 +22,7 @@ from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
 
 class RebuildWanted(Struct, kw_only=True):
-    """Which projection to drop and rebuild."""
+    """Which read models to drop and rebuild."""
 
     what: Annotated[
         RebuildTarget,
@@ -76,7 +76,7 @@ async def get_verify(context: RequestContext) -> Reply:
 
 
 async def start_rebuild(context: RequestContext) -> Reply:
-    """Start to rebuild a projection of this node: the read models from the log, or another store from the read models.
+    """Start to rebuild this node's read models from the log, or LanceDB or Redis from the read models.
 
     The store is dropped and built again while the node keeps serving. A node runs one verification or rebuild at a
     time.

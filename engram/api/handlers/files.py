@@ -27,6 +27,7 @@ from engram.errors import ForbiddenError, InvalidError
 from engram.files.names import normalize_name
 from engram.files.records import READER_VERSION, FileContent, FileOwner, StoredFile, split_pages
 from engram.limits import FILE_BYTES_MAX
+from engram.util.wording import format_count
 
 EXTRACTED_TYPE: Final = "application/vnd.engram.extracted-file+json"
 """A `FileContent`, which a follower sends to the leader: an upload can be larger than a message between nodes."""
@@ -145,7 +146,8 @@ async def get_file(context: QueryContext[FileTextQuery]) -> Reply:
         pages = split_pages(text)
         if page > len(pages):
             raise InvalidError(
-                f"page is {page}, but {file.name!r} has {len(pages) or 'no'} pages", code="page_not_found"
+                f"page is {page}, but {file.name!r} has {format_count(len(pages), 'page') if pages else 'no pages'}",
+                code="page_not_found",
             )
         text = pages[page - 1]
     return json_reply(FileText(**await _read_view(context, owner, file), page=page, text=text))

@@ -14,6 +14,7 @@ from engram.projections.lance.feed import LanceStatus
 from engram.projections.redis.projection import RedisProjection
 from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
+from engram.util.wording import format_count
 from engram.workers.consolidation import ConsolidationWorker
 from engram.workers.embedding.recall_vectors import RecallVectorWorker
 from engram.workers.learning.worker import LearningWorker
@@ -48,7 +49,7 @@ def projections_status(applied_index: int, commit_index: int, floor_index: int) 
     """Return the lag of the read models. They must have applied `floor_index`, the commit index when the node started."""
     lag = max(0, commit_index - applied_index)
     is_current = applied_index >= floor_index and lag <= LAG_READY_ENTRIES
-    return DependencyStatus("projections", ready=is_current, detail=f"{lag} entries behind")
+    return DependencyStatus("projections", ready=is_current, detail=f"{format_count(lag, 'entry')} behind")
 
 
 def clock_status(clock_skew_ms: int, jump_days: int = 0) -> DependencyStatus:
@@ -67,7 +68,7 @@ def certificate_status(listener: str, left_s: float, error_text: str) -> Depende
     """Return the state of a listener's certificate. `error_text` is why a newer one is not in use, or empty."""
     detail = f"the certificate {describe_validity(left_s)}"
     if error_text:
-        detail += "; a newer one cannot be used: the log has the reason"
+        detail += "; a newer one cannot be used: the node's output has the reason"
     return DependencyStatus(f"{listener}_tls", ready=left_s > 0 and not error_text, detail=detail, required=False)
 
 
@@ -101,7 +102,7 @@ async def recall_model_status(worker: RecallVectorWorker | None) -> Sequence[Dep
     if worker is None or not await worker.is_in_use():
         return ()
     is_done, downloaded_bytes, error = worker.status
-    detail = "cannot be downloaded: the log has the reason" if error else "for long histories"
+    detail = "cannot be downloaded: the node's output has the reason" if error else "for long histories"
     detail = detail if is_done else f"loading, {downloaded_bytes // 10**6} of 91 MB"
     return [DependencyStatus("recall_model", ready=not error, detail=f"minilm: {detail}", required=False)]
 
@@ -110,7 +111,7 @@ def summarizer_status(worker: ConsolidationWorker | None) -> DependencyStatus:
     """Return the state of the summarizer, which only the leader knows. Without it conversations stay as they are."""
     if worker is None:
         return DependencyStatus("summarizer", ready=True, detail="not used: SUMMARIZER is off", required=False)
-    detail = worker.error or f"{worker.model}, {worker.waiting} sessions wait"
+    detail = worker.error or f"{worker.model}, {format_count(worker.waiting, 'session')} waiting"
     return DependencyStatus("summarizer", ready=worker.error is None, detail=detail, required=False)
 
 
@@ -122,25 +123,30 @@ def learning_status(worker: LearningWorker | None) -> Sequence[DependencyStatus]
     if worker.has_failed_check:
         problem = problem or "it has failed its check, so its notes stay out of contexts"
     if worker.paused_tenant_count:
-        problem = problem or f"{worker.paused_tenant_count} tenants have spent their budget or reached a quota"
-    detail = f"{worker.model.name}: {problem or worker.check_progress or f'{worker.pending.count()} messages wait'}"
+        problem = problem or f"{format_count(worker.paused_tenant_count, 'tenant')} out of budget or quota"
+    state = problem or worker.check_progress or f"{format_count(worker.pending.count(), 'message')} waiting"
+    detail = f"{worker.model.name}: {state}"
     return [DependencyStatus("learning", ready=problem is None, detail=detail, required=False)]
 
 
 def lancedb_status(status: LanceStatus) -> DependencyStatus:
     """Return the state of LanceDB; no request needs it."""
-    detail = f"vectors up to entry {status.cursor}, {status.lag_rows} rows behind" if status.ready else "not open yet"
+    detail = (
+        f"vectors up to entry {status.cursor}, {format_count(status.lag_rows, 'vector')} behind"
+        if status.ready
+        else "not open yet"
+    )
     if status.ready and status.rows_to_index:
-        detail += f", {status.rows_to_index} rows to index"
+        detail += f", {format_count(status.rows_to_index, 'vector')} to index"
     if status.last_error is not None:  # LanceDB's own message can name buckets and addresses: it is only in the log
-        detail = f"failed to {status.last_error.partition(':')[0]}, trying again: the log has the reason"
+        detail = f"failed to {status.last_error.partition(':')[0]}, trying again: the node's output has the reason"
     return DependencyStatus("lancedb", ready=status.ready, detail=detail, required=False)
 
 
 def processes_status() -> Sequence[DependencyStatus]:
     """Return the child processes that should run but do not, if there are any. The node serves without them."""
     problems = [f"{name} {reason}" for name, reason in sorted(list_failures().items())]
-    detail = f"{', '.join(problems)}; trying again: the log has the reason"
+    detail = f"{', '.join(problems)}; trying again: the node's output has the reason"
     return [DependencyStatus("processes", ready=False, detail=detail, required=False)] if problems else ()
 
 

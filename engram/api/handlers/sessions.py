@@ -194,7 +194,7 @@ def _view_outline_point(point: OutlinePointRow) -> OutlinePoint:
 
 
 async def delete_session(context: RequestContext) -> Reply:
-    """Delete a session. The response is sent when its text is erased from the log and the projections.
+    """Delete a session. The response is sent when its text is erased from the log and the read models.
 
     If the erasure takes longer than 5 seconds the response is 504, and the erasure goes on. Afterwards the id can be
     used for a new session.

@@ -43,7 +43,7 @@ class Problem(Struct, kw_only=True, omit_defaults=True):
     status: Annotated[int, Meta(ge=300, le=599, description="the HTTP status")]
     detail: Annotated[str, Meta(description="names the field, its value and the limit")]
     code: Annotated[str, Meta(description="the stable error code, for programs")]
-    request_id: Annotated[str, Meta(description="finds the request in the node's log")]
+    request_id: Annotated[str, Meta(description="finds the request in the node's output")]
     dependencies: Annotated[
         Sequence[DependencyView], Meta(description="with `not_ready` of `GET /ready`: all dependencies")
     ] = ()

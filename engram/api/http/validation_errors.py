@@ -8,6 +8,8 @@ from typing import Any
 
 from msgspec import inspect
 
+from engram.util.wording import format_count
+
 QUOTED_CHARACTERS_MAX = 64
 """How much of a wrong value an error repeats."""
 
@@ -88,7 +90,7 @@ def _array_mismatch(value: object, kind: inspect.ListType | inspect.VarTupleType
     minimum, maximum = kind.min_length or 0, kind.max_length
     if len(value) < minimum or (maximum is not None and len(value) > maximum):
         expected = f"{minimum} to {maximum}" if maximum is not None else f"at least {minimum}"
-        return f"{field} has {len(value)} items; it takes {expected}"
+        return f"{field} has {format_count(len(value), 'item')}; it takes {expected}"
     reasons = (_find_mismatch(item, kind.item_type, f"{field}[{position}]") for position, item in enumerate(value))
     return next((reason for reason in reasons if reason is not None), None)
 
@@ -105,7 +107,7 @@ def _string_mismatch(value: object, kind: inspect.StrType, field: str) -> str | 
         return _format_mismatch(field, value, "a string")
     minimum, maximum = kind.min_length or 0, kind.max_length
     if len(value) < minimum or (maximum is not None and len(value) > maximum):
-        return f"{field} has {len(value)} characters; it takes {minimum} to {maximum}"
+        return f"{field} has {format_count(len(value), 'character')}; it takes {minimum} to {maximum}"
     return None
 
 

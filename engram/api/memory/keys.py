@@ -10,6 +10,7 @@ from engram.errors import ConflictError, ForbiddenError, InvalidError, NotFoundE
 from engram.events import KEYS_LEVEL, METRICS_BACKUP_RIGHTS_LEVEL, TENANT_DEFAULT, KeyMade, KeyRevoked, Right
 from engram.projections.state_machine.key_state import ApiKey
 from engram.session_ids import INTERNAL_ID_MARK
+from engram.util.wording import format_count
 
 
 class KeyLimits(NamedTuple):
@@ -134,7 +135,7 @@ class KeyManager(ReplicatedWriter):
         keys_max = self._services.authenticator.keyring.limits(self._access.tenant).keys
         if keys_max is not None and sum(key.is_valid_at(now_ms) for key in self.list_all()) >= keys_max:
             raise ConflictError(
-                f"the tenant has {keys_max} keys, which is the limit: revoke some", code="too_many_keys"
+                f"the tenant has {format_count(keys_max, 'key')}, which is the limit: revoke some", code="too_many_keys"
             )
 
     def _check_rights(self, rights: Sequence[Right]) -> None:

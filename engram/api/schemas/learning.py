@@ -182,7 +182,7 @@ class SessionQuestion(Question, kw_only=True, forbid_unknown_fields=True):
 
 
 class CitationView(Struct, kw_only=True):
-    """Words of the memory that an answer rests on."""
+    """Words of the memory that an answer is based on."""
 
     quote: Annotated[str, Meta(description="checked to be in the cited item")]
     section: Annotated[SectionName, Meta(description="the section of the context that has the item")]
@@ -204,5 +204,5 @@ class AnswerView(Struct, kw_only=True):
 
     answer: Annotated[str, Meta(description="the model's answer; empty if memory had nothing to read")]
     supported: Annotated[bool, Meta(description="whether it has a valid citation; else do not rely on it")]
-    citations: Annotated[list[CitationView], Meta(description="what the answer rests on")]
+    citations: Annotated[list[CitationView], Meta(description="what the answer is based on")]
     usage: Annotated[TokenUsageView, Meta(description="what the answer cost")]

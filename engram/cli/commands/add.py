@@ -32,6 +32,7 @@ from engram.errors import BlankFileError, ConfigError, InvalidError
 from engram.files.names import normalize_name
 from engram.limits import check_id
 from engram.settings.config import Config
+from engram.util.wording import format_count
 
 UPLOAD_TIMEOUT_S: Final = 180.0
 """A node may take two minutes for a file."""
@@ -107,7 +108,7 @@ async def run(config: Config, options: AddOptions, out: TextIO, progress: Progre
 async def _inspect_files(scan: Scan, progress: ProgressReporter) -> None:
     """Give the files of a scan their hashes, or move them to its omissions."""
     files, scan.files = scan.files, []
-    with progress.step("reading", len(files)) as advance:
+    with progress.step("reading", len(files), "file") as advance:
         for file in files:
             result = await asyncio.to_thread(inspect_file, file)
             if isinstance(result, Omission):
@@ -158,7 +159,7 @@ class _FolderSync:
             pairs = renames
             await self._prune(renames)
         has_mishap = self._find_mishap() is not None
-        with self._progress.step("files", len(self._scan.files)) as advance:
+        with self._progress.step("storing", len(self._scan.files), "file") as advance:
             for file in sorted(self._scan.files, key=lambda file: (file in pairs, file in renames)):
                 is_waiting = has_mishap and file in renames  # a second copy would only use up the room
                 if not is_waiting and (omission := await self._try_send(file, None if has_mishap else pairs.get(file))):
@@ -219,7 +220,7 @@ class _FolderSync:
         """Erase the departed files. A renamed one is erased only by the upload of its new name."""
         renamed = {view.name for view in renames.values()}
         if views := [view for view in self._find_departed().values() if view.name not in renamed]:
-            with self._progress.step("pruning", len(views)) as advance:
+            with self._progress.step("pruning", len(views), "file") as advance:
                 for view in views:
                     if not self._options.is_dry_run:
                         await self._remote.forget(view.name)
@@ -233,8 +234,10 @@ class _FolderSync:
 
     def _record_stored(self, verb: str, view: FileView) -> None:
         self._counts[verb] += 1
-        if view.pages_without_text:
-            self._lines.append(f"incomplete {view.name}: no text on {view.pages_without_text} of {view.pages} pages")
+        if view.pages and view.pages_without_text:
+            self._lines.append(
+                f"incomplete {view.name}: no text on {view.pages_without_text} of {format_count(view.pages, 'page')}"
+            )
         if view.unread and verb != "unchanged":
             counts = ", ".join(f"{kind.replace('_', ' ')} ({count})" for kind, count in view.unread.items())
             self._lines.append(f"not read in {view.name}: {counts}")

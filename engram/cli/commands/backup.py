@@ -66,7 +66,7 @@ async def run(config: Config, options: BackupOptions, progress: ProgressReporter
         tail = reader.finish()
     stale_warning = "; writes that other nodes acknowledged after that are not in it" if options.is_stale else ""
     name = "standard output" if path == STDIO_NAME else path
-    progress.report(f"{name} holds the log up to entry {tail.index}, {tail.rows} rows{stale_warning}")
+    progress.report(f"{name} holds the log up to entry {tail.index}{stale_warning}")
     return 0
 
 

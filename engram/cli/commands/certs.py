@@ -13,6 +13,7 @@ from engram.disk import files as disk
 from engram.errors import ConfigError, StorageError
 from engram.tls.nodes import AUTHORITY_DAYS, CA_FILE, CERTIFICATE_FILE, KEY_FILE, node_host_name
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 CA_KEY_FILE: Final = "ca.key"
 
@@ -62,7 +63,7 @@ def _issue_certificates(options: CertsOptions, progress: ProgressReporter) -> No
         _write_private_file(node_folder / CA_FILE, roots.read_bytes())
         _write_private_file(node_folder / KEY_FILE, issued.key)
         _write_private_file(node_folder / CERTIFICATE_FILE, issued.certificate)
-        progress.report(f"{node_folder} is the RAFT_TLS_DIR of node {node_id}, for {options.days} days")
+        progress.report(f"{node_folder} is the RAFT_TLS_DIR of node {node_id}, for {format_count(options.days, 'day')}")
 
 
 def _write_private_file(path: Path, data: bytes) -> None:

@@ -27,6 +27,7 @@ from engram.projections.entries import decode_entry
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
+from engram.util.wording import format_count
 
 PLAN_FILE: Final = "clean-ids.json"
 """The file with the new names, in the data folder while the command runs."""
@@ -74,7 +75,7 @@ async def run(config: Config, options: CleanIdsOptions, progress: ProgressReport
             for (_, before), after in sorted(renames.items()):
                 progress.report(f"{before} -> {after}")
             progress.report(
-                f"{len(renames)} sessions are to be renamed: run again with --yes. Clients must then use the new ids"
+                f"{format_count(len(renames), 'session')} to rename: run again with --yes. Clients must then use the new ids"
             )
             return 0
         await asyncio.to_thread(_save_plan, plan, renames)
@@ -82,7 +83,9 @@ async def run(config: Config, options: CleanIdsOptions, progress: ProgressReport
     await asyncio.to_thread(_delete_lance_files, config)
     code = await rebuild.run(config, "all", progress)
     await asyncio.to_thread(remove, plan)
-    progress.report(f"{len(renames)} sessions were renamed. Earlier backups and exports still have the old ids")
+    progress.report(
+        f"renamed {format_count(len(renames), 'session')}. Earlier backups and exports still have the old ids"
+    )
     return code
 
 
@@ -108,7 +111,7 @@ def _load_plan(plan: Path) -> SessionRenames:
 async def _plan_renames(log: OfflineLog, store: PrimaryStore, progress: ProgressReporter) -> SessionRenames:
     """Return the sessions to rename. Existing ones are recognized by their stored fields, deleted ones by the form of their id."""
     seen: set[tuple[str, str]] = set()
-    with progress.step("reading the log", log.applied_index) as advance:
+    with progress.step("reading the log", log.applied_index, "entry") as advance:
         async for entries in log.entries(0):
             seen.update((event.tenant, event.session_id) for entry in entries for event in decode_entry(entry).events)
             advance(len(entries))
@@ -127,7 +130,7 @@ async def _plan_renames(log: OfflineLog, store: PrimaryStore, progress: Progress
 
 
 async def _rename_in_log(log: OfflineLog, renames: SessionRenames, progress: ProgressReporter) -> None:
-    with progress.step("renaming in the log", log.applied_index) as advance:
+    with progress.step("renaming in the log", log.applied_index, "entry") as advance:
         async for entries in log.entries(0):
             events_by_index = {entry.index: decode_entry(entry).events for entry in entries}
             changed = {

@@ -20,6 +20,7 @@ from engram.projections.primary.keyring import find_tenants_with_data
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 
 class ExportOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,7 +66,9 @@ async def run(config: Config, options: ExportOptions, progress: ProgressReporter
         async for part in validate_stream(parts, reader):
             await file.write(part)
         end = reader.finish()
-    progress.report(f"{end.events} events in {end.entries} entries, up to log entry {end.index}")
+    progress.report(
+        f"{format_count(end.events, 'event')} in {format_count(end.entries, 'entry')}, up to log entry {end.index}"
+    )
     return 0
 
 

@@ -15,6 +15,7 @@ from engram.log.disk.restore import create_log_file
 from engram.node.storage import STANDALONE_ID
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 BATCH_ROWS = 512
 BATCH_BYTES = 4 * 1024 * 1024
@@ -53,8 +54,8 @@ async def run(config: Config, options: ImportOptions, progress: ProgressReporter
         state = await create_log_file(config.log_path, entries, node_id=node_id)
     await asyncio.to_thread(config.remember_models, is_new_folder=True)
     progress.report(
-        f"{config.log_path} has {importer.events} events, up to entry {state.last_index}, as store {state.store_id} of "
-        f"node {node_id}, in no cluster; the next start builds the read models{format_not_taken_over(importer.not_taken_over)}"
+        f"{config.log_path} has {format_count(importer.events, 'event')}, up to entry {state.last_index}, as node {node_id}, "
+        f"in no cluster; the next start builds the read models{format_not_taken_over(importer.not_taken_over)}"
     )
     return 0
 

@@ -38,6 +38,7 @@ from engram.inference.tokens import TokenCounter
 from engram.limits import check_id
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 DETECTION_RECORDS_MAX: Final = 20
 """How many records are tried to detect the format of a file: the first ones may be damaged or empty."""
@@ -243,7 +244,7 @@ async def _convert_to_temp_export(
     try:
         file = Path(folder.name) / "export.jsonl"
         chunks = _convert_in_chunks(options, conversion, progress)
-        with progress.step("reading (bytes)", await asyncio.to_thread(estimate_total_bytes, options.files)) as advance:
+        with progress.step("reading", await asyncio.to_thread(estimate_total_bytes, options.files), "byte") as advance:
             while (chunk := await asyncio.to_thread(_write_next_chunk, chunks, file)) is not None:
                 advance(chunk.read_bytes)
         for line in _format_summary(conversion):
@@ -303,7 +304,7 @@ def _convert_files(
         )
     if skipped_names:
         progress.report(
-            f"left out: {_pluralize(len(skipped_names), 'other file')}, as {', '.join(name.split(': ')[-1] for name in skipped_names[:3])}"
+            f"left out: {format_count(len(skipped_names), 'other file')}, as {', '.join(name.split(': ')[-1] for name in skipped_names[:3])}"
         )
 
 
@@ -385,19 +386,15 @@ def _format_expected_formats(expected_format: str | None) -> str:
     return expected_format or f"engram, {', '.join(FORMAT_NAMES)}"
 
 
-def _pluralize(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
-
-
 def _format_summary(conversion: ExportConverter) -> Iterator[str]:
-    facts = f" and {_pluralize(conversion.facts, 'fact')}" if conversion.facts else ""
-    conversations = _pluralize(len(conversion.conversations), "conversation")
-    yield f"{conversations} with {_pluralize(conversion.messages, 'message')}{facts}"
+    facts = f" and {format_count(conversion.facts, 'fact')}" if conversion.facts else ""
+    conversations = format_count(len(conversion.conversations), "conversation")
+    yield f"{conversations} with {format_count(conversion.messages, 'message')}{facts}"
     reasons = (+conversion.left_out).most_common()
     for reason, count in reasons[:REASONS_MAX]:
-        yield f"left out: {count} {reason}"
+        yield f"left out ({count}): {reason}"
     if len(reasons) > REASONS_MAX:
-        yield f"left out: {sum(count for _, count in reasons[REASONS_MAX:])} for other reasons"
+        yield f"left out ({sum(count for _, count in reasons[REASONS_MAX:])}): for other reasons"
     if 0 < conversion.messages_without_user < conversion.messages:
-        yield f"without a user: {_pluralize(conversion.messages_without_user, 'message')}; --user ID would give them one"
+        yield f"without a user: {format_count(conversion.messages_without_user, 'message')}; --user ID would give them one"
     yield from islice(conversion.hints, REASONS_MAX)

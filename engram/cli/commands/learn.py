@@ -112,7 +112,9 @@ class _BacklogReader:
         for backlog in backlogs:
             user_id = backlog.session.user_id
             by_owner[user_id, backlog.session.session_id if user_id is None else None].append(backlog)
-        with self._progress.step("messages to read", sum(each.unread.pending_messages for each in backlogs)) as advance:
+        with self._progress.step(
+            "reading", sum(each.unread.pending_messages for each in backlogs), "message"
+        ) as advance:
             await _for_each(by_owner.values(), partial(self._read_in_order, advance))
         await self._refresh_status()
 
@@ -215,7 +217,7 @@ async def _find_backlogs(
         if result is not None and result.pending_messages:
             unread[session.session_id] = result
 
-    with progress.step("sessions to count", len(sessions)) as advance:
+    with progress.step("counting unread messages", len(sessions), "session") as advance:
         await _for_each(sessions, partial(count, advance))
     return [_Backlog(session, unread[session.session_id]) for session in sessions if session.session_id in unread]
 

@@ -31,7 +31,7 @@ async def run(config: Config, out: TextIO, progress: ProgressReporter) -> int:
     chat = make_learning_chat(config, settings, SystemClock())
     checker = ModelChecker(cases, partial(chat.complete, usage=usage))
     try:
-        with progress.step(f"cases for {chat.model}", len(cases)) as advance:
+        with progress.step(f"checking {chat.model}", len(cases), "case") as advance:
             await checker.run(settings.concurrency_max, stops_at_failure=False, on_progress=partial(advance, 1))
     except EngramError as error:
         raise UnavailableError(

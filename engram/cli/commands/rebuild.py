@@ -25,6 +25,7 @@ from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 
 async def run(config: Config, target: str, progress: ProgressReporter) -> int:
@@ -43,8 +44,9 @@ async def run(config: Config, target: str, progress: ProgressReporter) -> int:
         async with open_caught_up_store(config, committed_prefix(log), progress) as store:
             counts = await store.counts()
             progress.report(
-                f"the read models are at entry {store.applied_index}: "
-                f"{counts.sessions} sessions, {counts.messages} messages, {counts.facts} facts, {counts.records} records"
+                f"the read models are at entry {store.applied_index}: {format_count(counts.sessions, 'session')}, "
+                f"{format_count(counts.messages, 'message')}, {format_count(counts.facts, 'fact')}, "
+                f"{format_count(counts.records, 'other item')}"
             )
             if target in {"lancedb", "all"}:
                 await rebuild_lancedb(config, log, store, progress)
@@ -64,7 +66,9 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
     lance = create_lance_store(config.lance_uri, config.data_dir, log.state.store_id, space)
     lines = LineFeed(lance, store, LINE_EMBEDDER)
     try:
-        with progress.step("writing vectors to LanceDB", counts.messages - counts.pending_embeddings) as advance:
+        with progress.step(
+            "writing vectors to LanceDB", counts.messages - counts.pending_embeddings, "message"
+        ) as advance:
             rows = await lance_feed.rebuild(lance, store, advance)
         with progress.step("writing facts, statements and notes to LanceDB", counts.facts + counts.records) as advance:
             await lines.clear()
@@ -79,8 +83,10 @@ async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, p
     finally:
         await lance.stop()
         await lines.store.stop()
-    and_documents = f", and {documents} documents" if documents else ""
-    progress.report(f"LanceDB at {config.lance_uri} holds {rows} vectors of {space.model}{and_documents}")
+    and_documents = f", and {format_count(documents, 'document')}" if documents else ""
+    progress.report(
+        f"LanceDB at {config.lance_uri} holds {format_count(rows, 'vector')} of {space.model}{and_documents}"
+    )
 
 
 async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, progress: ProgressReporter) -> None:
@@ -93,10 +99,10 @@ async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, pro
     if redis is None:
         return
     try:
-        with progress.step("writing sessions to Redis", (await store.counts()).sessions) as advance:
+        with progress.step("writing sessions to Redis", (await store.counts()).sessions, "session") as advance:
             messages = await redis_filling.rebuild(redis, store, advance, log_store=log.state.store_id)
     except (RedisFailedError, RedisChangedError) as error:
         raise StorageError(f"Redis: {error}") from error
     finally:
         await redis.close()
-    progress.report(f"Redis holds the latest {messages} messages")
+    progress.report(f"Redis holds {format_count(messages, 'recent message')}")

@@ -21,6 +21,7 @@ from engram.observability.metrics import Metrics
 from engram.recall.ranking.query_vectors import embedder_space
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 from engram.workers.embedding.model_switch import as_remote_embedder
 from engram.workers.embedding.records import RecordEmbeddingStatus
 from engram.workers.embedding.reembedding import ReembedResult, count_messages_by_space, reembed
@@ -95,7 +96,7 @@ async def _embed_records(url: str, progress: ProgressReporter, *, should_send: b
             progress.report(f"{kind}: {backlog.pending} waiting for {status.model}")
             if backlog.withheld:
                 advice = (
-                    "--send sends them to its server"
+                    "--send sends them to the embedding server"
                     if backlog.allowed
                     else f"ENGRAM_EMBEDDER_SENDS does not name {kind}"
                 )
@@ -122,12 +123,14 @@ async def _reembed_offline(config: Config, progress: ProgressReporter) -> int:
         pass  # there is a log, and no node has it open
     metrics = Metrics(version=__version__)
     async with open_node_storage(config, clock=SystemClock(), metrics=metrics) as storage:
-        progress.report("folding the log")
+        progress.report("replaying the log")
         await storage.wait_caught_up()
         result = await _embed_messages(config, storage, progress, metrics)
         await storage.wait_caught_up()
         await asyncio.to_thread(config.remember_models, is_new_folder=False)
-        progress.report(f"{result.embedded} messages embedded, {result.refused} refused by the embedder")
+        progress.report(
+            f"{format_count(result.embedded, 'message')} embedded, {result.refused} refused by the embedder"
+        )
         await rebuild_lancedb(config, storage.log, storage.store, progress)
     return 1 if result.refused else 0
 
@@ -142,7 +145,7 @@ async def _embed_messages(
     unembedded = counts.pending_embeddings + counts.abandoned_embeddings
     counts_by_space = await count_messages_by_space(store, COUNT_BATCH_SIZE)
     total = unembedded + sum(number for space, number in counts_by_space.items() if space != embedder_space(embedder))
-    with progress.step(f"embedding with {embedder.model}", total) as advance:
+    with progress.step(f"embedding with {embedder.model}", total, "message") as advance:
         try:
             return await reembed(
                 store, storage.recorder, as_remote_embedder(embedder), advance, clock=clock, metrics=metrics
@@ -167,9 +170,10 @@ async def _reembed_online(options: ReembedOptions, url: str, progress: ProgressR
                 lambda: node.request_json("GET", REEMBED_PATH, MoveView, retry=WAIT_FOR_RESTART),
                 lambda _: title,
                 progress,
+                unit="message",
             )
     progress.report(
-        f"{migration.done} of {migration.total} messages have vectors of {migration.model}, {migration.refused} were refused"
+        f"{migration.done} of {format_count(migration.total, 'message')} embedded with {migration.model}, {migration.refused} refused"
     )
     return 1 if migration.refused else 0
 

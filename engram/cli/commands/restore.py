@@ -45,19 +45,18 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
     await later_deletions.check_files(progress)
     await asyncio.to_thread(prepare_data_dir, config)
     node_id = config.node_id or STANDALONE_ID
-    with progress.step("restoring the log", tail.rows) as advance:
+    with progress.step("restoring the log", tail.rows, "entry") as advance:
         async with (
             aclosing(read_backup_entries(options.file, options.decrypt_with, advance)) as backup_entries,
             aclosing(later_deletions.append_to_entries(backup_entries)) as entries,
         ):
-            state = await create_log_file(config.log_path, entries, node_id=node_id)
+            await create_log_file(config.log_path, entries, node_id=node_id)
     if options.forgotten:
         async with open_log_after_erasure(config, progress):  # this erases; after a crash the first start does it
             progress.report("the reapplied deletions are erased from all files of the node")
     progress.report(
-        f"{config.log_path} is the log of store {head.store_id} up to entry {tail.index}, as store {state.store_id} of node "
-        f"{node_id}, in no cluster; the next start builds the read models. To make a cluster of it, start the other nodes with "
-        "empty data folders, and ask this one: `engram cluster init`"
+        f"restored the log up to entry {tail.index} into {config.data_dir}, as node {node_id}, in no cluster; the next start builds the "
+        "read models. To make a cluster of it, start the other nodes with empty data folders, and ask this one: `engram cluster init`"
     )
     return 0
 

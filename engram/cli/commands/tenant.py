@@ -15,6 +15,7 @@ from engram.cli.commands.cluster import NON_TTY_WIDTH, RESPONSE_TIMEOUT_S, local
 from engram.cli.node_client import NodeClient, open_client
 from engram.cli.progress import ProgressReporter
 from engram.settings.config import Config
+from engram.util.wording import format_count
 
 LIMIT_NAMES = ("messages", "bytes", "sessions", "keys", "requests_per_s")
 
@@ -53,7 +54,7 @@ async def run(config: Config, options: TenantOptions, out: TextIO, progress: Pro
             case "delete":
                 tenant = await cluster.request_json("DELETE", path, TenantView)
                 progress.report(
-                    f"tenant {tenant.name} is closed, and its {tenant.sessions} sessions are being deleted: "
+                    f"tenant {tenant.name} is closed, and is being deleted with its {format_count(tenant.sessions, 'session')}: "
                     "`engram tenant list` shows it until nothing is left"
                 )
             case "list":

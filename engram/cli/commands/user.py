@@ -25,6 +25,7 @@ from engram.import_export.inventory import Inventory, ItemKey
 from engram.limits import check_id
 from engram.session_ids import describe_session
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 ROUNDS_MAX: Final = 5
 """How often a user is copied who keeps changing."""
@@ -123,7 +124,7 @@ class _UserMove:
 
     async def _copy(self, original: Inventory, copy: Inventory) -> None:
         splitter = ExportSplitter(reader := ExportReader(), SystemClock().now_ms(), adapt=copy.adapt_to_sessions)
-        with self._progress.step("copying entries", original.entry_count) as advance:
+        with self._progress.step("copying", original.entry_count, "entry") as advance:
             async with aclosing(self._source.stream_export(user_id=self._user_id)) as chunks:
                 async for data in chunks:
                     for part in splitter.feed(data):
@@ -202,10 +203,8 @@ class _UserMove:
 
 
 def _describe(inventory: Inventory) -> str:
-    return (
-        f"{inventory.count('message')} messages, {inventory.count('fact')} facts and {inventory.count('record')} records "
-        "(documents, statements, notes)"
-    )
+    messages, facts = format_count(inventory.count("message"), "message"), format_count(inventory.count("fact"), "fact")
+    return f"{messages}, {facts} and {format_count(inventory.count('record'), 'other item')} (documents, statements, notes)"
 
 
 def _describe_key(key: ItemKey) -> str:

@@ -32,6 +32,7 @@ from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
+from engram.util.wording import format_count
 
 REBUILD_TARGETS: Final[Mapping[str, str]] = {"primary": "projections", "lancedb": "lancedb", "redis": "redis"}
 """The names of the projections in `engram rebuild`."""
@@ -75,8 +76,7 @@ async def run(config: Config, progress: ProgressReporter) -> int:
         progress.report(problem)
     for target in dict.fromkeys(REBUILD_TARGETS[each.projection] for each in job.findings):
         progress.report(f"run `engram rebuild {target}`")
-    count = "1 problem" if len(problems) == 1 else f"{len(problems)} problems"
-    progress.report(count if problems else "everything is as it was written")
+    progress.report(format_count(len(problems), "problem") if problems else "everything is as it was written")
     return 1 if problems else 0
 
 
@@ -87,14 +87,16 @@ async def _verify_projections(
     if stored.applied_index == 0:
         job.add_note("there are no read models to compare: the next start builds them from the log")
         return []
-    prefix = f"the read models have folded entry {stored.applied_index}"
+    prefix = f"the read models have applied entry {stored.applied_index}"
     if stored.applied_index > log.state.last_index:
         return [f"{prefix}, but the log ends at {log.state.last_index}: another log's"]
     if (unapplied := committed_prefix(log).applied_index - stored.applied_index) > 0:
-        job.add_note(f"{unapplied} entries are not folded yet: the next start does it")
+        job.add_note(
+            f"the read models are {format_count(unapplied, 'entry')} behind the log: the next start catches up"
+        )
     entries = OfflineLog(log, stored.applied_index)
     try:
-        with job.begin_step("folding the log again", stored.applied_index) as advance:
+        with job.begin_step("replaying the log", stored.applied_index) as advance:
             await replay_up_to(entries.read, fresh, stored.applied_index, advance)
     except CorruptionError as error:
         return [str(error)]

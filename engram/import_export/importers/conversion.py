@@ -135,7 +135,7 @@ class ExportConverter:
             if matches or (FORMATS[kind].reads_unmatched and not isinstance(record, EnvelopeFields)):
                 yield record
             if not matches:
-                self.left_out[f"records that are none of {kind}"] += _record_count(record)
+                self.left_out[f"records that are not in the format of {kind}"] += _record_count(record)
 
     def _keep_latest(self, kind: str, conversation: ForeignConversation, at_ms: int) -> None:
         key = self._sessions.resolve(conversation).session_id

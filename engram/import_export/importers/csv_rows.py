@@ -11,6 +11,7 @@ from itertools import accumulate, chain, islice
 from typing import Any, Final, NamedTuple
 
 from engram.errors import CorruptionError
+from engram.util.wording import format_count
 
 HEADER_LINES_MAX: Final = 50
 """The header is among this many first lines."""
@@ -168,7 +169,7 @@ def read_rows(lines: Iterable[str], header: Header) -> Iterator[Row]:
                 width_max = width_max or max(width, len(cells))
                 if len(cells) > width_max or any(map(str.strip, cells[width:])):
                     raise CorruptionError(
-                        f"line {line} has {len(cells)} cells, and the header has {width}: "
+                        f"line {line} has {format_count(len(cells), 'cell')}, and the header has {width}: "
                         f"put texts that contain {header.separator!r} in double quotes"
                     )
                 yield Row(line, cells[:width] + [""] * (width - len(cells)))

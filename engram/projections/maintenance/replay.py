@@ -52,7 +52,7 @@ async def replay_until_caught_up(
     Raises:
         CorruptionError: An entry is missing, or cannot be decoded.
     """
-    with job.begin_step("folding the log again", live_store.applied_index) as advance:
+    with job.begin_step("replaying the log", live_store.applied_index) as advance:
         advance(store.applied_index)
         while (lag := live_store.applied_index - store.applied_index) > lag_max:
             job.total = live_store.applied_index

@@ -13,6 +13,7 @@ from engram.projections.redis.layout import (
 from engram.projections.redis.reader import RedisReader
 from engram.projections.redis.status import RedisStatus
 from engram.util.clock import Clock
+from engram.util.wording import format_count
 
 if TYPE_CHECKING:
     from engram.observability.metrics import Metrics
@@ -78,11 +79,11 @@ class RedisErasureWaiter:
 
 
 def _format_status(status: RedisStatus) -> str:
-    waiting = f"{status.waiting_sessions} sessions to write" if status.waiting_sessions else "current"
+    waiting = f"{format_count(status.waiting_sessions, 'session')} to write" if status.waiting_sessions else "current"
     if status.last_error is not None:
-        return f"{status.last_error}; {status.waiting_sessions} sessions to write"
+        return f"{status.last_error}; {format_count(status.waiting_sessions, 'session')} to write"
     if status.compared_sessions is not None:
-        return f"comparing: {status.compared_sessions} sessions so far"
+        return f"comparing: {format_count(status.compared_sessions, 'session')} so far"
     if not status.ready:
         return "not open yet"
     return f"{waiting}; its files must be rewritten without what was deleted" if status.unscrubbed else waiting

@@ -20,7 +20,7 @@ def test_lancedb_error_details_appear_only_in_the_log() -> None:
     dependency = lancedb_status(LanceStatus(cursor=7, lag_rows=2, waiting_erasures=0, last_error=error, ready=False))
 
     assert (dependency.ready, dependency.required) == (False, False)
-    assert dependency.detail == "failed to write, trying again: the log has the reason"
+    assert dependency.detail == "failed to write, trying again: the node's output has the reason"
 
 
 DAY_S = 86_400
@@ -36,7 +36,7 @@ DAY_S = 86_400
             20 * DAY_S,
             "/etc/secret/tls.key: ...",
             False,
-            "the certificate expires in 20 days; a newer one cannot be used: the log has the reason",
+            "the certificate expires in 20 days; a newer one cannot be used: the node's output has the reason",
         ),
     ],
 )

@@ -100,7 +100,7 @@ def test_only_changed_files_are_sent_again(add: Run, user: User) -> None:
 
     output = add("notes")
 
-    assert output.err.splitlines() == ["reading: 2", "files: 2", "replaced notes/a.txt"]
+    assert output.err.splitlines() == ["reading: 2 files", "storing: 2 files", "replaced notes/a.txt"]
     assert output.out.splitlines() == [
         "incomplete notes/scan.pdf: no text on 1 of 2 pages",
         "0 added, 1 replaced, 1 unchanged, 0 skipped, 0 failed",

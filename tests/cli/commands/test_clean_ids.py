@@ -57,7 +57,7 @@ def test_without_yes_sessions_are_only_listed(filled: DataFolder, run: Run) -> N
     result = run("clean-ids")
 
     assert result.code == 0
-    assert "4 sessions are to be renamed" in result.err
+    assert "4 sessions to rename" in result.err
     assert f"mem0-{ANN} -> mem0-" in result.err
     assert asyncio.run(sessions(filled)) == before
 

@@ -34,7 +34,7 @@ def test_chat_log_is_detected_and_imported(folder: DataFolder, run: Run, tmp_pat
     assert result.code == 0, result.err
     assert "is a chat log with text in 'Body', role in 'Author type', session in 'Ticket ID'" in result.err
     assert "it is read as Windows-1252" in result.err
-    assert "left out: 1 lines above the header" in result.err
+    assert "left out (1): lines above the header" in result.err
     created, appended = events(run)
     assert (created["session_id"], created["user_id"], created["metadata"]) == ("7", "ann", {"source": "csv"})
     assert (appended["role"], appended["text"], appended["at_ms"]) == ("user", "Grüß dich", 1_775_206_800_000)

@@ -137,9 +137,9 @@ def test_later_export_adds_only_new_messages_to_a_running_node(folder: DataFolde
         first, repeated, grown = (run("import", "--url", node.url, name) for name in ("a.json", "a.json", "b.json"))
 
     assert (first.code, repeated.code, grown.code) == (0, 0, 0), first.err + repeated.err + grown.err
-    assert "the export made of a.json: 2 events are new here, 0 were here already" in first.err
-    assert "0 events are new here, 2 were here already" in repeated.err
-    assert "1 events are new here, 2 were here already" in grown.err
+    assert "the export made of a.json: 2 events imported, 0 already here" in first.err
+    assert "0 events imported, 2 already here" in repeated.err
+    assert "1 event imported, 2 already here" in grown.err
 
 
 def test_memories_are_read_from_json_lines_and_api_responses(folder: DataFolder, run: Run, tmp_path: Path) -> None:

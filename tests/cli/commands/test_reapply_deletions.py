@@ -90,7 +90,7 @@ def test_restored_node_has_no_data_deleted_since_the_backup(past: Past) -> None:
     assert code == 0, stderr
     assert find_marker_locations(past.copy, SECRET) == set()
     assert find_marker_locations(past.copy, KEPT) == {"raft", "projections.db"}
-    assert "default.jsonl has 3 deletions that are later than the backup" in stderr
+    assert "default.jsonl has 3 deletions later than the backup" in stderr
 
 
 @pytest.mark.slow

@@ -37,7 +37,7 @@ def test_rebuild_restores_the_projections_from_the_log(folder: DataFolder, run: 
 
     assert result.code == 0
     assert asyncio.run(folder.digest()) == expected
-    assert "1 sessions, 3 messages, 1 facts" in result.err
+    assert "1 session, 3 messages, 1 fact," in result.err
     assert not folder.lance_path.exists()
 
 
@@ -83,7 +83,7 @@ def test_rebuild_restores_redis_from_the_projections(
         damaged = run("verify")
 
     assert rebuilt.code == 0
-    assert "Redis holds the latest 5 messages" in rebuilt.err
+    assert "Redis holds 5 recent messages" in rebuilt.err
     assert verified.code == 0
     assert damaged.code == 1
     assert "redis: session: session s1, entry 7: what is stored cannot be read" in damaged.err

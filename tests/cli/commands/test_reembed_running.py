@@ -72,12 +72,12 @@ async def test_command_shows_the_migration_and_reattaches_after_a_stop(
     done, finished = await wait_for_exit(second)
     watching, watch_output = await wait_for_exit(command(tmp_path, "--url", server.url))
 
-    assert line == f"moving to {NEW}: 200\n"
+    assert line == f"moving to {NEW}: 200 messages\n"
     assert stopped == 130, stderr
     assert first_line == "that move is under way\n"
     assert done == 0, finished
-    assert f"200 of 200 messages have vectors of {NEW}, 0 were refused" in finished
-    assert (watching, watch_output) == (0, f"200 of 200 messages have vectors of {NEW}, 0 were refused\n")
+    assert f"200 of 200 messages embedded with {NEW}, 0 refused" in finished
+    assert (watching, watch_output) == (0, f"200 of 200 messages embedded with {NEW}, 0 refused\n")
 
 
 @pytest.mark.node
@@ -89,7 +89,7 @@ async def test_refused_messages_are_counted_and_set_the_exit_code(
     code, stderr = await wait_for_exit(command(tmp_path, *arguments(server, openai)))
 
     assert code == 1
-    assert stderr.endswith(f"199 of 200 messages have vectors of {NEW}, 1 were refused\n")
+    assert stderr.endswith(f"199 of 200 messages embedded with {NEW}, 1 refused\n")
 
 
 @pytest.mark.node

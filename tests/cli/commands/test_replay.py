@@ -68,7 +68,7 @@ def test_documents_are_shown_as_they_were(folder: DataFolder, run: Run) -> None:
     people = run("replay", "--to", "2", "--namespace", "users.ann")
     programs = json.loads(run("replay", "--to", "2", "--namespace", "users.ann", "--json").out)
 
-    assert "namespace users.ann: 1 records" in everything.out
+    assert "namespace users.ann: 1 item\n" in everything.out
     assert people.out.splitlines()[-1].endswith(' document home: {"city":"Porto"}')
     assert [(each["key"], each["value"]) for each in programs["documents"]] == [("home", {"city": "Porto"})]
 
@@ -81,7 +81,7 @@ def test_sessions_are_printed_as_a_table(folder: DataFolder, run: Run) -> None:
     assert result.code == 0
     assert "entry 6 (2023-11-14T22:13:20.000Z)" in result.out
     assert re.search(r"^ +2 +3 +1 +27 \S+ s1$", result.out, re.MULTILINE)
-    assert "2 sessions, 4 messages, 1 facts" in result.out
+    assert "2 sessions, 4 messages, 1 fact\n" in result.out
     assert result.out.count("digest of") == sum(not model.is_new_table for model in READ_MODELS)
 
 

@@ -113,14 +113,14 @@ def test_replay_prints_every_kind_of_a_users_memory(folder: DataFolder, run: Run
     result = run("replay", "--to", "7", "--user", "ann")
 
     assert result.out.replace(f" {AT}", "").splitlines()[1:] == [
-        "user ann: 1 sessions",
+        "user ann: 1 session",
         "       4 fact f1: Likes bees",
         "       5 note n1 from message m1 of session s1: Keeps bees",
         "       6 statement k1: keeps bees",
         "       7 file hive.txt: text, 7 bytes: On bees",
         "",
         "session s1: user ann, private, made",
-        "1 messages, 0 facts, 9 tokens, 2 records",
+        "1 message, 0 facts, 9 tokens, 2 other items",
         "       2 user m1: I keep bees",
     ]
 

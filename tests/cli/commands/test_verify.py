@@ -77,7 +77,7 @@ def test_unfolded_entries_are_not_a_problem(folder: DataFolder, run: Run) -> Non
     result = run("verify")
 
     assert result.code == 0
-    assert "2 entries are not folded yet" in result.err
+    assert "the read models are 2 entries behind the log" in result.err
 
 
 def test_missing_read_models_are_not_a_problem(folder: DataFolder, run: Run) -> None:
@@ -100,7 +100,7 @@ def test_read_models_of_another_log_are_a_problem(folder: DataFolder, run: Run) 
     result = run("verify")
 
     assert result.code == 1
-    assert "the read models have folded entry 11, but the log ends at 3" in result.err
+    assert "the read models have applied entry 11, but the log ends at 3" in result.err
 
 
 def test_leftovers_of_a_killed_run_are_removed(folder: DataFolder, run: Run) -> None:
@@ -149,7 +149,7 @@ def test_intact_lancedb_passes(folder: DataFolder, run: Run) -> None:
 
     result = run("verify")
 
-    assert "comparing LanceDB: 6" in result.err
+    assert "comparing LanceDB: 6 items" in result.err
     assert result.code == 0
 
 

@@ -215,7 +215,7 @@ async def test_empty_memory_is_reported_differently_from_no_match(host: Client) 
 
     await call(host, "remember", text="The boat is called Otter.")
 
-    assert await call(host, "recall", query="boats", until="2001-01-01") == f"Nothing fits, of 1 memories. {LIST_HINT}"
+    assert await call(host, "recall", query="boats", until="2001-01-01") == f"Nothing fits, of 1 memory. {LIST_HINT}"
 
 
 @pytest.mark.parametrize("recall", ["strict"])
@@ -224,7 +224,7 @@ async def test_a_context_with_only_the_date_says_that_nothing_fits(host: Client,
 
     reply = await call(host, "load_context", about="How does photosynthesis work in desert plants?")
 
-    assert re.fullmatch(TODAY + "Nothing fits, of 1 memories.", reply)
+    assert re.fullmatch(TODAY + "Nothing fits, of 1 memory.", reply)
 
 
 @pytest.mark.parametrize("recall", ["strict"])

@@ -59,7 +59,7 @@ async def test_passages_come_with_file_and_page_and_their_label_reads_the_page(n
         assert (await call(host, "recall", query=QUESTION)).count(CATS) == 1
         assert line in await call(host, "recall", query="Who won the cup final?")
     async with connect(node.url, user.user_id, recall="strict") as host:
-        assert "0 memories and 1 files" in await call(host, "recall", query="Who won the cup final?")
+        assert "0 memories and 1 file." in await call(host, "recall", query="Who won the cup final?")
     async with connect(node.url, f"not {user.user_id}") as other:
         assert await call(other, "recall", query=QUESTION) == EMPTY_MEMORY_TEXT
         assert "there is no memory" in await call_expecting_error(other, "recall", id="file:flat/lease, signed.pdf")
