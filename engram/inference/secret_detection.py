@@ -42,6 +42,13 @@ _KIND = re.compile(
     r"(?i)\b((?:my|our) (?:[\w']++ ){0,2}?)?"
     r"(?:keys?|tokens?|secrets?|card|phrase|number|string|url|uri|ssn|cookie|jwt|auth|pass|security|sign.in|\w*code|clé|chave|chiave)\b"
 )
+_NOUN = r"(?:pass(?:word|phrase|code)|key|token|secret|pin|code)"
+_ASKS_TO_RECALL = re.compile(
+    r"(?i)\b(?:(?:did|have) (?:i|we)|do (?:i|we|you) (?:still )?have|remember|remind|gave|told|what(?:['\u2019]?s| is| was) (?:it|my|our))\b"
+)
+_ASKS_FOR_EXPLANATION = re.compile(r"(?i)\b(?:how|why|explain|best way)\b")
+_PARTICULAR = re.compile(rf"(?i)\b(?:(?:my|our) (?:[\w'-]++ ){{0,3}}?|(?:the|that|which) (?:[\w'-]++ )??){_NOUN}")
+_INDEFINITE = re.compile(rf"(?i)\b(?:an? (?:[\w-]++ ){{0,2}}?{_NOUN}|{_NOUN}s)\b|^(?:is|are|does|should)\b")
 _NO_VALUE = re.compile(  # too short, a placeholder, code, a term of the trade, or what is said about a password
     r"(?i)[$<{\[%]|your|\W++$|.*?(?:xxx|\*\*\*|\.\.\.|[(\[])|(?:sha|aes|argon|pbkdf|base|utf|oauth|rfc|iso)-?\d|\d++[-/]?[a-z]++$|"
     r"(?:[\w-]?\d\d?\+?|\d{3}|[a-z]+(?:ed|ing)|[a-z]*+_[a-z_]*+\)?|pass[a-z]*+|(?:in)?(?:correct|valid|secure)|wrong|weak|strong|fine|safe|"
@@ -66,6 +73,13 @@ def names_secret(question: str, *, in_doubt: bool) -> bool:
     text = _translate_label(question[-TYPED_CHARACTERS_MAX:])
     owners = _KIND.findall(text)
     return bool(_LABEL.search(text) or any(owners) or (in_doubt and (owners or _NUMBER_LABEL.search(text))))
+
+
+def is_about_secrets_in_general(question: str) -> bool:
+    """Return whether an English question needs no secret's value: it asks for an explanation, or means no particular one."""
+    text = question[-TYPED_CHARACTERS_MAX:]
+    is_general = _ASKS_FOR_EXPLANATION.search(text) or (_INDEFINITE.search(text) and not _PARTICULAR.search(text))
+    return bool(is_general) and not _ASKS_TO_RECALL.search(text)
 
 
 def find_secrets(text: str) -> Iterator[str]:

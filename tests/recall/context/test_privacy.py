@@ -45,6 +45,22 @@ def test_a_secret_and_its_repeats_come_only_on_request(user):
     assert "hunter2" in user.context("What is my staging password?", recall="strict")["context"]
 
 
+@pytest.mark.parametrize(
+    ("question", "is_shown"),
+    [
+        ("How do I choose a good password?", False),
+        ("Are staging passwords worth rotating?", False),
+        ("How do I rotate my staging password?", False),
+        ("Is my staging password a good password?", True),
+        ("Did I give you a password for staging?", True),
+    ],
+)
+def test_a_question_about_passwords_in_general_gets_none(user, question, is_shown):
+    user.store_conversation("03-19", "My staging password is hunter2-Xk9!", "Noted.")
+
+    assert ("hunter2" in user.context(question)["context"]) == is_shown
+
+
 def test_a_reply_is_private_if_it_repeats_what_only_a_label_made_a_secret(user):
     user.store_conversation("03-19", "The password is otter7.", "Noted.")
     user.store_conversation("03-18", "Write the line for the config.", "Here it is, in full: db = otter7")

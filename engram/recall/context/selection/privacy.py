@@ -2,8 +2,8 @@
 
 ## Private messages
 
-A private message is never guessed. It is a memory only if it matches the question clearly, or the question names what it is: "my Stripe
-key". `omitted` lists up to ten that were held back, as `private`. The conversation, searches and whole turns still have them.
+A private message is never guessed. It is a memory only if it matches the question clearly, or the question names what it is: "my Stripe key". An English question that asks how or why, or about "a password", gets no secret.
+`omitted` lists up to ten that were held back, as `private`. The conversation, searches and whole turns still have them.
 
 **Secrets** are passwords, keys, PINs, card numbers and recovery phrases, recognized by their form or by a label near them. Messages that
 repeat one of the latest 64 are private, too. A sentence with a secret is no standing instruction, and a passage of a file with one is no
@@ -27,7 +27,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from engram.inference.secret_detection import find_secrets, names_secret
+from engram.inference.secret_detection import find_secrets, is_about_secrets_in_general, names_secret
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.selection.guess_selection import DOCUMENT_TERMS, USER_CHARACTERS
 from engram.recall.context.selection.query import ContextQuery
@@ -115,7 +115,8 @@ class PrivacyFilter:
                 else:
                     is_named = any(each.stems & self._question_stems for each in pleas)
                 is_confident = hit.reason in {"match", "answer", "request"} and (match.fit or 0) >= CONFIDENT_FIT
-                if match.reason != "match" or not (is_named or is_confident):
+                is_general = has_secret and is_about_secrets_in_general(self._question)
+                if match.reason != "match" or is_general or not (is_named or is_confident):
                     self.withheld[message_key(hit.message)] = hit
                     continue
             kept.append(hit)
