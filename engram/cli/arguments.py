@@ -240,7 +240,7 @@ EVENT_TYPES = tuple(kind.__name__ for kind in get_args(Event))
 
 EPILOG = """\
 Settings come from the environment, and from .env in the current folder. The commands add, cluster, key, learn, tenant and user
-work on a running node. Those that use a data folder (--data-dir) need its node stopped, unless they are given --url instead.
+work on a running node. Those that use a data folder (--data-dir) need its node stopped; most of them can take --url instead.
 """
 
 PACKAGE_DIR = Path(__file__).parents[1]

@@ -53,7 +53,7 @@ async def run(config: Config, options: RestoreOptions, progress: ProgressReporte
             await create_log_file(config.log_path, entries, node_id=node_id)
     if options.forgotten:
         async with open_log_after_erasure(config, progress):  # this erases; after a crash the first start does it
-            progress.report("the reapplied deletions are erased from all files of the node")
+            progress.report("the deleted texts are erased from all files of the node; their ids go at its first start")
     progress.report(
         f"restored the log up to entry {tail.index} into {config.data_dir}, as node {node_id}, in no cluster; the next start builds the "
         "read models. To make a cluster of it, start the other nodes with empty data folders, and ask this one: `engram cluster init`"

@@ -130,7 +130,7 @@ def _skip_reason(message: Mapping[str, Any]) -> str:
     role = sanitize_text(as_dict(message.get("author")).get("role"))
     kind = sanitize_text(as_dict(message.get("content")).get("content_type"))
     if kind in _INSTRUCTION_TYPES or role not in {"user", "assistant", "tool"}:
-        return "instructions"
+        return "system messages and instructions"
     if kind in _THINKING_TYPES or message.get("channel") == "analysis":
         return "thinking"
     if role == "tool" or sanitize_text(message.get("recipient")) not in {"", "all"}:

@@ -67,7 +67,7 @@ def test_non_chat_messages_are_skipped_and_counted() -> None:
 
     assert [message.text for message in conversation.messages] == ["Hi"]
     assert conversation.left_out == {
-        "instructions": 1, "hidden": 1, "calls of tools, and what they answered": 2, "thinking": 1, "without text": 1,
+        "system messages and instructions": 1, "hidden": 1, "calls of tools, and what they answered": 2, "thinking": 1, "without text": 1,
     }  # fmt: skip
 
 
