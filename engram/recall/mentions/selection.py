@@ -16,7 +16,7 @@ and namespaces without a user are not read. A node makes two lists at a time. Ne
 | `old_version` | no | named the subject in a version that `as_of` still shows; erasing it also erases the current one |
 | `nearby` | no | belongs to the same exchange |
 | `same_detail` | no | has the subject's name or round number: "Ana called." after "my sister Ana" |
-| `similar` | no | has a word like "stepsister", or the words in different sentences |
+| `similar` | no | has a word like "stepsister", the words in different sentences, or a word in what may be another sense |
 | `related` | no | is one of the ten items nearest in meaning, or in the exchange of a listed one |
 | `other_person` | no | has "Tom's sister", and the subject is "my sister" |
 | `system_prompt` | no | is a system message |
