@@ -162,7 +162,7 @@ def test_forgetting_the_answer_that_a_context_was_for_shows_the_present(page: Pa
 
     submit(page, "Forget")
 
-    expect(page.locator(".sheet")).to_contain_text("Nothing: no fact")
+    expect(page.locator(".sheet")).to_contain_text("Nothing: no pinned fact")
     assert page.url.endswith("#/sessions/wim/context")
 
 

@@ -115,7 +115,7 @@ SCREENSHOTS = {
     "home": ("", 1280, 840),
     "person": ("#/users/ann", 1280, 840),
     "past": ("#/sessions/weekend?m=weekend-7", 1280, 840),
-    "context": ("#/sessions/new-year/context", 1100, 1220),
+    "context": ("#/sessions/new-year/context", 1100, 1440),
 }
 """Pictures of the README and the manual: where each is taken, and how large it is."""
 

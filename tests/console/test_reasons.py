@@ -167,7 +167,7 @@ def test_a_trace_and_an_answer_repeat_the_mode_and_the_limit(page: Page, node: S
         page.goto("about:blank")
         open_screen(page, link)
 
-        expect(page.locator(".question summary")).to_contain_text(f"recall: {mode}, 1 matches at most")
+        expect(page.locator(".question summary")).to_contain_text(f"recall: {mode}, 1 match at most")
         expect(page.locator(".part.memories .piece:not(.guess)")).to_have_count(1)
         expect(memory(page, JOB)).to_have_count(int(mode != "strict"))
 

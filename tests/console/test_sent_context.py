@@ -1,6 +1,7 @@
 """The console shows the context that a model got, or says that it cannot: `make console`."""
 
 import json
+import math
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -104,6 +105,38 @@ def test_a_prompt_opens_as_the_arguments_that_were_sent(page: Page, node: Server
     expect(page.locator(".fidelity b")).to_have_text(SAME)
     assert json.loads(page.locator(".sheet pre").text_content() or "") == got["arguments"]
     check_looks(page, f"prompt-{api}")
+
+
+def test_the_settings_of_a_trace_are_in_words(page: Page, node: ServerProcess, user: str) -> None:
+    call_api(node, "GET", f"/sessions/{user}/chat_context?user_id={user}&max_matches=1&rerank=false")
+
+    settings = open_screen(page, answer(node, user)).locator("summary", has_text="Settings")
+
+    expect(settings).to_contain_text("1 match at most")
+    expect(settings).to_contain_text("no reranker, only sessions with the same agent")
+    expect(settings).not_to_contain_text("_")
+
+
+def test_the_date_and_standing_instructions_differ_in_the_bar_of_tokens(
+    page: Page, node: ServerProcess, user: str
+) -> None:
+    add(node, f"{user}-vet", user, {"role": "user", "content": "From now on, always answer in French."})
+    open_screen(page, f"#/sessions/{user}/context?today=true")
+
+    date, instructions = (
+        page.locator(f".stack .{name}").evaluate("part => getComputedStyle(part).color.match(/\\d+/g).map(Number)")
+        for name in ("today", "wishes")
+    )
+
+    assert math.dist(date, instructions) > 80
+
+
+def test_a_users_empty_context_says_what_a_question_adds(page: Page, node: ServerProcess) -> None:
+    add(node, "plain", "plain", {"role": "user", "content": "Hello."})
+
+    aside = open_screen(page, "#/users/plain").get_by_label("More about this user")
+
+    expect(aside).to_contain_text("0 tokensA question adds the messages that match it, and by default guesses.")
 
 
 def test_a_parameter_that_the_console_does_not_know_is_passed_on(page: Page, node: ServerProcess, user: str) -> None:

@@ -90,7 +90,7 @@ function describeSetting(name, value) {
     "other-at": "at another moment",
     "other-q": `for “${value}”`,
     "other-recall": `with ${value} recall`,
-    "other-top": `with ${value} memories at most`,
+    "other-top": `with ${formatCount(Number(value), "memory")} at most`,
   });
   return descriptions[name] ?? `with ${name.replace(/^other-/, "")} ${value}`;
 }

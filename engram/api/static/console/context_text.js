@@ -72,7 +72,7 @@ export function renderContextText(context, path, parameters, user, wasSent) {
   function showAsText() {
     displayedText = context.context;
     if (!displayedText) {
-      return setChildren(text, [h("p", { class: "empty" }, "Nothing: no fact, and no memory that fits.")]);
+      return setChildren(text, [h("p", { class: "empty" }, "Nothing: no pinned fact, and no memory that matches.")]);
     }
     setChildren(
       text,

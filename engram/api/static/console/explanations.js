@@ -84,7 +84,7 @@ export function explainItem(context, section, item, position, count) {
       };
     case "core":
       return {
-        short: "facts are always there",
+        short: "pinned facts are always there",
         full: `A fact, kept since ${formatDate(item.timestamp)}. Facts come first, whatever is asked.`,
       };
     case "knowledge":
@@ -119,7 +119,7 @@ export function explainItem(context, section, item, position, count) {
       const short = words ? `shares ${words}` : "near the question";
       return {
         short,
-        full: `It is among the passages of files that fit the question best${words && `, and ${short} with it`}.`,
+        full: `It is among the passages of files that match the question best${words && `, and ${short} with it`}.`,
       };
     }
     case "conversation":
@@ -214,7 +214,7 @@ function explainMatch(context, item, candidate) {
     : "";
   const isBest = candidate !== undefined && candidate === findBestMatch(context);
   return {
-    short: (isBest ? "the best fit: " : "") + (withQuestion ? `shares ${withQuestion}` : reasons[0]),
+    short: (isBest ? "the best match: " : "") + (withQuestion ? `shares ${withQuestion}` : reasons[0]),
     full: `It ${reasons.join(", and ")}.${rank}`,
   };
 }

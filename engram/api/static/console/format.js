@@ -8,7 +8,7 @@ export const SAMPLE_MARK = "engram-demo";
 /** @type {Record<string, string>} */
 export const SECTION_LABELS = {
   today: "date",
-  core: "facts",
+  core: "pinned facts",
   knowledge: "statements",
   profile: "profile",
   wishes: "standing instructions",

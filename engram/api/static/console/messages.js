@@ -55,7 +55,7 @@ export function createMessageRenderer(session) {
 }
 
 const NOTES = /** @type {const} */ ({
-  fact: ["fact", "Remembered: "],
+  fact: ["fact", "Pinned: "],
   deletion: ["gone", "A message was forgotten"],
   summary: ["summary", "Older messages were summarized. A context with summaries has that in their place"],
 });

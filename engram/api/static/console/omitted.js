@@ -11,7 +11,7 @@ import { formatCount, formatDate } from "./format.js";
 /** @type {Record<string, string>} */
 const REASON_LABELS = {
   budget: "No room in the budget",
-  top_k: "Others fit better",
+  top_k: "Others match better",
   unrelated: "Nothing to do with the question",
   threshold: "Not similar enough",
   repeats: "Said already by an item that is there",

@@ -137,7 +137,7 @@ export function renderQuoteLink(source) {
 function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, index }, isNow) {
   const path = session ? ["sessions", session] : owner;
   const source = session
-    ? [", kept in ", h("a", { href: linkTo(path, { at: index }) }, "“", renderTitle(session), "”")]
+    ? [", pinned in ", h("a", { href: linkTo(path, { at: index }) }, "“", renderTitle(session), "”")]
     : "";
   return h(
     "li",
