@@ -103,10 +103,9 @@ def load_conversations(name: str, folder: Path) -> list[Conversation]:
         case "LongMemEval":
             return [_parse_longmemeval_entry(entry) for entry in data if _is_answerable(entry)]
         case "LoCoMo":
-            audit = folder / AUDIT_FILE
-            return [_parse_locomo_entry(entry, _read_xz_json(audit) if audit.exists() else []) for entry in data]
+            return parse_locomo_entries(data, folder)
         case _:
-            return [_parse_beam_entry(entry) for entry in data.values()]
+            return [parse_beam_entry(entry) for entry in data.values()]
 
 
 def _read_xz_json(path: Path) -> Json:
@@ -139,6 +138,12 @@ def _parse_longmemeval_entry(entry: Json) -> Conversation:
 def parse_longmemeval_time(text: str) -> datetime:
     """Return the time that LongMemEval writes like `2023/04/25 (Tue) 04:07`."""
     return datetime.strptime(re.sub(r"\s*\(\w+\)", "", text), "%Y/%m/%d %H:%M").replace(tzinfo=UTC)
+
+
+def parse_locomo_entries(entries: Json, folder: Path) -> list[Conversation]:
+    """Return LoCoMo's conversations, with the audit's evidence if `folder` has that."""
+    audit = _read_xz_json(folder / AUDIT_FILE) if (folder / AUDIT_FILE).exists() else []
+    return [_parse_locomo_entry(entry, audit) for entry in entries]
 
 
 def _parse_locomo_entry(entry: Json, audit: Json) -> Conversation:
@@ -183,8 +188,8 @@ def corrected_evidence(questions: Json, audit: Json) -> dict[int, Sequence[str]]
     return {position: error.get("correct_evidence") or [] for number, position, error in numbered if number == mine}
 
 
-def _parse_beam_entry(entry: Json) -> Conversation:
-    """A person with an assistant over weeks; messages are the answer."""
+def parse_beam_entry(entry: Json) -> Conversation:
+    """Return a chat of BEAM: a person with an assistant over weeks; messages are the answer."""
     messages: list[DatasetMessage] = []
     day = datetime(2024, 1, 1, tzinfo=UTC)
     for batch in entry["chat"]:

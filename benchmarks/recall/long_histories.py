@@ -3,11 +3,13 @@
     python -m benchmarks.recall.long_histories                  half an hour, most of it for the recall model, which it downloads
     python -m benchmarks.recall.long_histories --set implicit files
     python -m benchmarks.recall.long_histories --data-dir DIR   keeps the node's data, so that the next run of these sets embeds nothing
+    python -m benchmarks.recall.long_histories --set LoCoMo BEAM LongMemEval    the subsets of `make data`
+    python -m benchmarks.recall.long_histories --locomo locomo10.json --beam BEAM/chats/100K    the parts that engram was not tuned on
 
-A node without settings gets each history, and each request as a new conversation. A figure is the share of requests with all their needs
+A node without settings gets each history, and each request as a new conversation. A figure is the number of requests with all their needs
 shown; a message counts if half of it is. Top-k is given for the built-in vectors, and for the node's own of MiniLM.
 
-It reads two files from the folder `data` in DATA_DIR, and leaves out the sets of one that is missing:
+For its default sets it reads two files from the folder `data` in DATA_DIR, and leaves out the sets of one that is missing:
 
     histories_dev.json.xz   {users: [{id, set, now, conversations: [{time, messages: [{id, role, content}]}], requests: [{turns, needs}]}]}
     files_everyday.json     [{files: [{name, text}], questions: [{question, needs}]}]
@@ -39,7 +41,9 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
+from benchmarks.recall import datasets
 from benchmarks.recall.plain_contexts import METHODS, PlainContexts
+from benchmarks.recall.public_histories import load_untuned_beam, load_untuned_locomo, to_users
 from engram.events import FILES_COLLECTION, RECALL_VECTOR_BYTES, record_name
 from engram.files.passages import split_passages
 from engram.files.records import READER_VERSION, FileContent
@@ -55,7 +59,8 @@ Json = Any
 
 HISTORIES: Final = CONVERSATIONS_DIR / "histories_dev.json.xz"
 FILES: Final = CONVERSATIONS_DIR / "files_everyday.json"
-SETS: Final = ("implicit", "changing", "projects", "files")
+HISTORY_SETS: Final = ("implicit", "changing", "projects")
+SETS: Final = (*HISTORY_SETS, "files")
 
 STEP: Final = timedelta(seconds=20)
 
@@ -194,18 +199,40 @@ def measure(run: Run, users: Sequence[Json], owners: Sequence[Json]) -> dict[str
     return marks
 
 
+def _is_present(path: Path) -> bool:
+    if not path.exists():
+        print(f"left out: there is no {path}; benchmarks/README.md describes it", file=sys.stderr)
+    return path.exists()
+
+
+def _load_users(sets: Sequence[str], locomo: Path | None, beam: Path | None) -> list[Json]:
+    users: list[Json] = []
+    if set(sets) & set(HISTORY_SETS) and _is_present(HISTORIES):
+        users += [user for user in json.loads(lzma.decompress(HISTORIES.read_bytes()))["users"] if user["set"] in sets]
+    for name in (name for name in datasets.FILES if name in sets):
+        users += to_users(name, datasets.load_conversations(name, CONVERSATIONS_DIR))
+    if locomo:
+        users += to_users("LoCoMo-6-10", load_untuned_locomo(locomo))
+    if beam:
+        users += to_users("BEAM-11-20", load_untuned_beam(beam))
+    return users
+
+
 def main(arguments: Sequence[str]) -> int:
     """Measure and show a table."""
     parser = argparse.ArgumentParser(prog="long_histories", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--budget", type=int, default=2_000, help="in tokens; default: 2000")
-    parser.add_argument("--set", nargs="+", choices=SETS, default=SETS)
+    parser.add_argument("--set", nargs="+", choices=(*SETS, *datasets.FILES), default=())
+    parser.add_argument("--locomo", type=Path, metavar="FILE", help="locomo10.json, for its conversations 6 to 10")
+    parser.add_argument("--beam", type=Path, metavar="FOLDER", help="BEAM's chats/100K, for its chats 11 to 20")
     parser.add_argument("--data-dir", type=Path)
     options = parser.parse_args(arguments)
-    for path in (path for path in (HISTORIES, FILES) if not path.exists()):
-        print(f"left out: there is no {path}; benchmarks/README.md describes it", file=sys.stderr)
-    users = json.loads(lzma.decompress(HISTORIES.read_bytes()))["users"] if HISTORIES.exists() else []
-    users = [user for user in users if user["set"] in options.set]
-    owners = json.loads(FILES.read_bytes()) if FILES.exists() and "files" in options.set else []
+    sets = options.set if options.set or options.locomo or options.beam else SETS
+    try:
+        users = _load_users(sets, options.locomo, options.beam)
+    except FileNotFoundError as error:
+        parser.error(f"there is no {error.filename}; benchmarks/README.md says how to get the data")
+    owners = json.loads(FILES.read_bytes()) if "files" in sets and _is_present(FILES) else []
     if not users and not owners:
         return 0
     with tempfile.TemporaryDirectory() as folder:
@@ -218,7 +245,9 @@ def main(arguments: Sequence[str]) -> int:
         "set", "requests", *METHODS, "top-k, MiniLM", "engram", title=f"All needs shown in {options.budget} tokens"
     )
     for name, by_method in marks.items():
-        table.add_row(name, str(len(by_method["engram"])), *(f"{fmean(each):.2f}" for each in by_method.values()))
+        table.add_row(
+            name, str(len(by_method["engram"])), *(f"{sum(each)} ({fmean(each):.0%})" for each in by_method.values())
+        )
     Console().print(table)
     return 0
 
