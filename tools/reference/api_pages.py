@@ -79,7 +79,7 @@ stable. Its `title` and `detail` are for people and may change. The same fault h
 | 307 | no | Send the same request to `Location`. Most HTTP clients do so by themselves. |
 | 429 | no | The client or its tenant sends too much. Retry after `Retry-After` seconds. |
 | other 4xx | no | Fix the request. `detail` names the field, the value and the limit. |
-| 500 | unknown | This is a bug. The node's log has the traceback under the `request_id`. |
+| 500 | unknown | This is a bug. The node's output has the traceback under the `request_id`. |
 | 502 | no memory | The chat model failed. Retry, or check the model's settings. |
 | 503, 507 | no | The cause is the node. Retry, after `Retry-After` seconds if that header is set. |
 | 504 | unknown | Retry with the same ids or `Idempotency-Key`. If the first write succeeded, the retry changes nothing. |
@@ -321,7 +321,7 @@ def _render_errors_page() -> Iterator[str]:
         ((f"`{code}`", str(kind.status), f"{kind.title}.{guides.get(code, '')}") for code, kind in problems),
     )
     yield "## Fatal errors"
-    yield "These end the process instead of a request. They appear in the node's log and set the exit code."
+    yield "These end the process instead of a request. They appear in the node's output and set the exit code."
     yield render_table(
         ("Code", "Exit code", "Meaning"),
         ((f"`{kind.code}`", str(exit_code(kind())), kind.__doc__ or "") for kind in _FATAL_ERRORS),
