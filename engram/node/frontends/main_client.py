@@ -11,7 +11,6 @@ from engram.disk.database import Connection
 from engram.disk.inline_queries import InlineReader
 from engram.errors import FatalError, UnavailableError
 from engram.events import Event, encode
-from engram.inference import builtin_embedder
 from engram.node.frontends.rpc_methods import (
     CATCH_UP,
     EMBED_QUERY,
@@ -30,8 +29,9 @@ from engram.projections.feeds.rpc_methods import NEAREST
 from engram.projections.lance.feed import NearestChunks
 from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import EmbeddingSpace, SessionName
+from engram.projections.primary.rows import SessionName
 from engram.projections.redis.layout import RedisState
+from engram.recall.index.builtin_vectors import BUILTIN_SPACE
 from engram.recall.ranking.query_vectors import (
     FAILED_REMOTE_EMBEDDINGS,
     QUERY_CHARS_MAX,
@@ -118,7 +118,7 @@ class NeighboursStub:
 
     def __init__(self, channel: RpcChannel) -> None:
         self._channel = channel
-        self.space = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
+        self.space = BUILTIN_SPACE
         """The vector space of the store; the frontend sets it when the main process reports a change."""
 
     async def search_nearest(

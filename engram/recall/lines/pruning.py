@@ -36,8 +36,8 @@ async def choose_line_sessions(
         new_ids = await reads.run_query(partial(find_new, limit=CHOSEN_SESSIONS))
         session_ids = [*(hit.session_id for hit in alternate_hits(nearest)), *new_ids]
         is_covered = len(new_ids) < CHOSEN_SESSIONS and not nearest.is_partial
-    needed = await _read_with_homes(reads, scope, session_ids)
-    latest = await _read_with_homes(reads, scope, [row.session_id for row in scope.latest])
+    found = [await _read_session(reads, session_id, scope.within.tenant) for session_id in dict.fromkeys(session_ids)]
+    needed, latest = await _add_homes(reads, scope, found), await _add_homes(reads, scope, scope.latest)
     sessions = list((needed | latest).values())
     totals = accumulate(row.fact_count + row.record_count for row in sessions)
     sessions = sessions[: max(1, sum(total <= LINES_MAX for total in totals))]
@@ -49,13 +49,16 @@ async def choose_line_sessions(
     )
 
 
-async def _read_with_homes(reads: PrimaryReads, scope: WideLines, session_ids: Sequence[str]) -> dict[int, SessionRow]:
-    """Return sessions of the scope by key, each after its user's home, whose statements can end its own."""
+async def _add_homes(reads: PrimaryReads, scope: WideLines, rows: Sequence[SessionRow | None]) -> dict[int, SessionRow]:
+    """Return the sessions of the scope by key, each after its user's home, whose statements can end its own."""
     sessions: dict[int, SessionRow] = {}
-    for session_id in dict.fromkeys(session_ids):
-        session = await reads.session(session_id, scope.within.tenant)
+    for session in rows:
         if session is not None and scope.covers(session):
-            home = session.user_id and await reads.session(home_session_id(session.user_id), session.tenant)
+            home = session.user_id and await _read_session(reads, home_session_id(session.user_id), session.tenant)
             sessions |= {row.session_key: row for row in (home, session) if row and scope.covers(row)}
-        await asyncio.sleep(0)  # small queries do not leave the event loop
     return sessions
+
+
+async def _read_session(reads: PrimaryReads, session_id: str, tenant: str) -> SessionRow | None:
+    await asyncio.sleep(0)  # small queries do not leave the event loop
+    return await reads.session(session_id, tenant)
