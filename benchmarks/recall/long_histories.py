@@ -31,7 +31,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median
 from typing import Any, Final
 from urllib.request import Request, urlopen
 from uuid import uuid4
@@ -72,6 +72,7 @@ class Run:
         self._node, self._data_dir, self._budget = node, data_dir, budget
         self._builtin = BuiltinEmbedder()
         self._model, self._tokens = load_recall_model(downloads=True), TokenCounter()
+        self.context_durations_s: list[float] = []
 
     def call(self, method: str, path: str, body: Json = None) -> bytes:
         """Send a request, and return the body of the response."""
@@ -153,9 +154,11 @@ class Run:
     def _ask(self, user_id: str, now: datetime, turns: Sequence[Json]) -> list[Json]:
         session_id, later = uuid4().hex, (now + timedelta(minutes=2)).isoformat().replace("+", "%2B")
         self.write(session_id, user_id, now, turns)
+        started_s = time.perf_counter()
         context = json.loads(
             self.call("GET", f"/sessions/{session_id}/context?scope=user&max_tokens={self._budget}&now={later}")
         )
+        self.context_durations_s.append(time.perf_counter() - started_s)
         self.call("DELETE", f"/sessions/{session_id}")
         return [
             item for section in context["sections"] if section["name"] != "conversation" for item in section["items"]
@@ -240,7 +243,8 @@ def main(arguments: Sequence[str]) -> int:
         environ = {name: value for name, value in os.environ.items() if name.startswith("HF_")}
         environ |= {"ENGRAM_RECALL_MODEL": "auto", "SUMMARIZER": "off", "ENGRAM_DATA_DIR": str(data_dir)}
         with ServerProcess(Path(folder), find_free_port(), environ) as node:
-            marks = measure(Run(node, data_dir, options.budget), users, owners)
+            run = Run(node, data_dir, options.budget)
+            marks = measure(run, users, owners)
     table = Table(
         "set", "requests", *METHODS, "top-k, MiniLM", "engram", title=f"All needs shown in {options.budget} tokens"
     )
@@ -248,6 +252,7 @@ def main(arguments: Sequence[str]) -> int:
         table.add_row(
             name, str(len(by_method["engram"])), *(f"{sum(each)} ({fmean(each):.0%})" for each in by_method.values())
         )
+    table.caption = f"median time of a context: {1000 * median(run.context_durations_s):.0f} ms"
     Console().print(table)
     return 0
 
