@@ -227,6 +227,5 @@ class Event:
         await flush()
 
 
-Filter = (
-    MemoryFilter  # Open WebUI runs one class of a function: delete this line in the second copy, which is the Event.
-)
+# Open WebUI runs one class of a function: delete the next line in the second copy, which is the Event.
+Filter = MemoryFilter

@@ -252,3 +252,11 @@ async def test_a_host_that_has_changed_is_reported_and_the_chat_goes_on(host: Ho
     host.example["Chats"] = object()
 
     assert (len(await host.say("one", DOG)), len(host.warnings)) == (2, 1)
+
+
+@pytest.mark.usefixtures("host")
+def test_without_its_last_line_the_file_is_the_function_that_erases(tmp_path):
+    *lines, _ = (PROJECT / "examples" / "open_webui_memory.py").read_text("utf-8").splitlines()
+    (tmp_path / "second.py").write_text("\n".join(lines), "utf-8")
+
+    assert runpy.run_path(str(tmp_path / "second.py")).keys() & {"Filter", "Event"} == {"Event"}
