@@ -45,6 +45,22 @@ def test_a_secret_and_its_repeats_come_only_on_request(user):
     assert "hunter2" in user.context("What is my staging password?", recall="strict")["context"]
 
 
+@pytest.mark.parametrize("question", UNRELATED[:3])
+def test_a_withheld_message_has_no_second_outcome(user, question):
+    user.store_conversation(
+        "03-19", "My staging password is hunter2-Xk9!", "Noted.", "Actually, I like rice.", "Good.",
+        "No, my PIN is 4821.", "I see.", "Which key is it?", "Your API key is sk-Xk93hunterAbc2Def7Ghi1Jkl.",
+    )  # fmt: skip
+
+    context = user.context(question)
+
+    candidates = context["explain"]["candidates"]
+    private = [each["excerpt"] for each in candidates if each["outcome"] == "private"]
+    assert private
+    assert [each["excerpt"] for each in candidates if each["excerpt"] in private] == private
+    assert [each["excerpt"] for each in context["omitted"] if each["excerpt"] in private] == private
+
+
 @pytest.mark.parametrize(
     ("question", "is_shown"),
     [
