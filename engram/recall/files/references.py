@@ -6,7 +6,7 @@ from heapq import nlargest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from engram.recall.text.languages import FUNCTION_WORDS_BY_LANGUAGE
+from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE
 from engram.recall.text.query_cues import QUERY_CHARS_MAX
 from engram.recall.text.terms import extract_query_terms, hash_terms, split_words
 
@@ -48,7 +48,7 @@ _NEUTRAL_WORDS: Final = frozenset(
     "about can could would just please give write make tell take show need want like help let know dr short brief briefly quick "  # noqa: SIM905
     "quickly key main important simple plain few words sentence sentences paragraph bullet whole entire new one two three five too "
     "also now again thanks hi hello ok okay fasse fass bitte ceci".split()
-).union(*FUNCTION_WORDS_BY_LANGUAGE.values())
+).union(ENGLISH_MARKER_WORDS, *FUNCTION_WORDS_BY_LANGUAGE.values())
 """They say how to answer, not what about."""
 _ABOUT: Final = re.compile(r"\bwhat(?: is|['\u2019]s) (?:in\b|.{1,80} about\b|this\W*$)", re.IGNORECASE)
 _NAME_WORD_END: Final = re.compile(r"[\W_]+|(?<=[a-z])(?=[A-Z\d])")

@@ -81,6 +81,8 @@ async def test_the_names_of_the_own_files_are_listed_or_counted(http: ClientSess
     [
         ("How many documents have I uploaded?", True),
         ("List all my files, please", True),
+        ("Which files are there?", True),
+        ("Are there any files on the rent?", False),
         ("Which files mention the rent?", False),
         ("How do I list files in bash?", False),
         ("What documents say", False),
