@@ -371,7 +371,7 @@ def main(arguments: Sequence[str]) -> int:
             console.print(line, markup=False, highlight=False)
     if not drill_options.is_patient and any("not within" in problem for each in outcomes for problem in each.problems):
         console.print(f"a wait timed out. {ADVICE}", markup=False)
-    console.print(f"replay: make drill ARGS='--seed {drill_options.seed} ...'", markup=False)
+    console.print(f"to repeat this run, add --seed {drill_options.seed} to ARGS", markup=False)
     if options.out is not None:
         merged = report.merge_results(options.out / "drill.json", outcomes)
         report.write_results(options.out / "drill.json", machine, merged)
