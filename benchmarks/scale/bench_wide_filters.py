@@ -151,8 +151,10 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="bench_wide_filters", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--folder", type=Path, help="keep the node's data there for the next run")
     parser.add_argument("--queries", type=int, default=100)
+    parser.add_argument("--skip", type=int, default=0, help="questions to pass over; the first 100 were used in tuning")
     options = parser.parse_args(arguments)
     corpus = load_corpus(CONVERSATIONS_DIR)
+    corpus = corpus._replace(questions=corpus.questions[options.skip :])
     queries = corpus.questions[: options.queries]
     with tempfile.TemporaryDirectory() as name:
         node = PopulatedNode(ServerProcess(options.folder or Path(name), find_free_port()), USERS)

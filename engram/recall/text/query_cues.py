@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection
+from itertools import filterfalse
 
 from engram.events import Role
 from engram.recall.text import date_translation, date_words
@@ -95,7 +96,8 @@ def extract_speaker_prefix(text: str) -> str:
 def find_named_speakers(query: str, speakers: Collection[str]) -> set[str]:
     """Return the speakers that a query names, by their whole name or else by its first word.
 
-    A whole name wins: "John Smith" is not also "John Doe".
+    A whole name wins: "John Smith" is not also "John Doe". So does a name that the query does not write in lower case: labels such as
+    "To: " and "Title: " look like speakers, and a large scope has one for most words.
     """
     query = query[:QUERY_CHARS_MAX]
     if query.isascii():  # most name nobody, which shows without their words
@@ -104,4 +106,6 @@ def find_named_speakers(query: str, speakers: Collection[str]) -> set[str]:
             return set()
     padded_words = f" {' '.join(map(strip_contractions, split_words(query)))} "
     full_name_matches = {name for name in speakers if name and f" {name} " in padded_words}
-    return full_name_matches or {name for name in speakers if name and f" {name.partition(' ')[0]} " in padded_words}
+    names = full_name_matches or {name for name in speakers if name and f" {name.partition(' ')[0]} " in padded_words}
+    capitalized = set(map(strip_contractions, split_words(" ".join(filterfalse(str.islower, query.split())))))
+    return {name for name in names if name.partition(" ")[0] in capitalized} or names

@@ -58,6 +58,19 @@ def test_a_whole_name_wins_over_a_first_name() -> None:
 
 
 @pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("Which title did Ann's son give to his essay?", {"ann"}),
+        ("Ann gave what to Émile?", {"ann", "émile"}),
+        ("what did ann give émile?", {"ann", "émile"}),
+        ("Is ann in Oslo?", {"ann"}),
+    ],
+)
+def test_a_capitalized_name_wins_over_a_label_that_looks_like_a_speaker(query: str, expected: set[str]) -> None:
+    assert find_named_speakers(query, {"ann", "émile", "to", "title"}) == expected
+
+
+@pytest.mark.parametrize(
     "query", ["When did she go?", "how long have they been friends", "How many weeks ago?", "What date is it?"]
 )
 def test_a_query_asks_for_a_time(query: str) -> None:
