@@ -43,6 +43,7 @@ _KIND = re.compile(
     r"(?:keys?|tokens?|secrets?|card|phrase|number|string|url|uri|ssn|cookie|jwt|auth|pass|security|sign.in|\w*code|clé|chave|chiave)\b"
 )
 _NOUN = r"(?:pass(?:word|phrase|code)|key|token|secret|pin|code)"
+_ANY_NOUN = re.compile(rf"(?i)\b{_NOUN}s?\b")
 _ASKS_TO_RECALL = re.compile(
     r"(?i)\b(?:(?:did|have) (?:i|we)|do (?:i|we|you) (?:still )?have|remember|remind|gave|told|what(?:['\u2019]?s| is| was) (?:it|my|our))\b"
 )
@@ -76,8 +77,10 @@ def names_secret(question: str, *, in_doubt: bool) -> bool:
 
 
 def is_about_secrets_in_general(question: str) -> bool:
-    """Return whether an English question needs no secret's value: it asks for an explanation, or means no particular one."""
+    """Return whether an English question names a secret but needs no value: it asks for an explanation, or means no particular one."""
     text = question[-TYPED_CHARACTERS_MAX:]
+    if not (_LABEL.search(text) or _KIND.search(text) or _ANY_NOUN.search(text)):
+        return False  # "How do I get into the garage?" may need its code
     is_general = _ASKS_FOR_EXPLANATION.search(text) or (_INDEFINITE.search(text) and not _PARTICULAR.search(text))
     return bool(is_general) and not _ASKS_TO_RECALL.search(text)
 

@@ -2,7 +2,8 @@
 
 ## Private messages
 
-A private message is never guessed. It is a memory only if it matches the question clearly, or the question names what it is: "my Stripe key". An English question that asks how or why, or about "a password", gets no secret.
+A private message is never guessed. It is a memory only if it matches the question clearly, or the question names what it is: "my Stripe key".
+An English question that names a secret and asks how or why, or is about "a password", gets no secret.
 `omitted` lists up to ten that were held back, as `private`. The conversation, searches and whole turns still have them.
 
 **Secrets** are passwords, keys, PINs, card numbers and recovery phrases, recognized by their form or by a label near them. Messages that
