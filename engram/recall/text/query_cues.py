@@ -107,5 +107,7 @@ def find_named_speakers(query: str, speakers: Collection[str]) -> set[str]:
     padded_words = f" {' '.join(map(strip_contractions, split_words(query)))} "
     full_name_matches = {name for name in speakers if name and f" {name} " in padded_words}
     names = full_name_matches or {name for name in speakers if name and f" {name.partition(' ')[0]} " in padded_words}
+    if len(names) <= 1:
+        return names
     capitalized = set(map(strip_contractions, split_words(" ".join(filterfalse(str.islower, query.split())))))
     return {name for name in names if name.partition(" ")[0] in capitalized} or names
