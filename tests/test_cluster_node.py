@@ -4,7 +4,6 @@ import asyncio
 import json
 import signal
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,7 +16,6 @@ from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI, hangs
 from tests.node.test_server import samples
 
-PLAIN = ClusterOptions(heartbeat_ms=50, election_ms=300)
 pytestmark = pytest.mark.slow
 
 
@@ -43,7 +41,7 @@ async def metrics(cluster: Cluster, node_id: int) -> dict[str, float]:
 
 async def test_new_leader_resumes_the_embedding_work(tmp_path: Path, openai: FakeOpenAI) -> None:
     settings = {"OPENAI_BASE_URL": openai.url, "EMBEDDING_MODEL": "test-model", "EMBEDDING_DIMENSION": "8"}
-    plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ=settings)
+    plan = ClusterOptions(environ=settings)
     openai.always = hangs
     async with Cluster.running(tmp_path, plan) as cluster:
         old = await cluster.find_leader()
@@ -74,7 +72,7 @@ async def test_new_leader_resumes_the_embedding_work(tmp_path: Path, openai: Fak
 
 
 async def test_follower_metrics_and_reads(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, PLAIN) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         leader = await cluster.find_leader()
         follower = next(node_id for node_id in cluster.ports if node_id != leader)
         index = get_header(await write(cluster, leader, "m1", "tea"), b"engram-index")
@@ -104,7 +102,7 @@ async def test_follower_metrics_and_reads(tmp_path: Path) -> None:
 
 async def test_what_is_deleted_is_gone_from_every_nodes_disk(tmp_path: Path) -> None:
     marker = "quincunx"
-    async with Cluster.running(tmp_path, PLAIN) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         leader = await cluster.find_leader()
         await write(cluster, leader, "m1", f"the word is {marker}")
         await cluster.wait_settled(cluster.ports)
@@ -132,7 +130,7 @@ async def test_a_leader_that_stops_hands_over(tmp_path: Path) -> None:
 
 
 async def test_stopping_node_sends_connection_close_before_disconnecting(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, PLAIN) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         leader = await cluster.find_leader()
         async with HttpConnection.connect(cluster.ports[leader]) as connection:
             response = await connection.send(build_request("GET", "/health"))
@@ -150,7 +148,7 @@ def files_containing(folder: Path, marker: str) -> list[Path]:
 
 
 async def test_a_key_is_forwarded_by_a_follower_and_not_judged_by_a_node_without_the_log(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, replace(PLAIN, mode="keys", election_ms=1000)) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions(mode="keys")) as cluster:
         leader_id = await cluster.find_leader()
         follower_id, wiped_id = sorted(cluster.ports.keys() - {leader_id})
         await cluster.nodes[wiped_id].kill_now()

@@ -12,8 +12,6 @@ from tests.cluster.http_requests import format_response, get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.server_process import ServerProcess, find_free_port
 
-PLAN = ClusterOptions(heartbeat_ms=50, election_ms=300)
-
 pytestmark = [pytest.mark.node, pytest.mark.timeout(480)]
 
 
@@ -53,7 +51,7 @@ async def test_one_node_becomes_three_loses_two_and_becomes_three_again(tmp_path
             await add_message(alone.port, f"alone-{number}")
         alone.stop()
 
-    async with Cluster.running(tmp_path, PLAN) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         await add_message(cluster.ports[await cluster.find_leader()], "together")
         await cluster.wait_settled(cluster.ports)
         written = await message_ids(cluster.ports[3])
@@ -91,7 +89,7 @@ async def test_one_node_becomes_three_loses_two_and_becomes_three_again(tmp_path
 
 
 async def test_nodes_that_all_come_back_elsewhere_serve_again(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, PLAN) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         await add_message(cluster.ports[await cluster.find_leader()], "before")
         await cluster.stop_all()
         for node in cluster.nodes.values():

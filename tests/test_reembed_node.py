@@ -323,7 +323,7 @@ async def test_every_node_of_a_cluster_searches_by_both_and_the_next_leader_goes
     async with FakeOpenAI(8) as openai:
         openai.always = gate = Gate(batches=1)
         environ = {"EMBEDDER": "builtin", "OPENAI_BASE_URL": openai.url}
-        plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ=environ)
+        plan = ClusterOptions(environ=environ)
         async with Cluster.running(tmp_path, plan) as cluster:
             leader = await cluster.find_leader()
             followers = sorted(cluster.ports.keys() - {leader})
@@ -353,7 +353,7 @@ async def test_every_node_of_a_cluster_searches_by_both_and_the_next_leader_goes
 async def test_a_leader_that_lacks_the_new_embedder_takes_nothing_back(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as openai:
         openai.always = gate = Gate(batches=1)
-        plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ={"EMBEDDER": "builtin"})
+        plan = ClusterOptions(environ={"EMBEDDER": "builtin"})
         async with Cluster.running(tmp_path, plan) as cluster:
             leader = await cluster.find_leader()
             followers = sorted(cluster.ports.keys() - {leader})

@@ -110,7 +110,7 @@ async def test_remote_summarizer_is_used(tmp_path: Path, free_port: int) -> None
 
 
 async def test_every_node_has_the_same_summaries_and_the_next_leader_goes_on(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, ClusterOptions(heartbeat_ms=50, election_ms=300, environ=EAGER)) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions(environ=EAGER)) as cluster:
         leader = await cluster.find_leader()
         others = [node_id for node_id in cluster.nodes if node_id != leader]
         await write(cluster.ports[leader], 7)

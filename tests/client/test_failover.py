@@ -12,7 +12,7 @@ from typing import TypeVar
 import pytest
 
 from engram_client import AsyncEngram
-from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.cluster_process import FAST_ELECTIONS, Cluster
 from tests.cluster.waiting import pause, wait_until
 
 T = TypeVar("T")
@@ -114,7 +114,7 @@ def print_statistics(writers: list[Writer]) -> None:
 @pytest.mark.node
 @pytest.mark.timeout(300)
 async def test_writes_continue_when_leaders_are_killed(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
+    async with Cluster.running(tmp_path, FAST_ELECTIONS) as cluster:
         async with clients(cluster) as writers:
             for _ in range(KILLS):
                 await wait_for_more_writes(writers)
@@ -130,7 +130,7 @@ async def test_writes_continue_when_leaders_are_killed(tmp_path: Path) -> None:
 @pytest.mark.timeout(300)
 async def test_writes_continue_when_the_leader_is_paused(tmp_path: Path) -> None:
     """Its connections stay open, and nothing comes."""
-    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
+    async with Cluster.running(tmp_path, FAST_ELECTIONS) as cluster:
         async with clients(cluster) as writers:
             await wait_for_more_writes(writers)
             leader = cluster.nodes[await cluster.find_leader()]

@@ -24,7 +24,7 @@ import pytest
 
 from engram_client import Engram
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
-from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.cluster_process import FAST_ELECTIONS, Cluster
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -239,7 +239,7 @@ async def write_on(processes: list[Process]) -> None:
 @pytest.mark.node
 @pytest.mark.timeout(120 + 60 * KILLS)
 async def test_typescript_writes_continue_when_leaders_are_killed(package: Path, tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, ClusterOptions()) as cluster, writers(cluster, package) as processes:
+    async with Cluster.running(tmp_path, FAST_ELECTIONS) as cluster, writers(cluster, package) as processes:
         for kills_left in reversed(range(KILLS)):
             await write_on(processes)
             leader_id = await cluster.find_leader()

@@ -54,8 +54,9 @@ class ClusterOptions:
     """Configuration of a test cluster."""
 
     size: int = 3
-    heartbeat_ms: int = 15
-    election_ms: int = 100
+    heartbeat_ms: int = 100
+    election_ms: int = 1_500
+    """Five times a node's default: other tests run on the same cores, and a write gets 503 during an election."""
     has_network: bool = False
     """Whether nodes communicate through a proxy network that can be partitioned. Direct connections are cheaper."""
     disk_bytes: int | None = None
@@ -65,6 +66,10 @@ class ClusterOptions:
     """The git revision of engram that the nodes initially run; None for this checkout."""
     mode: Mode = "plain"
     """`keys`: every request needs a key. `tls`: that, and TLS between the nodes and for clients."""
+
+
+FAST_ELECTIONS = ClusterOptions(heartbeat_ms=15, election_ms=100)
+"""Only for tests whose clients retry: on a busy machine, the leader changes without any fault."""
 
 
 class Node(ServerProcess):

@@ -33,7 +33,7 @@ async def add_message(cluster: Cluster, message_id: str) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_equal_nodes_pass_and_the_read_model_of_one_that_is_not_is_named(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, ClusterOptions(heartbeat_ms=50, election_ms=300)) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         await add_message(cluster, "m1")
         equal = await asyncio.to_thread(verify, cluster, "digests")
         file = cluster.nodes[3].data / "projections.db"

@@ -32,7 +32,7 @@ def run(cluster: Cluster, script: str, **environ: str) -> subprocess.CompletedPr
 @pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_a_cluster_with_a_key_is_formed_and_verified(tmp_path: Path) -> None:
-    plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ={"ENGRAM_OPERATOR_KEY": KEY})
+    plan = ClusterOptions(environ={"ENGRAM_OPERATOR_KEY": KEY})
     cluster = Cluster(tmp_path, plan, None)
     try:
         for node_id in (1, 2, 3):

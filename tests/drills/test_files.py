@@ -22,8 +22,6 @@ pytestmark = [pytest.mark.timeout(300), pytest.mark.drill]
 
 NAME, OLD, NEW, OWNED, KEPT = (f"{random.Random(seed).getrandbits(128):032x}" for seed in range(5))
 KILLS = 5
-ELECTION_MS = 1_500
-"""Five times the default: other drills run beside this one, on the same cores."""
 
 
 @pytest.fixture
@@ -98,7 +96,7 @@ async def test_the_largest_file_replicates_under_load_without_an_election(
     tmp_path: Path, http: aiohttp.ClientSession
 ) -> None:
     text, write_counts = build_text(KEPT, FILE_TEXT_BYTES_MAX), [0] * 4
-    async with Cluster.running(tmp_path, ClusterOptions(heartbeat_ms=100, election_ms=ELECTION_MS)) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
         leader = await cluster.find_leader()
         port, term = cluster.ports[leader], (await cluster.status(leader))["term"]
 

@@ -20,7 +20,7 @@ from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 
 pytestmark = [pytest.mark.timeout(180), pytest.mark.drill]
 
-PLAN = ClusterOptions(heartbeat_ms=100, election_ms=500, environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
+PLAN = ClusterOptions(environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
 FORGOTTEN_S_MAX = 60.0
 HISTORY_BYTES = 24 * 1024 * 1024
 """Three times the log that a leader keeps in memory, so a node that lacks all of it gets a snapshot."""
