@@ -356,6 +356,22 @@ async def test_old_facts_statements_and_notes_of_everybody_are_found(described: 
     assert await described.find_lines(kinds=["facts"]) == ({"Keeps bees"}, False)
 
 
+async def test_a_search_of_lines_counts_the_sessions_that_it_left_out(described: Service) -> None:
+    response = await described.search(query="bees", kinds=["notes"], filter={"eq": {"metadata.topic": "garden"}})
+
+    total, searched = 3 * SESSIONS + 2, CHOSEN + 1  # the latest, and the keeper's
+    assert response["sessions_left_out"] == response["explain"]["sessions_left_out"] == total - searched
+
+
+async def test_a_search_that_left_out_users_but_no_session_is_degraded(service: Service) -> None:
+    for number in range(SESSIONS):
+        await service.client.request("DELETE", f"/sessions/a{number}")
+        await service.client.request("PUT", f"/users/u{number}/core-memory", json={"fact": "Keeps owls"})
+    await service.describe("first", "bees")
+
+    assert await service.find_lines() == (BEES, True)
+
+
 async def test_lancedb_applies_filters_to_lines(described: Service) -> None:
     by_time = await described.find_lines(filter={"before": "2021-01-01T00:00:00Z"})
     by_message = await described.search(query="trains", kinds=["notes"], filter={"eq": {"metadata.topic": "garden"}})

@@ -85,12 +85,14 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
 
     With `kinds`, the pinned facts, clients' statements and notes of the same sessions are searched too, and the facts
     and statements about the user of `user_id`, or about everybody. Beyond 2 000 sessions, 2 000 users or 50 000 of these
-    items, LanceDB chooses their sessions in the same way. One session with more than 50 000 is refused
-    (`scope_too_wide`). Files are those of `user_id` and of `agent_id`; they cannot be searched for everybody.
+    items, LanceDB chooses their sessions in the same way, and `sessions_left_out` is the larger of the two counts.
+    One session with more than 50 000 is refused (`scope_too_wide`).
+    Files are those of `user_id` and of `agent_id`; they cannot be searched for everybody.
 
     The result is `degraded` if LanceDB could not search the whole scope: with `as_of`, and while it is unavailable, is busy
     for two seconds, is being refilled, has no vectors of this model, or has over 250 000 rows without an index. It is
-    also `degraded` if the chosen sessions have fewer than `top_k` hits and others may have more.
+    also `degraded` if the chosen sessions have fewer than `top_k` hits and others may have more, or if users were left out
+    but no session.
     """
     return await _search_owner(context, await context.read_body(_owner_query_decoder))
 

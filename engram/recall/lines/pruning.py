@@ -10,10 +10,10 @@ from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.line_queries import find_sessions_with_new_lines
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
-from engram.projections.primary.wide_scope import CHOSEN_SESSIONS
+from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, WideScope
 from engram.recall.lines.reader import LINES_MAX
 from engram.recall.scope_pruning import PrunedScope, PruningQuery, ScopePruner, alternate_hits
-from engram.session_ids import home_session_id
+from engram.session_ids import home_session_id, is_client_session
 
 
 class WideLines(NamedTuple):
@@ -47,6 +47,17 @@ async def choose_line_sessions(
         degraded=not is_covered or len(sessions) < len(needed),
         has_more=nearest is not None and nearest.has_more,
     )
+
+
+def report_left_out(chosen: PrunedScope, scope: Sequence[SessionRow]) -> PrunedScope:
+    """Return `chosen` with the number of the scope's other sessions. Homes are not counted: if only they are missing, it is degraded."""
+    total = scope.session_count if isinstance(scope, WideScope) else _count_client_sessions(scope)
+    left_out = max(0, total - _count_client_sessions(chosen.sessions))
+    return chosen._replace(sessions_left_out=left_out, degraded=chosen.degraded or not left_out)
+
+
+def _count_client_sessions(sessions: Sequence[SessionRow]) -> int:
+    return sum(is_client_session(row.session_id) for row in sessions)
 
 
 async def _add_homes(reads: PrimaryReads, scope: WideLines, rows: Sequence[SessionRow | None]) -> dict[int, SessionRow]:
