@@ -10,7 +10,7 @@ KEEP_VERSIONS = {"ENGRAM_RECORD_HISTORY_DAYS": "0"}
 
 HERE: Final = Path(__file__).parent
 
-RELEASES: Final = ("95d9928", "81004bc", "8d94084", "0660b8c7", "9d582502", "815c0d2e")
+RELEASES: Final = ("95d9928", "81004bc", "8d94084", "0660b8c7", "9d582502", "815c0d2e", "061af672")
 """Their commits, the oldest first."""
 
 

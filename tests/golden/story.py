@@ -5,6 +5,7 @@ Run once per release, with the release itself: `python -m tests.golden.story FOL
 
 import asyncio
 import json
+import os
 import sys
 import tarfile
 import tempfile
@@ -88,6 +89,19 @@ FILES: Final = (
 CHAT: Final = ("/sessions/edited/messages", "/sessions/edited/history", "/users/dora/notes?history=true")
 """Reads of a conversation that was rewound, which commit 9d582502 could not do."""
 
+ERASURES: Final = ("/sessions/retried/messages", "/sessions/retried/history", "/files/prices.html?user_id=emil")
+"""Reads after erasures that count once, and of a file of reader 3. Commit 815c0d2e had neither."""
+
+KEYED_ERASURES: Final = {
+    "found-nothing": "/sessions/retried/core-memory/f1",
+    "erased-one": "/sessions/retried/messages",
+}
+"""The paths of `DELETE` requests, by their idempotency keys."""
+
+PRICES: Final = (
+    "<table><tr><th>Seats</th><th>Currency</th><th>Price</th></tr><tr><td>2</td><td>€</td><td>90</td></tr></table>"
+)
+
 READS: Final = (
     "/sessions",
     "/sessions/trip",
@@ -125,6 +139,10 @@ class StoryClient:
             assert response.status in {status, 204}, (path, response.status, await response.text())
             self.index = int(response.headers.get("Engram-Index", self.index))
             return json.loads(await response.read() or b"null")
+
+    async def delete_once(self, path: str, idempotency_key: str) -> None:
+        async with self._http.delete(path, headers={"Idempotency-Key": idempotency_key}) as response:
+            assert response.ok, (path, await response.text())
 
     async def download(self, path: str) -> bytes:
         async with self._http.get(path) as response:
@@ -273,9 +291,19 @@ async def write_edited_chat(client: StoryClient) -> None:
     await learn_all(client, "dora")
 
 
+async def write_keyed_erasures(client: StoryClient) -> None:
+    """Erase with idempotency keys, and then write what a late retry must spare."""
+    await client.upload("/files/prices.html?user_id=emil", PRICES)
+    await client("POST", "/sessions/retried/messages", {"id": "k1", "role": "user", "content": "Soon forgotten."})
+    for idempotency_key, path in KEYED_ERASURES.items():
+        await client.delete_once(path, idempotency_key)
+    await client("PUT", "/sessions/retried/core-memory", {"id": "f1", "fact": "Pinned afterwards."})
+    await client("POST", "/sessions/retried/messages", {"id": "k2", "role": "user", "content": "Said afterwards."})
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT)[: release + 1]
+    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT, ERASURES)[: release + 1]
     paths = [path.format(as_of=as_of) for reads in groups for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
@@ -348,7 +376,14 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
     async def write_story(client: StoryClient) -> None:
         as_of = await write_trip_session(client)
         await write_other_sessions(client)
-        additions = (write_tool_calls, write_records_and_users, write_notes, write_files, write_edited_chat)
+        additions = (
+            write_tool_calls,
+            write_records_and_users,
+            write_notes,
+            write_files,
+            write_edited_chat,
+            write_keyed_erasures,
+        )
         for addition in additions[:release]:
             await addition(client)
         responses.update(await collect_responses(client, as_of, release))
@@ -482,6 +517,24 @@ async def write_recall_files(folder: Path, target: Path, release: int) -> None:
     (target / "recalls.jsonl").write_text("".join(lines), encoding="utf-8")
 
 
+async def write_recall_model_files(folder: Path, target: Path) -> None:
+    """Write the files of a node whose recall model has read a long history and a file. It needs MiniLM from the hub."""
+
+    async def write_long_history(client: StoryClient) -> None:
+        messages = [{"role": "user", "content": f"Day {day}: {'we walk on. ' * 50}"} for day in range(20)]
+        await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
+        await client("POST", "/sessions/long/messages", {"messages": messages, "session": {"user_id": "ana"}})
+
+        async def is_read() -> bool:
+            return b"\nengram_recall_vectors_pending 0" in await client.download("/metrics")
+
+        await wait_until(is_read, "the recall model has read everything", within_s=300)
+
+    hub = {name: value for name, value in os.environ.items() if name.startswith("HF_")}
+    await run_on_node(folder, {"ENGRAM_RECALL_MODEL": "minilm", "SUMMARIZER": "off", **hub}, write_long_history)
+    pack(folder / "data", target / "recall_model.tar.xz")
+
+
 async def try_form_cluster(http: aiohttp.ClientSession) -> bool:
     """Ask a node to form a cluster; return whether it did."""
     try:
@@ -500,6 +553,8 @@ async def main(target: Path, release: int) -> None:
             await write_files_with_keys(Path(scratch) / "keyed", target)
         if release > 2:
             await write_recall_files(Path(scratch) / "recall", target, release)
+        if release > 5:
+            await write_recall_model_files(Path(scratch) / "recall_model", target)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 """What the released version stored opens whole: its files, its backup, its export."""
 
 import json
+import sqlite3
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,7 +13,7 @@ import pytest
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.golden.releases import KEEP_VERSIONS, RELEASES, Stored, list_releases_since
-from tests.golden.story import SEARCHES
+from tests.golden.story import KEYED_ERASURES, SEARCHES, StoryClient
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -137,3 +139,37 @@ async def test_released_keys_keep_their_access(commit: str, tmp_path: Path) -> N
 
     assert visible == {"operator": 403, "tenant": {"ana", "ben"}, "ana": {"ana"}, "revoked": 401, "none": 401}
     assert (tenant["messages"], tenant["limits"]["messages"]) == (2, 1000)
+
+
+@pytest.mark.parametrize("commit", list_releases_since("061af672"))
+async def test_a_retry_of_an_erasure_that_the_release_answered_erases_nothing(commit: str, tmp_path: Path) -> None:
+    Stored(commit).unpack("standalone.tar.xz", tmp_path)
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            client = StoryClient(http)
+            for idempotency_key, path in KEYED_ERASURES.items():
+                await client.delete_once(path, idempotency_key)
+            context = (await client("GET", "/sessions/retried/context"))["context"]
+
+    assert "Pinned afterwards." in context
+    assert "Said afterwards." in context
+
+
+def read_recall_vectors(data: Path) -> list[tuple[str, bytes]]:
+    """Return the vectors of the recall model, each with the name of its record; a message has none."""
+    with closing(sqlite3.connect(data / "projections.db")) as connection:
+        return connection.execute("SELECT name, vectors FROM recall_vectors ORDER BY slot").fetchall()
+
+
+@pytest.mark.parametrize("commit", list_releases_since("061af672"))
+def test_the_vectors_of_the_recall_model_come_back_from_a_released_log(
+    commit: str, folder: DataFolder, run: Run
+) -> None:
+    Stored(commit).unpack("recall_model.tar.xz", folder.path.parent)
+    released = read_recall_vectors(folder.path)
+
+    rebuilt = run("rebuild")
+
+    assert rebuilt.code == 0, rebuilt.err
+    assert {bool(name) for name, _ in released} == {False, True}
+    assert read_recall_vectors(folder.path) == released

@@ -100,6 +100,22 @@ SNIPPETS: Final = (
         "815c0d2e", "docs/recall.md", [0, 1], ["messages She lives in Porto.", "The image build"],
         CONNECT + "user = engram.user('me')\n_ = user.add('She lives in Porto.'), user.add('The image build is slow.')\n",
     ),
+    Snippets("061af672", "client/README.md", [0], ["user: My sister Ana is allergic to nuts."]),
+    Snippets("061af672", "docs/client.md", [0, 1, 2], ["user: My sister Ana is allergic to nuts.", "erased=1", "Lisbon"]),
+    Snippets(
+        "061af672", "docs/chat.md", [0, 2, 4, 5, 6],
+        ["Ann is a trade customer.", "Can I return them?", "ann-chat-7", "['Which of my orders were late?']"],
+    ),
+    Snippets("061af672", "docs/users.md", [0, 1, 2], ["- Ann is allergic to peanuts.", "['Porto']", "- lives in: Oslo (since"]),
+    Snippets("061af672", "docs/mem0.md", [0], ["I am a vegetarian."]),
+    Snippets(
+        "061af672", "docs/privacy.md", [0, 1, 2, 3, 4], ["False\nTrue\n", "Deploy with DB_PASSWORD=[", "Got it, 48,000.", "\n2\n"]
+    ),
+    Snippets(
+        "061af672", "docs/learning.md", [0, 1], ["I use a wheelchair.", "The user uses an electric wheelchair."],
+        CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
+    ),
+    Snippets("061af672", "docs/recall.md", [0, 1], ["My sister is allergic to peanuts.", "it's cashews."]),
 )  # fmt: skip
 
 
