@@ -40,7 +40,10 @@ class DataFolder:
         """Write a log of a term's initial empty entry followed by `entries`, and fold it up to index `folded`."""
         await asyncio.to_thread(self.log_path.parent.mkdir, parents=True)
         rows = [Entry(term=1, index=1)]
-        rows += [Entry(term=1, index=index, data=encode(events)) for index, events in enumerate(entries, 2)]
+        rows += [
+            Entry(term=1, index=index, data=encode(events) if events else b"")
+            for index, events in enumerate(entries, 2)
+        ]
         log = await SqliteLog.open(self.log_path, store_id="a-store")
         await log.append([AppendRequest(entries=rows, hard_state=HardState(term=1, vote=1, commit=len(rows)))])
         await log.close()

@@ -8,9 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from engram.events import decode
 from engram.projections.eraser import Eraser
-from engram.projections.redacted_log import LogRedactor, RedactedLog
+from engram.projections.redacted_log import RedactedLog, erase_deleted, has_deletions
 from tests.projections.histories import (
     Entry,
     MemoryLog,
@@ -42,14 +41,11 @@ async def fully_erased_log(entries: Sequence[Entry], up_to: int) -> list[Entry]:
 
 async def redacted_entries(log: MemoryLog, index: int) -> list[Entry]:
     """Return the entries up to `index` without what was forgotten behind it."""
-    left, forgetting = RedactedLog(log), LogRedactor()
-    for entry in log.committed[index:]:
-        if entry.data:
-            forgetting.collect_deletions(decode(entry.data))
-    if forgetting:
+    left = RedactedLog(log)
+    if await has_deletions(log, index, lambda _: None):
         with scratch_folder() as folder:
             store = await open_store(Path(folder))
-            await forgetting.erase(left, store, lambda _: None)
+            await erase_deleted(left, store, lambda _: None)
             await store.close()
     return [Entry(entry.index, entry.data, entry.term) for entry in await left.read(0, index)]
 
