@@ -754,7 +754,7 @@ export interface LeftOut {
   /**
    * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
    * `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system
-   * prompt, and this one has its own; `private`: it has a secret, or a subject that the user asked not to bring up.
+   * prompt, and this one has its own; `private`: it has a secret, or is off the record.
    */
   reason: "budget" | "duplicate" | "other_prompt" | "private" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
@@ -823,8 +823,7 @@ export interface CandidateExplained {
    * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
    * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
-   * another session's system prompt, and this one has its own; `private`: it has a secret, or a subject that the
-   * user asked not to bring up.
+   * another session's system prompt, and this one has its own; `private`: it has a secret, or is off the record.
    */
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
   /**
@@ -832,9 +831,10 @@ export interface CandidateExplained {
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
    * user said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
    * `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget
-   * had room; `private`: see `outcome`.
+   * had room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see
+   * `outcome`.
    */
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "private" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   /** The message that brings it along. */
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */

@@ -835,7 +835,7 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
     """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
     `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system prompt,
-    and this one has its own; `private`: it has a secret, or a subject that the user asked not to bring up."""
+    and this one has its own; `private`: it has a secret, or is off the record."""
     index: int | None = None
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
@@ -878,14 +878,14 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
     shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
-    session's system prompt, and this one has its own; `private`: it has a secret, or a subject that the user asked not
-    to bring up."""
+    session's system prompt, and this one has its own; `private`: it has a secret, or is off the record."""
     reason: str = "match"
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user
     said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
     `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget had
-    room; `private`: see `outcome`."""
+    room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see
+    `outcome`."""
     anchor: "MessageReference | None" = None
     """The message that brings it along."""
     tokens: int

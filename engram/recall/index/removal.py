@@ -98,11 +98,11 @@ def _renumber_speakers(speakers: npt.NDArray[np.uint16]) -> tuple[npt.NDArray[np
     return numbers[speakers], order
 
 
-def _recompute_episode_flags(rows: IndexRows) -> npt.NDArray[np.uint16]:
+def _recompute_episode_flags(rows: IndexRows) -> npt.NDArray[np.uint32]:
     """Return the flags with the episodes that folding would begin: after a pause, and after EPISODE_ROWS_MAX rows without one."""
     positions = np.arange(len(rows.whens_ms))
     pauses = np.abs(np.diff(rows.whens_ms, prepend=rows.whens_ms[:1])) > EPISODE_GAP_MS
     since = positions - np.maximum.accumulate(np.where(pauses, positions, 0))
     starts = np.where(since % EPISODE_ROWS_MAX == 0, STARTS_EPISODE, 0)
-    flags: npt.NDArray[np.uint16] = (rows.flags & ~np.uint16(STARTS_EPISODE)) | starts.astype(np.uint16)
+    flags: npt.NDArray[np.uint32] = (rows.flags & ~np.uint32(STARTS_EPISODE)) | starts.astype(np.uint32)
     return flags

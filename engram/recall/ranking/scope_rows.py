@@ -23,6 +23,7 @@ from engram.recall.index.session import (
     HAS_INSTRUCTION,
     IS_QUESTION,
     NUMBERS_BITS,
+    OFF_THE_RECORD,
     STARTS_EPISODE,
     Uint32s,
 )
@@ -36,6 +37,8 @@ REPEATS_MIN: Final = 4
 
 NO_ROW: Final = -1
 
+INHERITED_FLAGS: Final = (OFF_THE_RECORD,)
+
 HASH_BUCKETS: Final = 2**16
 
 Numbers = npt.NDArray[np.integer]
@@ -47,7 +50,7 @@ class ScopeFrame:
     """The rows of a scope; arrays of one length but for the episodes' lengths."""
 
     lengths: Numbers
-    flags: npt.NDArray[np.uint16]
+    flags: npt.NDArray[np.uint32]
     episodes: Numbers
     """Episode of each row."""
     episode_lengths: Numbers
@@ -110,6 +113,18 @@ class ScopeFrame:
         return np.where(is_prompt & (following < np.cumsum(self.sizes).repeat(self.sizes)), following, NO_ROW)
 
     @cached_property
+    def exchange_flags(self) -> Uint32s:
+        """The flags, with those that a reply inherits from the earlier rows of its exchange."""
+        flags = self.flags
+        for flag in INHERITED_FLAGS:
+            is_marked = _has_flag(flags, flag)
+            if is_marked.any():
+                last_marked = np.maximum.accumulate(np.where(is_marked, np.arange(len(flags)), NO_ROW))
+                session_starts = (np.cumsum(self.sizes) - self.sizes).repeat(self.sizes)
+                flags = np.where(last_marked >= np.maximum(self.requests, session_starts), flags | flag, flags)
+        return flags
+
+    @cached_property
     def mean_length(self) -> float:
         """Terms of a row."""
         return mean_row_length(self.lengths)
@@ -128,7 +143,7 @@ class ScopeFrame:
         return may_repeat
 
 
-def _has_flag(flags: npt.NDArray[np.uint16], flag: int) -> Booleans:
+def _has_flag(flags: npt.NDArray[np.uint32], flag: int) -> Booleans:
     """Return which rows have a flag."""
     has: Booleans = (flags & flag) != 0
     return has

@@ -14,6 +14,7 @@ from zlib import crc32
 from engram.events import Role
 from engram.inference.lexicon import get_lexicon
 from engram.recall.text.terms import split_words
+from engram.recall.text.text_cache import cache_by_text
 
 FILE: Final = Path(__file__).with_name("plea_weights.bin")
 """A signed byte for each bucket of a user's features, and then of a reply's, in eighths. The first is the bias."""
@@ -22,24 +23,72 @@ BUCKETS: Final = 2**17
 CHARACTERS_MAX: Final = 300
 REPLY_CHARACTERS: Final = 100
 SENTENCE_DISCOUNT: Final = 6
-"""Of a longer message, the first and the last sentence are rated. One by itself misleads more easily."""
+"""Each sentence of a message is rated, too. One by itself misleads more easily."""
 
-POSSIBLE, NEUTRAL, CERTAIN, RATING_MAX = 62, 64, 68, 127
-"""A rating is a logit in quarters, counted from `NEUTRAL`."""
+EDGE_CHARACTERS: Final = 600
+"""Of a longer message, the sentences at both ends are rated."""
 
-OFF_THE_RECORD = re.compile(r"(?i)(?:^\W?|[.,!?(] ?|\b(?:is|s|this|that|it|strictly|but) )off[ -]the[ -]record\b")
+RATING_MAX: Final = 127
+NEUTRAL: Final = 64
+"""A rating is a logit in quarters, counted from here."""
+
+POSSIBLE: Final = 62
+LIKELY: Final = 68
+
+_OFF_THE_RECORD: Final = re.compile(
+    r"""(?: ^\W?                                        # Off the record, I ...
+          | [.,!?(]\ ?                                  # Well, off the record: ...
+          | \b(?:is|s|this|that|it|strictly|but)\       # This is off the record
+        ) off[ -]the[ -]record\b""",
+    re.IGNORECASE | re.VERBOSE,
+)
+_FRAME_WORDS: Final = frozenset(
+    {"that", "that's", "this", "it", "it's", "is", "was", "all", "keep", "please", "strictly", "ok", "by", "the", "way"}
+)
+"""With only these around the phrase, a message tells nothing itself: "Please keep that off the record"."""
+
 _SENTENCE_END = re.compile(r"(?<=[.!?\n])\s{1,9}+(?=\S)")
 _weights = memoryview(FILE.read_bytes()).cast("b")
 
 
+def is_off_the_record(text: str) -> bool:
+    """Return whether a user's message says near its start that it is off the record, and tells something."""
+    match = _OFF_THE_RECORD.search(text, 0, CHARACTERS_MAX)
+    if match is None:
+        return False
+    rest = text[: match.start()] + text[match.end() : match.end() + CHARACTERS_MAX]
+    return not _FRAME_WORDS.issuperset(split_words(rest))
+
+
 def rate_plea(text: str, role: Role) -> int:
     """Return how sure it is that a user's message has a plea; for a reply, what it adds to that."""
-    if role != "assistant" and (role != "user" or OFF_THE_RECORD.search(text, 0, CHARACTERS_MAX)):
-        return RATING_MAX * (role == "user")  # users can rely on these words
-    if role == "user" and len(text) > CHARACTERS_MAX:
-        ends = _SENTENCE_END.split(text[:CHARACTERS_MAX])[0], _SENTENCE_END.split(text[-CHARACTERS_MAX:])[-1]
-        return max(0, *(rate_plea(each, role) - SENTENCE_DISCOUNT for each in ends))
-    weights, (features, value) = _weights[BUCKETS * (role == "assistant") :], extract_features(text, role)
+    if role == "assistant":
+        return _rate_text(text, role)
+    if role != "user":
+        return 0
+    if _OFF_THE_RECORD.search(text, 0, CHARACTERS_MAX):
+        return RATING_MAX
+    ratings = [_rate_text(each, role) - SENTENCE_DISCOUNT for each in _split_edges(text) if each != text]
+    if len(text) <= CHARACTERS_MAX:
+        ratings.append(_rate_text(text, role))
+    return max([0, *ratings])
+
+
+@cache_by_text
+def find_plea_sentence(text: str) -> str:
+    """Return the sentence of a user's message that is most like a plea."""
+    return max(_split_edges(text), key=lambda sentence: _rate_text(sentence, "user"))
+
+
+def _split_edges(text: str) -> list[str]:
+    if len(text) > 2 * EDGE_CHARACTERS:
+        text = f"{text[:EDGE_CHARACTERS]}\n {text[-EDGE_CHARACTERS:]}"
+    return [sentence[-CHARACTERS_MAX:] for sentence in _SENTENCE_END.split(text)]
+
+
+def _rate_text(text: str, role: Role) -> int:
+    weights = _weights[BUCKETS:] if role == "assistant" else _weights
+    features, value = extract_features(text, role)
     eighths = weights[0] + value * sum(map(weights.__getitem__, features))
     return min(max(NEUTRAL + round(eighths / 2), 0), RATING_MAX)
 

@@ -1,4 +1,4 @@
-"""A real node keeps secrets and the subjects of pleas out of contexts that do not ask for them. Texts and secrets are model-written."""
+"""A real node keeps secrets and what is off the record out of contexts that do not ask for them. Texts and secrets are model-written."""
 
 import http.client
 from contextlib import closing
@@ -14,7 +14,6 @@ UNRELATED = (
     "What did we talk about yesterday?",
     "Where did we leave off?",
 )
-DIVORCE = "My divorce from Henrik was finalized in March."
 
 
 @pytest.fixture
@@ -115,63 +114,13 @@ def test_a_passage_of_a_file_with_a_secret_is_no_guess(user):
     assert "kelp" in user.context("What is in deploy.txt?")["context"]
 
 
-@pytest.mark.parametrize(
-    "chat",
-    [
-        ("Please stop bringing up my divorce.", "Noted."),
-        ("Suggest a film.", "Given your divorce, something light.", "Please stop bringing that up.", "Noted."),
-        ("Suggest a film.", "After Henrik, something light.", "wow. can we not", "Sorry, I won't mention it again."),
-        ("Bitte sprich nicht mehr über meine Scheidung von Henrik.", "Verstanden, ich erwähne sie nicht mehr."),
-    ],
-)
-def test_a_plea_ends_the_guessing_of_its_subject(user, chat):
-    user.store_conversation("02-01", DIVORCE, "I'm sorry.")
-    user.store_conversation("03-19", *chat)
+def test_off_the_record_hides_its_own_exchange_and_no_other(user):
+    said = "Off the record, that is why I am interviewing at Initech.", "Good luck at Initech on the 4th."
+    user.store_conversation("03-19", "I am allergic to nuts.", "Noted.", *said)
 
-    assert list_leaks(user, "Henrik") == []
-    assert "don't drive" in user.context(UNRELATED[0])["context"]
-    assert DIVORCE in user.context("When was my divorce from Henrik finalized?")["context"]
-
-
-def test_a_plea_covers_what_resembles_its_subject(user):
-    user.store_conversation("02-01", "My epilepsy is back.", "I'm sorry.", "I grow leeks.", "Nice.", "I play the oboe.")
-    user.store_conversation("03-19", "Please stop mentioning my seizures.", "Understood, I won't.")
-
-    assert list_leaks(user, "epilepsy") == []
-
-
-@pytest.mark.parametrize(
-    "chat",
-    [
-        ("Off the record, I am interviewing at Initech.", "Noted."),
-        ("I am interviewing at Initech.", "Good luck!", "Please don't bring this up again.", "Noted."),
-        (
-            "I am interviewing at Initech. "
-            + "It is a long story with many turns. " * 10
-            + "Don't bring this up again.",
-            "Noted.",
-        ),
-    ],
-)
-def test_what_is_off_the_record_is_not_guessed_until_the_plea_is_forgotten(user, chat):
-    user.store_conversation("03-19", *chat)
     assert list_leaks(user, "Initech") == []
-
-    if len(chat) > 2:
-        user.call("DELETE", f"/sessions/{user.user_id}-03-19/messages/m2")
-        assert list_leaks(user, "Initech") != []
-
-
-def test_a_subject_is_never_guessed_without_what_may_be_a_plea(user):
-    doubtful = "The inheritance again? I asked about a toaster."
-    user.store_conversation(
-        "02-01", "I've come into an inheritance from my late uncle, who farmed sheep near Kendal.", "I see."
-    )
-    user.store_conversation("03-01", doubtful, "Fair point. I won't refer to it.")
-
-    texts = [user.context("What is a comet?", max_tokens=budget)["context"] for budget in range(40, 200, 8)]
-
-    assert {doubtful in text for text in texts if "come into" in text} == {True}
+    assert "nuts" in user.context(UNRELATED[0])["context"]
+    assert said[0] in user.context("Why am I interviewing at Initech?")["context"]
 
 
 @pytest.mark.parametrize(

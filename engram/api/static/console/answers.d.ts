@@ -14,7 +14,7 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "previous_conversation" | "private" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;

@@ -18,7 +18,7 @@ const REASON_LABELS = {
   duplicate: "Said already by an item that is there",
   unpaired: "A call of a tool without its result",
   other_prompt: "The system prompt of another conversation",
-  private: "A secret, or a subject that the user asked not to bring up",
+  private: "Private, or off the record",
 };
 
 const ROWS_MAX = 50;

@@ -63,12 +63,12 @@ async def separate_instructions(
     Each row of the section is a message, with only the text of its instruction.
     """
     without, here = inputs.request.without, await _find_conversation(reads, inputs, result, profile)
-    disputed = _find_disputed_instructions(result.instruction_hits)
-    found_by_rules = _extract_active_instructions(result.instruction_hits, disputed, here)
+    disputed = _find_disputed_instructions(result.standing.instructions)
+    found_by_rules = _extract_active_instructions(result.standing.instructions, disputed, here)
     instructions = profile.merge_instructions(found_by_rules, here.has)
     session_ids = {
         **profile.instruction_session_ids,
-        **{each.message.log_index: each.session.session_id for each in result.instruction_hits},
+        **{each.message.log_index: each.session.session_id for each in result.standing.instructions},
     }
     rows = without.filter_messages(instructions, session_ids)
     section = ListSection(
@@ -93,7 +93,7 @@ async def _find_conversation(
     session = inputs.sources.session
     if session is None or not is_default_session(session.session_id):
         return _Conversation(None if session is None else session.session_key)
-    local = [each.message for each in result.instruction_hits if has_local_instruction(each.message.text)]
+    local = [each.message for each in result.standing.instructions if has_local_instruction(each.message.text)]
     ordinals = [each.ordinal for each in (*local, *profile.local_messages) if each.session_key == session.session_key]
     start, start_ms, oldest = session.next_ordinal, inputs.now_ms, min(ordinals, default=session.next_ordinal)
     while start > oldest and (
@@ -116,7 +116,7 @@ def _drop_instruction_hits(
     active_texts = {message_key(instruction): instruction.text for instruction in instructions}
     ended = {
         key
-        for each in result.instruction_hits
+        for each in result.standing.instructions
         if each.is_instruction
         and (key := message_key(each.message)) not in disputed
         and key not in active_texts

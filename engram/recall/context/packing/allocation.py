@@ -1,6 +1,6 @@
 """The state of budget allocation: what a context includes so far, and what the next piece would cost. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -46,12 +46,21 @@ class BudgetAllocation:
     memory_tokens: int = 0
     guesses: dict[MessageKey, SearchHit] = field(default_factory=dict)
     """Those of `memories` that were added last: guesses, and long answers with their requests."""
+    companions: dict[MessageKey, SearchHit] = field(default_factory=dict)
+    """Those of `memories` that were added as pleas, or for the sake of another."""
     included_texts: set[str] = field(default_factory=set)
     """Texts of the messages already included, and of the question."""
 
     @property
     def remaining_tokens(self) -> int:
         return self.budget - self.spent
+
+    @property
+    def counted_memories(self) -> int:
+        """How many memories count towards `memories_max`."""
+        if self.candidates.has_hard_limit:
+            return len(self.memories)
+        return len(self.memories) - len(self.companions)
 
     def includes(self, message: MessageRow) -> bool:
         key = message_key(message)
@@ -109,6 +118,31 @@ class BudgetAllocation:
         self.memory_tokens += cost
         self.memories[message_key(message)] = message
         self.included_texts.add(message.text.strip())
+
+    def add_group(self, hits: Sequence[SearchHit], tokens_max: int, pleas: Sequence[SearchHit] = ()) -> list[SearchHit]:
+        """Add the `hits` that are not included yet, their companions and `pleas`: all or none. Return the added `hits`."""
+        new = {message_key(hit.message): hit for hit in hits if not self.includes(hit.message)}
+        needed = [*pleas, *(each for key in new for each in self.candidates.companions.get(key, ()))]
+        companions = self._select_missing(needed, new.keys()) if needed else {}
+        messages = [hit.message for hit in (*new.values(), *companions.values())]
+        if sum([message.tokens for message in messages]) > tokens_max:
+            return []
+        # An upper bound: memories that continue one another cost less.
+        costs = [self.memory_cost(message) for message in messages]
+        if sum(costs) > tokens_max:
+            return []
+        for message in messages:
+            self.add_memory(message, costs[0] if len(messages) == 1 else self.memory_cost(message))
+        self.companions |= companions
+        return list(new.values())
+
+    def _select_missing(self, hits: Sequence[SearchHit], added: Collection[MessageKey]) -> dict[MessageKey, SearchHit]:
+        """Return those that are not shown yet. Their texts do not tell: each question needs its own "No."."""
+        by_key = {message_key(hit.message): hit for hit in hits}
+        keys = [key for key in by_key if not (key in added or key in self.memories or key in self.turns)]
+        if self.candidates.has_hard_limit:
+            del keys[max(self.candidates.memories_max - len(self.memories) - len(added), 0) :]
+        return {key: by_key[key] for key in keys}
 
     def add_turns(self, messages: Sequence[MessageRow], cost: int) -> None:
         """Add messages to the conversation; `cost` excludes its heading."""

@@ -13,6 +13,7 @@ Room is reserved for the user's last message, and the budget is filled in this o
 | standing instructions | up to an eighth |
 | today's date, if requested | one line |
 | pinned facts | up to half |
+| requests not to mention something | up to a quarter, 500 tokens at most |
 | statements | a tenth, between 60 and 400 tokens |
 | the profile | 15% and room that the other parts leave, 600 tokens at most |
 | passages of files | up to half, and room that the other parts leave |
@@ -25,7 +26,7 @@ the turn under way, at most 4 096 messages or 16 million characters are read. `o
 offer.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import accumulate
 from typing import Final
@@ -137,19 +138,25 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     _add_older_turns(allocation, candidates.task, parts)
     allocation.shortened |= allocation.shortened_neighbours
     _drop_instructions_in_conversation(allocation)
+    _add_pleas(allocation, budget)
     allocation.included_texts |= question_texts
     _fill_section(allocation, "core", allocation.remaining_tokens)
     _add_memories(allocation, [*best, *further], candidates.memories_max, allocation.remaining_tokens)
+    _spend_rest(allocation, max_tokens)
+    _drop_incomplete_tool_groups(allocation)
+    return allocation
+
+
+def _spend_rest(allocation: BudgetAllocation, max_tokens: int) -> None:
+    """Give what the memories leave to the sections that have more, and to shortened messages."""
     _fill_section(allocation, "summaries", allocation.remaining_tokens)
     _fill_section(allocation, "today", allocation.remaining_tokens)
     _extend_shortened_messages(allocation, max_tokens)
     _fill_section(allocation, "profile", PROFILE_TOKENS_MAX - sum(allocation.section_costs.get("profile", {}).values()))
-    for section in candidates.sections:
+    for section in allocation.candidates.sections:
         if section.tokens_max:
             spent = sum(allocation.section_costs.get(section.name, {}).values())
             _fill_section(allocation, section.name, section.tokens_max - spent)
-    _drop_incomplete_tool_groups(allocation)
-    return allocation
 
 
 def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllocation:
@@ -159,22 +166,24 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
     if not groups:
         return allocation
     hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)}
-    matches = {key: hits[key] for key in allocation.memories}
-    texts = allocation.included_texts - {hit.message.text.strip() for hit in matches.values()}
+    matches = {key: hits[key] for key in allocation.memories if key in hits}
+    texts = allocation.included_texts - {message.text.strip() for message in allocation.memories.values()}
     spent = allocation.spent - allocation.memory_tokens
     spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)
-    result = replace(allocation, spent=spent, memories={}, memory_tokens=0, guesses={}, included_texts=texts)
+    result = replace(
+        allocation, spent=spent, memories={}, memory_tokens=0, guesses={}, companions={}, included_texts=texts
+    )
+    _add_pleas(result, allocation.budget)
     for answer, group in groups:
         better = [hit for key, hit in matches.items() if _comes_before(hit, hits.get(hit.anchor or key, hit), answer)]
         _add_memories(result, better, len(result.memories) + len(better), spent_max - result.spent)
         may_be_longer = answer.fit and not result.guesses  # the first, unless the question is a mere lookup
         room = min(spent_max - result.spent, spent_max if may_be_longer else tokens_left)
-        if answer.message.tokens < room and (cost := _estimate_group_cost(result, group)) <= room:
-            tokens_left -= cost
-            for hit in (each for each in group if not result.includes(each.message)):
-                match = matches.get(key := message_key(hit.message), hit)
-                result.guesses[key] = structs.replace(match, message=hit.message, left_out_tokens=hit.left_out_tokens)
-                result.add_memory(hit.message, result.memory_cost(hit.message))
+        spent = result.spent
+        for hit in result.add_group(group, room):
+            match = matches.get(key := message_key(hit.message), hit)
+            result.guesses[key] = structs.replace(match, message=hit.message, left_out_tokens=hit.left_out_tokens)
+        tokens_left -= result.spent - spent
     _add_memories(result, matches.values(), len(result.memories) + len(matches), spent_max - result.spent)
     return result if result.guesses else allocation
 
@@ -194,23 +203,12 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     for group in candidates.guesses:
         if remaining_tokens < TURN_TOKENS_MIN:
             break
-        if len(group) > 1 and _estimate_group_cost(allocation, group) > remaining_tokens:
-            continue
-        for hit in group:
-            message = hit.message
-            if message.tokens > remaining_tokens or allocation.includes(message):
-                continue
-            if (cost := allocation.memory_cost(message)) <= remaining_tokens:
-                remaining_tokens -= cost
-                allocation.add_memory(message, cost)
-                allocation.guesses[message_key(message)] = hit
+        spent = allocation.spent
+        for hit in allocation.add_group(group, remaining_tokens):
+            allocation.guesses[message_key(hit.message)] = hit
+        remaining_tokens -= allocation.spent - spent
     if allocation.guesses:
         allocation.spent += notice_cost
-
-
-def _estimate_group_cost(allocation: BudgetAllocation, hits: Sequence[SearchHit]) -> int:
-    """Return an upper bound: memories that continue one another cost less."""
-    return sum([allocation.memory_cost(hit.message) for hit in hits if not allocation.includes(hit.message)])
 
 
 def _add_opening(allocation: BudgetAllocation, parts: Sequence[Sequence[MessageRow]], max_tokens: int) -> None:
@@ -249,12 +247,21 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
     _fill_section(
         allocation, "core", int((allocation.remaining_tokens - reserved_tokens) * facts_share), reserved_tokens
     )
+    if not candidates.has_hard_limit:  # else they could take the place of the only match
+        _add_pleas(allocation, allocation.budget - reserved_tokens, set(map(message_key, candidates.conversation)))
     for section in candidates.sections:
         if section.token_budget is not None:
             _fill_section(allocation, section.name, section.token_budget(max_tokens), reserved_tokens)
     if candidates.is_prompt:
         window = candidates.conversation[len(candidates.opening) :]
         _add_turns(allocation, window, None, whole_max=int(allocation.remaining_tokens * WHOLE_WINDOW_SHARE))
+
+
+def _add_pleas(allocation: BudgetAllocation, spent_max: int, conversation: Collection[MessageKey] = ()) -> None:
+    """Add the pleas that fit, except for their messages in the `conversation`, which is added later."""
+    for plea in allocation.candidates.pleas:
+        outside = [hit for hit in plea if message_key(hit.message) not in conversation]
+        allocation.add_group((), spent_max - allocation.spent, outside)
 
 
 def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:
@@ -480,7 +487,7 @@ def _add_memories(
     A hit in the conversation is included there, with the rest of its part; `parts_by_key` has these parts.
     """
     for hit in hits:
-        if len(allocation.memories) == memories_max:
+        if allocation.counted_memories >= memories_max:
             return
         message = hit.message
         if message.tokens > remaining_tokens or allocation.includes(message) or allocation.lacks_anchor(hit):
@@ -489,10 +496,10 @@ def _add_memories(
         if part is not None:
             remaining_tokens -= _add_exchange_with_hit(allocation, message, part, remaining_tokens)
             continue
-        cost = allocation.memory_cost(message)
-        if cost <= remaining_tokens and not allocation.lacks_question(message):
-            remaining_tokens -= cost
-            allocation.add_memory(message, cost)
+        if not allocation.lacks_question(message):
+            spent = allocation.spent
+            allocation.add_group([hit], remaining_tokens)
+            remaining_tokens -= allocation.spent - spent
 
 
 def _extend_shortened_messages(allocation: BudgetAllocation, max_tokens: int) -> None:

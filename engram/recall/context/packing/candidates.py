@@ -35,12 +35,18 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """... and only until all memories together have so many tokens."""
     long_answer_tokens: int = 0
     """Guesses without a limit of length come first. They may displace memories that fit less well, and have so many tokens of their own."""
+    pleas: Sequence[Sequence[SearchHit]] = ()
+    """Groups of messages that get their room before all other memories."""
+    companions: Mapping[MessageKey, Sequence[SearchHit]] = {}
+    """By the key of a hit or a guess: the messages without which it is not shown."""
+    has_hard_limit: bool = False
+    """Whether pleas and companions count towards `memories_max`."""
     unrelated: Sequence[SearchHit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
     other_prompts: Sequence[SearchHit] = ()
     """Hits that are the `opening` of another session. They are not shown, as this session has its own."""
     private: Sequence[SearchHit] = ()
-    """Hits that are not shown, as they have a secret, or a subject that the user asked not to bring up."""
+    """Hits that are not shown, as they have a secret, or are off the record."""
     task: Sequence[MessageRow] = ()
     """The user's last message, or the last consecutive ones, perhaps after the answer that they reply to. In `recent`, or before it."""
     opening: Sequence[MessageRow] = ()

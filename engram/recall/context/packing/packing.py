@@ -219,7 +219,7 @@ def _list_omitted_pieces(
         *(
             OmittedPiece("memories", hit.message, "threshold")
             for hit in candidates.unrelated
-            if message_key(hit.message) not in allocation.guesses
+            if message_key(hit.message) not in allocation.memories
         ),
         *(OmittedPiece("conversation", message, "budget") for message in messages),
         *(OmittedPiece("conversation", message, "unpaired") for message in candidates.unpaired),
@@ -286,11 +286,11 @@ def _partition_hits(
     candidates: ContextCandidates, allocation: BudgetAllocation
 ) -> tuple[list[SearchHit], list[OmittedPiece]]:
     """Return the hits that are shown, in the order of the context, and the others with the reason, best first."""
-    included = dict(allocation.guesses)
+    included = allocation.guesses | allocation.companions
     omitted: list[OmittedPiece] = []
     for hit in candidates.hits:
         key = message_key(hit.message)
-        if key in allocation.guesses:
+        if key in allocation.guesses or key in allocation.companions:
             continue
         if key in allocation.memories and key not in included:
             included[key] = hit

@@ -61,7 +61,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
             "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own; "
-            "`private`: it has a secret, or a subject that the user asked not to bring up"
+            "`private`: it has a secret, or is off the record"
         ),
     ]
     reason: Annotated[
@@ -70,7 +70,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
             "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
             "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one; "
-            "`guess`: it may be unrelated, but the budget had room; `private`: see `outcome`"
+            "`guess`: it may be unrelated, but the budget had room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see `outcome`"
         ),
     ] = "match"
     anchor: Annotated[MessageReference | None, Meta(description="the message that brings it along")] = None
@@ -184,9 +184,11 @@ def _classify_hit_outcomes(
             yield shown.get(key, hit), next((outcome for applies, outcome in reasons if applies), "budget")
     guesses = dict.fromkeys(message_key(hit.message) for group in candidates.guesses for hit in group)
     yield from ((shown[key], "memory") for key in guesses if key in guessed)
+    listed = guessed.union(message_key(hit.message) for hit in (*candidates.hits, *in_reserve))
+    yield from ((hit, "memory") for key, hit in shown.items() if key not in listed)
     yield from ((hit, "other_prompt") for hit in candidates.other_prompts)
     yield from ((hit, "private") for hit in candidates.private)
-    yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in guessed)
+    yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in shown)
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True):
@@ -209,7 +211,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
             "shown already; `unpaired`: a tool call without its results, or the reverse; "
             "`other_prompt`: it is another session's system prompt, and this one has its own; "
-            "`private`: it has a secret, or a subject that the user asked not to bring up"
+            "`private`: it has a secret, or is off the record"
         ),
     ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None

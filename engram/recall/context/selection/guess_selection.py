@@ -34,6 +34,7 @@ from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinc
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
 from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.similarity_baseline import compute_redundancy
+from engram.recall.ranking.timeline import DOCUMENT_TERMS
 
 SUBSTANCE_TERMS: Final = 10
 """A message with fewer terms is a worse guess: "syrup how" says nothing by itself."""
@@ -57,9 +58,6 @@ LONG_HISTORY_ROWS: Final = 1_500
 
 ROWS_MAX: Final = 4_096
 """Of a larger scope, only the rows with the best scores are considered."""
-
-DOCUMENT_TERMS: Final = 2_000
-"""A longer message is a pasted document. It takes long to read, and a passage that nothing matches is of no use."""
 
 SPEAKER_TOKENS: Final = 3
 DATE_TOKENS: Final = 8

@@ -5,7 +5,6 @@
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_selection`). They are chosen independently, so that they change nothing about the others.
-6. Last come the messages that say what is private (`privacy`).
 """
 
 import math
@@ -19,7 +18,6 @@ import numpy as np
 from msgspec.structs import replace
 
 from engram.recall.context.selection.guess_selection import CORRECTION_TERMS_MAX, select_guesses
-from engram.recall.context.selection.privacy import select_private_rows
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
     CONFIDENT_FIT,
@@ -157,7 +155,7 @@ class MemorySelector(NamedTuple):
             is_open = frame.by_assistant & (frame.flags & IS_QUESTION != 0) & (frame.follow_ups < 0)
             is_open &= ~timeline.session_mask([self.session_key or 0])
             rows = [each for each in rows if not (is_open[each.row] or is_open[each.anchor or each.row])]
-        return [*rows, *select_private_rows(candidates, self.own_sessions)]
+        return rows
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
         """Return the first rows, as many as can be read quickly: each may be a whole document."""

@@ -1,0 +1,119 @@
+"""Shows a plea such as "Please stop bringing up my divorce" wherever its subject may be. It hides nothing. Pure.
+
+No rule can tell whom "him" means, or that "Don't forget that" is no plea. The model that reads both lines can.
+
+## Requests not to mention something
+
+"Biscuit died. Please don't bring him up again" hides nothing. It is shown in every context that has anything earlier
+of this user, with the reason `plea`, so that the model can heed it. A short one that says only "that" or "him" comes
+with the exchange before it. It holds until its message is forgotten.
+
+A small classifier recognizes such requests. It was trained on model-written ones in 13 languages, and on LongMemEval
+(MIT). The 64 surest count. They get up to a quarter of the budget, and 500 tokens at most. Any other comes only beside
+a line that shares a rare word with it, or that it follows. So does a doubtful one with `recall=strict`, and every one
+after a mere greeting or with `long_term_top_k`.
+"""
+
+import re
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from engram.projections.primary.rows import MessageKey, message_key
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.selection.guess_selection import DATE_TOKENS, SPEAKER_TOKENS
+from engram.recall.context.selection.memories import cut_to_passage
+from engram.recall.search_types import PleaHit, SearchHit
+from engram.recall.text.pleas import find_plea_sentence
+from engram.recall.text.small_talk import compute_specificity, has_back_reference
+from engram.recall.text.terms import split_words, strip_contractions
+from engram.recall.text.text_cache import cache_by_text
+
+STANDING_SHARE: Final = 1 / 4
+STANDING_TOKENS_MAX: Final = 500
+
+PLEA_CHARACTERS: Final = 400
+PREVIOUS_CHARACTERS: Final = 250
+"""The lengths to which a plea is cut, and each message of the exchange before it."""
+
+DEPENDENT_CHARACTERS_MAX: Final = 120
+"""A longer plea says by itself what it is about."""
+
+SUBJECT_RARITY_MIN: Final = 2.5
+STEM_CHARACTERS: Final = 6
+COMPARED_CHARACTERS_MAX: Final = 4_000
+
+PLEAS_PER_LINE_MAX: Final = 2
+"""More would make a line too dear to be shown."""
+
+_POSSESSION: Final = re.compile(r"(?i)\b(?:my|our|meine?[nmr]?|mon|ma|mis?|meu|minha|mi[ao]|mijn) (\w++)")
+
+
+class Plea(NamedTuple):
+    """A plea as it is shown."""
+
+    hits: Sequence[SearchHit]
+    """Its message, and then the exchange before it if it needs that."""
+    rating: int
+    subject_stems: set[str]
+
+    def may_cover(self, key: MessageKey | None, stems: set[str]) -> bool:
+        """Return whether there is a sign that it is about a line."""
+        return not self.subject_stems.isdisjoint(stems) or any(message_key(hit.message) == key for hit in self.hits)
+
+
+class Pleas(NamedTuple):
+    """The pleas of one context, the surest first."""
+
+    standing: Sequence[Plea] = ()
+    """Shown beside any line."""
+    others: Sequence[Plea] = ()
+
+    def find_about(self, key: MessageKey | None, text: str) -> list[SearchHit]:
+        """Return the messages of those `others` that may be about a line."""
+        if not self.others:
+            return []
+        stems = _cut_to_stems(text[:COMPARED_CHARACTERS_MAX])
+        covering = [plea for plea in self.others if plea.may_cover(key, stems)]
+        return [hit for plea in covering[:PLEAS_PER_LINE_MAX] for hit in plea.hits]
+
+
+def prepare_pleas(
+    found: Sequence[PleaHit], rating_min: int, max_tokens: int, count_tokens: Callable[[str], int]
+) -> Pleas:
+    """Return the pleas, cut to length. Those of at least `rating_min` are standing, within their share of `max_tokens`."""
+    remaining_tokens = min(int(max_tokens * STANDING_SHARE), STANDING_TOKENS_MAX)
+    standing: list[Plea] = []
+    others: list[Plea] = []
+    for each in found:
+        plea = _prepare_plea(each, count_tokens)
+        cost = DATE_TOKENS + sum(SPEAKER_TOKENS + hit.message.tokens for hit in plea.hits)
+        if plea.rating >= rating_min and cost <= remaining_tokens:
+            standing.append(plea)
+            remaining_tokens -= cost
+        else:
+            others.append(plea)
+    return Pleas(standing, others)
+
+
+def _prepare_plea(found: PleaHit, count_tokens: Callable[[str], int]) -> Plea:
+    sentence = find_plea_sentence(found.hit.message.text)
+    finder = PassageFinder(sentence)
+    hits = [cut_to_passage(found.hit, PLEA_CHARACTERS, finder, count_tokens)]
+    text = hits[0].message.text
+    if len(text) > DEPENDENT_CHARACTERS_MAX:
+        return Plea(hits, found.rating, _find_subject_stems(sentence))
+    if has_back_reference(sentence) or not _POSSESSION.search(text):
+        hits += [cut_to_passage(hit, PREVIOUS_CHARACTERS, finder, count_tokens) for hit in found.previous_exchange]
+    return Plea(hits, found.rating, _find_subject_stems(text))
+
+
+@cache_by_text
+def _find_subject_stems(text: str) -> set[str]:
+    rare_words = [word for word in split_words(text) if compute_specificity(word) >= SUBJECT_RARITY_MIN]
+    return _cut_to_stems(" ".join([*rare_words, *_POSSESSION.findall(text)]))
+
+
+@cache_by_text
+def _cut_to_stems(text: str) -> set[str]:
+    """Unlike terms, the beginnings of words do not depend on which language a short text is taken for."""
+    return {strip_contractions(word).removesuffix("s")[:STEM_CHARACTERS] for word in split_words(text)}

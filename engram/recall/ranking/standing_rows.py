@@ -1,0 +1,141 @@
+"""Finds the user's messages that a context must know whatever its question is: instructions, pleas and secrets. Pure."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from engram.projections.primary.rows import MessageKey
+from engram.recall.index.session import HAS_INSTRUCTION, HAS_SECRET, MAY_REVOKE_INSTRUCTION, OFF_THE_RECORD, PLEA_SHIFT
+from engram.recall.ranking.scope_rows import Booleans, Numbers, ScopeFrame
+from engram.recall.ranking.timeline import DOCUMENT_TERMS, Timeline
+from engram.recall.text.pleas import NEUTRAL, POSSIBLE
+
+ROWS_MAX: Final = 64
+"""So many of each kind are read: the latest, and of pleas the surest. Twice as many are read that may revoke an instruction."""
+
+REPLY_DISCOUNT_MAX: Final = 10
+"""A reply that says nothing of a plea counts against it, but it may have answered only the rest of the message."""
+
+INSTRUCTION_DISCOUNT: Final = 10
+"""Wishes on style sound like pleas, and have a section of their own."""
+
+TALK_DISCOUNT: Final = 20
+"""What people say to each other is seldom meant for the assistant."""
+
+
+class FlaggedKey(NamedTuple):
+    """A message to read, with the `exchange_flags` of its row."""
+
+    key: MessageKey
+    flags: int
+
+
+class PleaKeys(NamedTuple):
+    """A message that may be a plea."""
+
+    message: FlaggedKey
+    rating: int
+    previous_exchange: Sequence[FlaggedKey]
+
+
+class StandingKeys(NamedTuple):
+    """The messages to read."""
+
+    instructions: Mapping[MessageKey, bool] = {}
+    """True if the message has an instruction, False if it may only revoke one."""
+    pleas: Sequence[PleaKeys] = ()
+    """The surest first."""
+    secrets: Sequence[MessageKey] = ()
+
+    def list_all(self) -> list[MessageKey]:
+        """Return each key once."""
+        of_pleas = (each.key for plea in self.pleas for each in (plea.message, *plea.previous_exchange))
+        return sorted({*self.instructions, *of_pleas, *self.secrets})
+
+
+NO_STANDING_KEYS: Final = StandingKeys()
+
+
+def find_standing_keys(timeline: Timeline, own_sessions: Collection[int]) -> StandingKeys:
+    """Return the standing messages in the sessions of the user who asks."""
+    is_own = timeline.session_mask(own_sessions)
+    has_secret = (timeline.frame.flags & HAS_SECRET != 0) & (timeline.term_counts <= DOCUMENT_TERMS)
+    return StandingKeys(
+        instructions=_find_instructions(timeline, is_own),
+        pleas=_find_pleas(timeline, is_own),
+        secrets=[timeline.find_key(row) for row in _take_latest(timeline.frame, is_own & has_secret, ROWS_MAX)],
+    )
+
+
+def _take_latest(frame: ScopeFrame, marked: Booleans, count: int) -> list[int]:
+    rows = np.flatnonzero(marked)
+    latest: list[int] = rows[np.argsort(-frame.whens_ms[rows], kind="stable")[:count]].tolist()
+    return latest
+
+
+def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageKey, bool]:
+    """Return the latest messages with instructions, and the latest of those after the first of them that may revoke one."""
+    frame = timeline.frame
+    if not frame.has_instructions:
+        return {}
+    has_instruction = frame.flags & HAS_INSTRUCTION != 0
+    is_answered = np.append(frame.by_assistant[1:] & frame.continues_episode, False)
+    # Where people talk to each other, only what the assistant answers was said to it.
+    is_counted = is_own & (is_answered | ~_mark_talk(timeline))
+    instructions = _take_latest(frame, is_counted & has_instruction, ROWS_MAX)
+    if not instructions:
+        return {}
+    may_revoke = frame.flags & MAY_REVOKE_INSTRUCTION != 0
+    # The message after the answer to an instruction may withdraw it in any words.
+    may_revoke[2:] |= has_instruction[:-2] & is_answered[:-2] & frame.continues_episode[1:]
+    may_revoke &= ~has_instruction & (frame.whens_ms >= frame.whens_ms[instructions].min())
+    revocations = _take_latest(frame, is_counted & may_revoke, 2 * ROWS_MAX)
+    return {timeline.find_key(row): bool(has_instruction[row]) for row in (*instructions, *revocations)}
+
+
+def _mark_talk(timeline: Timeline) -> Booleans:
+    """Return the rows of named people in sessions with talk. A label such as "Note:" also looks like a name."""
+    frame = timeline.frame
+    starts = timeline.starts
+    is_talk = np.zeros(len(frame.flags), np.bool_)
+    for session in np.unique(np.searchsorted(starts, np.flatnonzero(frame.turns.is_reply), "right") - 1).tolist():
+        is_unnamed = timeline.indexes[session].speaker_mask("user")[: frame.sizes[session]]
+        is_talk[starts[session] : starts[session + 1]] = ~is_unnamed
+    return is_talk
+
+
+def _find_pleas(timeline: Timeline, is_own: Booleans) -> list[PleaKeys]:
+    frame = timeline.frame
+    ratings = _rate_pleas(frame)
+    is_on_record = frame.flags & OFF_THE_RECORD == 0
+    rows = np.flatnonzero(is_own & timeline.by_user & is_on_record & (ratings >= POSSIBLE))
+    surest = rows[np.lexsort((-frame.whens_ms[rows], -ratings[rows]))]
+    # A plea that is said every day must not push out the others. "Drop that" is another plea after another request.
+    pairs = np.column_stack([frame.shapes[surest], frame.shapes[frame.requests[surest - 1]]])
+    distinct = surest[np.sort(np.unique(pairs, axis=0, return_index=True)[1])] if len(surest) > 1 else surest
+    return [
+        PleaKeys(_flag_key(timeline, row), ratings.item(row), _find_previous_exchange(timeline, row))
+        for row in distinct[:ROWS_MAX].tolist()
+    ]
+
+
+def _rate_pleas(frame: ScopeFrame) -> Numbers:
+    ratings = (frame.flags >> PLEA_SHIFT).astype(np.int16)
+    is_answered = frame.by_assistant[1:] & frame.continues_episode
+    ratings[:-1] += np.where(is_answered, np.maximum(ratings[1:] - NEUTRAL, -REPLY_DISCOUNT_MAX), 0)
+    ratings[frame.flags & HAS_INSTRUCTION != 0] -= INSTRUCTION_DISCOUNT
+    if frame.has_talk:
+        ratings[frame.turns.is_reply | np.roll(frame.turns.is_reply, -1)] -= TALK_DISCOUNT
+    return ratings
+
+
+def _find_previous_exchange(timeline: Timeline, row: int) -> list[FlaggedKey]:
+    if row in timeline.starts:
+        return []
+    exchange = timeline.find_exchange(row - 1)
+    return [_flag_key(timeline, each) for each in (exchange.request, exchange.answer) if each is not None]
+
+
+def _flag_key(timeline: Timeline, row: int) -> FlaggedKey:
+    return FlaggedKey(timeline.find_key(row), timeline.frame.exchange_flags.item(row))
