@@ -13,6 +13,7 @@ from engram.cli.arguments import build_parser
 from engram.cli.key_files import check_api_key, read_api_key
 from engram.cli.registry import COMMANDS, EXIT_FAILURE, EXIT_OK, exit_code
 from engram.errors import ConfigError, EngramError, FolderLockedError, unwrap_exception_group
+from engram.inference.pretrained.download import STOP_DOWNLOADS
 from engram.observability import logs
 from engram.processes.event_loop import new_event_loop
 from engram.settings.config import Config
@@ -82,8 +83,12 @@ def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -
         with asyncio.Runner(loop_factory=new_event_loop) as runner:
             command = COMMANDS[arguments.command](config, arguments)
             on_loaded()
-            return runner.run(command)
+            try:
+                return runner.run(command)
+            finally:
+                STOP_DOWNLOADS.set()
     finally:
+        STOP_DOWNLOADS.clear()
         os.umask(previous_umask)
 
 

@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import Final
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.model_files import count_downloaded_bytes
+from engram.inference.pretrained.download import STOP_DOWNLOADS, count_downloaded_bytes
 from engram.inference.pretrained.recall_model import embed_compactly, load_recall_model
 from engram.inference.pretrained.sentence_model import MINILM
 from engram.processes.on_demand import READY
@@ -26,20 +26,28 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
     configure_malloc()
     os.environ.update(HF_HUB_DISABLE_PROGRESS_BARS="1", HF_HUB_VERBOSITY="critical")  # the node reports both
     get_model = cache(partial(load_recall_model, downloads=True))
-    start_loading = cache(lambda: asyncio.get_running_loop().run_in_executor(None, get_model))
+
+    def load() -> str:
+        """Return why the model cannot be had; empty if it is loaded."""
+        try:
+            get_model()
+        except ConfigError as error:
+            return str(error).partition(". Where there is no network")[0]
+        return ""
+
+    start_loading = cache(lambda: asyncio.get_running_loop().run_in_executor(None, load))
 
     def prepare() -> ModelStatus:
         if not (loading := start_loading()).done():
             return ModelStatus(is_done=False, downloaded_bytes=count_downloaded_bytes(MINILM))
-        try:
-            loading.result()
-        except ConfigError as error:
+        if error := loading.result():
             start_loading.cache_clear()
-            return ModelStatus(is_done=True, error=str(error).partition(". Where there is no network")[0])
-        return ModelStatus(is_done=True)
+        return ModelStatus(is_done=True, error=error)
 
     embed = EMBED.bind_handler(lambda texts: embed_compactly(get_model(), texts))
-    async with open_channel(
-        sockets[0], [READY.bind_handler(lambda: None), PREPARE.bind_handler(prepare), embed]
-    ) as channel:
-        await channel.ended.wait()
+    handlers = [READY.bind_handler(lambda: None), PREPARE.bind_handler(prepare), embed]
+    try:
+        async with open_channel(sockets[0], handlers) as channel:
+            await channel.ended.wait()
+    finally:
+        STOP_DOWNLOADS.set()

@@ -94,6 +94,6 @@ def get_cross_encoder(location: str) -> CrossEncoder:
             f"RERANKER is {location}: {error}. The supported architectures are {ARCHITECTURES}"
         ) from error
     except ConfigError as error:
-        raise ConfigError(f"RERANKER is {location}: {error}") from error
+        raise type(error)(f"RERANKER is {location}: {error}") from error
     _log.info("reranker", extra={"from": Path(location).name})
     return model

@@ -9,6 +9,14 @@ from typing import Final, TypeVar
 import msgspec
 
 from engram.errors import ConfigError
+from engram.inference.pretrained.download import (
+    DownloadError,
+    DownloadStalledError,
+    DownloadStoppedError,
+    download_files,
+    find_cached_folder,
+    remove_partial_files,
+)
 
 T = TypeVar("T")
 
@@ -30,9 +38,8 @@ PINNED_REVISIONS: Final[Mapping[str, str]] = {
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2": "e8f8c211226b894fcb81acc59f3b34ba3efd5f42",
     "cross-encoder/ms-marco-MiniLM-L6-v2": "233902d25c440f23af6f7d6e94d2946bac0bee0a",
 }
-"""Revisions of the default models: their vectors have fixed names, which other weights would not get."""
+"""Revisions of the default models: their vectors have fixed names, which other weights would not get. They need no login."""
 
-REASON_CHARACTERS: Final = 300
 
 _log = logging.getLogger(__name__)
 
@@ -70,28 +77,33 @@ def resolve_model_folder(
     name, _, revision = location.partition("@")
     # `main` after the pinned revision: earlier versions downloaded that, and a mirror may have nothing else.
     revisions = [revision] if revision else [PINNED_REVISIONS[name], "main"] if name in PINNED_REVISIONS else ["main"]
+    remove_partial_files(name)  # of a process that was killed
     for revision in revisions:
         with suppress(ConfigError):
-            cached = _get_hub_snapshot(name, revision, DOWNLOAD_PATTERNS, downloads=False)
+            cached = find_cached_folder(name, revision, DOWNLOAD_PATTERNS)
             if not _missing_files(cached, required_files, weights):
                 return cached
     if not downloads:
         raise ConfigError(f"the pretrained model {location} is not on this machine")
     _log.info("downloading a pretrained model", extra={"model": location})
+    return _download_first_available(name, revisions, required_files, weights, check)
+
+
+def _download_first_available(
+    name: str,
+    revisions: Sequence[str],
+    required_files: Sequence[str],
+    weights: Sequence[str],
+    check: Callable[[Path], object],
+) -> Path:
     for revision in revisions[:-1]:
-        with suppress(ConfigError):
+        try:
             return _download(name, revision, required_files, weights, check)
+        except (DownloadStalledError, DownloadStoppedError):
+            raise  # another revision would fare no better
+        except ConfigError:
+            continue
     return _download(name, revisions[-1], required_files, weights, check)
-
-
-def count_downloaded_bytes(name: str) -> int:
-    """Return how much of a model the cache of the hub's client has, complete or not."""
-    from huggingface_hub import constants  # noqa: PLC0415 - as below
-
-    with suppress(OSError):  # a file is renamed when it is complete
-        blobs = Path(constants.HF_HUB_CACHE, f"models--{name.replace('/', '--')}", "blobs")
-        return sum(path.stat().st_size for path in blobs.iterdir())
-    return 0
 
 
 def model_name(folder: Path, location: str) -> str:
@@ -107,12 +119,12 @@ def _download(
 ) -> Path:
     """Download the weights last: a model that cannot be used costs little, and a folder that has weights is complete."""
     config_files = [*DOWNLOAD_PATTERNS, TOKENIZER_CONFIG]
-    folder = _get_hub_snapshot(name, revision, config_files, downloads=True)
+    folder = _download_or_advise(name, revision, config_files)
     if (folder / "config.json").exists():
         check(folder)
     if not _missing_files(folder, required_files, ()):
         for file in weights:
-            folder = _get_hub_snapshot(name, revision, [*config_files, file], downloads=True)
+            folder = _download_or_advise(name, revision, [*config_files, file])
             if (folder / file).exists():
                 break
     if missing := _missing_files(folder, required_files, weights):
@@ -126,19 +138,11 @@ def _missing_files(folder: Path, required_files: Sequence[str], weights: Sequenc
     return [*missing, *weights[:1]] if weights and not any((folder / name).exists() for name in weights) else missing
 
 
-def _get_hub_snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool) -> Path:
-    """Return a model's folder in the cache of the hub's client, with these `files`; with `downloads`, ask the hub for them first.
-
-    Raises:
-        ConfigError: It is not there.
-    """
-    from huggingface_hub import snapshot_download  # noqa: PLC0415 - takes half a second, and most nodes never need it
-
+def _download_or_advise(name: str, revision: str, files: Sequence[str]) -> Path:
     try:
-        return Path(snapshot_download(name, revision=revision, allow_patterns=[*files], local_files_only=not downloads))
-    except Exception as error:  # its HTTP client has other errors in each of its major versions
-        reason = " ".join(str(error).split())[:REASON_CHARACTERS].rstrip(".")
-        raise ConfigError(_format_download_error(name, revision, reason or type(error).__name__)) from error
+        return download_files(name, revision, files, uses_login=name not in PINNED_REVISIONS)
+    except DownloadError as error:
+        raise type(error)(_format_download_error(name, revision, str(error))) from error
 
 
 def _format_download_error(name: str, revision: str, reason: str) -> str:
