@@ -54,6 +54,7 @@ class MessageDraft(NamedTuple):
     data: str | None = None
     original: str | None = None
     utc_offset_min: int | None = None
+    private: bool = False
 
 
 class MessageVectors(NamedTuple):
@@ -300,6 +301,7 @@ def _build_message_appended(tenant: str, session_id: str, draft: MessageDraft, a
         data=draft.data,
         original=draft.original,
         utc_offset_min=draft.utc_offset_min,
+        private=draft.private,
         lists=lists,
     )
     check_message(event)

@@ -176,6 +176,14 @@ GOLDEN: dict[str, tuple[Event, str]] = {
         MessageAppended(session_id="s", at_ms=1, message_id="m", role="user", text="hi", tokens=1, by="4fVb0sK1aZ9q"),
         "21e969df737c7c56a11f6cc7304402668c45ef556288a5021ea7233899f5d1f9",
     ),
+    "message_appended_private": (
+        MessageAppended(session_id="s", at_ms=1, message_id="m", role="user", text="hi", tokens=1, private=True),
+        "e57180e15ab1467d1a699b7aa0d578de3b4695cb889cf20cd6802468dcb7a6bf",
+    ),
+    "message_deleted_private": (
+        MessageDeleted(session_id="s", at_ms=1, message_id="m", private=True),
+        "127a61a975aa877cb0d8d696f4987752ab43ca97f75b399e5fc947b5edaf6d91",
+    ),
     "message_appended_reach": (
         MessageAppended(
             session_id="s",

@@ -150,9 +150,17 @@ def appended(
     role: Role = "user",
     at_ms: int = 1,
     data: str | None = None,
+    private: bool = False,
 ) -> Event:
     return MessageAppended(
-        session_id=session_id, at_ms=at_ms, message_id=message_id, role=role, text=text, tokens=len(text), data=data
+        session_id=session_id,
+        at_ms=at_ms,
+        message_id=message_id,
+        role=role,
+        text=text,
+        tokens=len(text),
+        data=data,
+        private=private,
     )
 
 

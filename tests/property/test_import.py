@@ -48,7 +48,7 @@ def message_events(draw: st.DrawFn) -> list[Event]:
     events: list[Event] = []
     for message_id in draw(st.lists(MESSAGES, min_size=1, max_size=2, unique=True)):
         role: Role = draw(st.sampled_from(get_args(Role)))
-        events.append(appended(message_id, draw(TEXTS), session_id=session_id, role=role))
+        events.append(appended(message_id, draw(TEXTS), session_id=session_id, role=role, private=message_id == "m2"))
         events.append(embedded(message_id, session_id=session_id, model=Letters.model, chunks=draw(chunks())))
     return events
 

@@ -53,7 +53,11 @@ def message_events(draw: st.DrawFn) -> list[Event]:
     session_id = draw(SESSIONS)
     events: list[Event] = []
     for message_id in draw(st.lists(MESSAGES, min_size=1, max_size=3, unique=True)):
-        events.append(appended(message_id, draw(TEXTS), session_id=session_id, at_ms=draw(st.integers(1, 99))))
+        text = draw(TEXTS)
+        private = text == "secret-b"  # not drawn, or duplicates would be rare
+        events.append(
+            appended(message_id, text, session_id=session_id, at_ms=draw(st.integers(1, 99)), private=private)
+        )
         if draw(st.booleans()):
             events.append(embedded(message_id, session_id=session_id, model=draw(st.sampled_from(["a", "b"]))))
     return events

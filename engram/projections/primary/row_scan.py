@@ -32,8 +32,8 @@ class ReadModel(NamedTuple):
     columns: Sequence[str]
     identity: Sequence[str]
     """Columns that tell the rows of one entry apart, where the key is a slot."""
-    added_column_count: int = 0
-    """Columns at the end that earlier versions do not have. Their nodes come to the same digest as long as they are NULL."""
+    added_column_counts: Sequence[int] = ()
+    """How many columns each version added at the end. Earlier nodes come to the same digest as long as those are NULL."""
     is_new_table: bool = False
     """Whether nodes of earlier versions lack it. It has a digest only when it has rows, so those nodes come to the same digests."""
 
@@ -59,10 +59,11 @@ class ReadModel(NamedTuple):
     def row_for_digest(self, row: Row) -> Row:
         """Return the part of a row that is digested. It is the same on older nodes, unless the row has values in columns that they lack."""
         row = self.normalize_row(row)
-        added_columns_are_null = (
-            self.added_column_count and row[-self.added_column_count :].count(None) == self.added_column_count
-        )
-        return row[: -self.added_column_count] if added_columns_are_null else row
+        for count in reversed(self.added_column_counts):
+            if row[-count:].count(None) < count:
+                break
+            row = row[:-count]
+        return row
 
     def column_value(self, row: Row, column: str) -> Any:
         """Return one column of a row; the name is without the table's."""
@@ -95,7 +96,7 @@ READ_MODELS: Final[Collection[ReadModel]] = (
             " records"
         ),
         (),
-        added_column_count=1,
+        added_column_counts=(1,),
     ),
     ReadModel(
         "messages",
@@ -104,10 +105,10 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         (SLOT,),
         _split_columns(
             "session_key ordinal message_id role name text tokens occurred_at_ms at_ms metadata embedding vectors_index"
-            " model data original utc_offset_min"
+            " model data original utc_offset_min private"
         ),
         ("session_key", "ordinal"),
-        added_column_count=3,
+        added_column_counts=(3, 1),
     ),
     ReadModel(
         "vectors",
@@ -140,7 +141,7 @@ READ_MODELS: Final[Collection[ReadModel]] = (
             " changed_index changed_ms"
         ),
         RECORDS.identity_columns,
-        added_column_count=2,
+        added_column_counts=(2,),
         is_new_table=True,
     ),
     ReadModel(
@@ -153,7 +154,15 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         is_new_table=True,
     ),
     ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),
-    ReadModel("tombstones", "tombstones", "true", ("session_key", "message_id"), (), ()),
+    ReadModel(
+        "tombstones",
+        "tombstones",
+        "true",
+        ("session_key", "message_id"),
+        ("private_ordinal",),
+        (),
+        added_column_counts=(1,),
+    ),
     ReadModel(
         "timeline",
         "timeline",
@@ -170,7 +179,7 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         ("only_row",),
         _split_columns("sessions messages facts pending abandoned summaries records_there"),
         (),
-        added_column_count=1,
+        added_column_counts=(1,),
     ),
 )
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, TypeVar
 
 from engram.chat_formats.compare import has_same_calls_and_media, is_same_json
-from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned
+from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned, has_private_mark
 from engram.limits import check_chunks, check_id, check_message
 from engram.projections.state_machine import records, summaries
 from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject
@@ -48,6 +48,7 @@ def is_same_message(existing: MessageState | MessageAppended, event: MessageAppe
     return (
         existing.text == event.text
         and existing.role == event.role
+        and existing.private == event.private
         and (event.data is None or event.data == existing.data or is_same_json(event.data, existing.data))
         and (
             event.original is None
@@ -146,6 +147,7 @@ class _MessageAppendedRules(MessageEventRules[MessageAppended]):
             data=event.data,
             original=event.original,
             event=event,
+            private=event.private,
         )
         session.messages[message_id] = session.new_messages[message_id] = message
         session.next_ordinal += 1
@@ -253,7 +255,7 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
         return message_trace_subject(event.message_id)
 
     def build_deletion_stub(self, event: Event, subject: str) -> MessageDeleted:
-        return MessageDeleted(**replacement_fields(event), message_id=subject)
+        return MessageDeleted(**replacement_fields(event), message_id=subject, private=has_private_mark(event))
 
     def import_outcome(self, session: SessionState | None, event: MessageDeleted, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         """A message newer than the deletion stays. A repeated deletion is accepted if it is the session's latest change."""
@@ -279,13 +281,16 @@ class _MessageDeletedRules(DeletionRules[MessageDeleted]):
             return Verdict(Outcome.UNKNOWN, 0)
         message_id = event.message_id
         message = session.messages.pop(message_id, None)
+        private_ordinal = None
         if message is not None:
+            private_ordinal = message.ordinal if message.private else None
             _remove_message(batch, session, message_id, message)
         elif message_id not in session.tombstones:
+            private_ordinal = session.next_ordinal if event.private else None
             session.next_ordinal += 1
         if message_id not in session.tombstones:
             session.tombstones.add(message_id)
-            session.new_tombstones.append(message_id)
+            session.new_tombstones[message_id] = private_ordinal
             session.deletions += 1
         session.vectors_index = batch.log_index
         batch.mark_updated(session, event)

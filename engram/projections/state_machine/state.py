@@ -78,6 +78,7 @@ class MessageState:
         "model",
         "ordinal",
         "original",
+        "private",
         "role",
         "slot",
         "text",
@@ -99,6 +100,8 @@ class MessageState:
         data: str | None = None,
         original: str | None = None,
         event: MessageAppended | None = None,
+        *,
+        private: bool = False,
     ) -> None:
         self.slot = slot
         self.ordinal = ordinal
@@ -113,6 +116,7 @@ class MessageState:
         """The model of its vectors."""
         self.data = data
         self.original = original
+        self.private = private
         self.event = event
         """Only for a message that this batch appended: the rest of its columns."""
 
@@ -225,7 +229,8 @@ class SessionState:
         self.new_vectors: dict[int, list[VectorWrite]] = {}
         self.deleted_vectors: list[tuple[int, int]] = []
         """(ordinal, log index that gave them) of stored vectors that are replaced or deleted."""
-        self.new_tombstones: list[str] = []
+        self.new_tombstones: dict[str, int | None] = {}
+        """By message id: the ordinal that the message had, if it was private."""
         self.summaries: SummaryState | None = None
         """None while there are neither summaries nor summary failures."""
 

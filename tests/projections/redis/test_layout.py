@@ -36,6 +36,7 @@ messages = st.builds(
     data=st.none() | texts,
     original=st.none() | texts,
     utc_offset_min=st.none() | st.integers(-1439, 1439),
+    private=st.booleans(),
 )
 sessions = st.builds(
     SessionRow,
