@@ -85,7 +85,7 @@ class TestGeneratedPages:
 
         assert "are never guessed" in section
         assert "Selects guesses" not in section
-        assert section.endswith("Source: `engram/recall/context/selection/guess_selection.py`.\n")
+        assert section.endswith("Source: `engram/recall/context/selection/guess_ranking.py`.\n")
 
 
 class TestErrors:

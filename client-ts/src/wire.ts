@@ -823,9 +823,12 @@ export interface CandidateExplained {
    * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
    * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
-   * another session's system prompt, and this one has its own; `private`: it has a secret, or is off the record.
+   * another session's system prompt, and this one has its own; `private`: it has a secret, or is off the record;
+   * `withheld`: see `rules`.
    */
-  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
+  /** The rules of admission that withheld it, or changed its text. */
+  rules?: Array<string>;
   /**
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the

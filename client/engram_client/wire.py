@@ -878,7 +878,10 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
     shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
-    session's system prompt, and this one has its own; `private`: it has a secret, or is off the record."""
+    session's system prompt, and this one has its own; `private`: it has a secret, or is off the record; `withheld`: see
+    `rules`."""
+    rules: list[str] = []
+    """The rules of admission that withheld it, or changed its text."""
     reason: str = "match"
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user

@@ -183,8 +183,8 @@ MUTANTS = (
     Mutant(
         "learning-greets-with-diagnosis",
         "a greeting gets the whole profile",
-        "engram/recall/context/reader.py",
-        "if _is_greeting(inputs):",
+        "engram/recall/context/assembly.py",
+        "if inputs.is_greeting:",
         "if False:",
         (_CHANGES,),
     ),

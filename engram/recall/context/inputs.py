@@ -13,6 +13,7 @@ from engram.files.records import FileOwner, list_readable_owners
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
+from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.conversation_reader import (
     LOOK_BACK_MESSAGES,
@@ -20,10 +21,12 @@ from engram.recall.context.conversation_reader import (
     MessageReads,
     read_conversation_messages,
 )
+from engram.recall.context.recent_messages import take_since_last_pause
 from engram.recall.context.request import ContextOwner, ContextRequest, Scope
 from engram.recall.context.selection.query import TURNS_MAX, ContextQuery
 from engram.recall.context.short_term import ConversationReads, ShortTermReads
 from engram.recall.text.date_parsing import infer_utc_offset_min
+from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 
 T = TypeVar("T")
@@ -115,6 +118,17 @@ class ContextInputs(NamedTuple):
     def question_text(self) -> str:
         """The search query; empty if there is none."""
         return "" if self.question is None else self.question.text
+
+    @property
+    def is_greeting(self) -> bool:
+        """Whether the user has made only small talk. "Thanks" in the middle of a task is none: the task goes on."""
+        if self.question is not None:
+            return False
+        messages = take_since_last_pause(sorted([*self.sources.task, *self.sources.recent], key=attrgetter("ordinal")))
+        said = [message.text for message in messages if has_user_text(message)]
+        texts = [*said, *filter(str.strip, [self.request.query or ""])]
+        greets = resembles_small_talk if self.request.guess_tokens else is_small_talk
+        return bool(texts) and all(greets(text) or is_pleasantry(text) for text in texts)
 
 
 class SourceLoader(NamedTuple):

@@ -24,6 +24,7 @@ from engram.recall.index.session import (
     IS_QUESTION,
     NUMBERS_BITS,
     OFF_THE_RECORD,
+    PLEA_SHIFT,
     STARTS_EPISODE,
     Uint32s,
 )
@@ -38,6 +39,9 @@ REPEATS_MIN: Final = 4
 NO_ROW: Final = -1
 
 INHERITED_FLAGS: Final = (OFF_THE_RECORD,)
+
+IS_OPEN_QUESTION: Final = 1 << (PLEA_SHIFT - 1)
+"""The assistant asks something, and the user has not answered. No index stores this flag."""
 
 HASH_BUCKETS: Final = 2**16
 
@@ -114,8 +118,9 @@ class ScopeFrame:
 
     @cached_property
     def exchange_flags(self) -> Uint32s:
-        """The flags, with those that a reply inherits from the earlier rows of its exchange."""
-        flags = self.flags
+        """The flags, with those that a reply inherits from the earlier rows of its exchange, and with `IS_OPEN_QUESTION`."""
+        is_open = self.by_assistant & _has_flag(self.flags, IS_QUESTION) & (self.follow_ups == NO_ROW)
+        flags = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
         for flag in INHERITED_FLAGS:
             is_marked = _has_flag(flags, flag)
             if is_marked.any():

@@ -51,7 +51,7 @@ async def search_turns(
     selector, reranking = TurnSelector(options, len(answers), 0), TurnReranking(query, options, without)
     request = SearchRequest(query, 60, None, selector=selector.select, rerank_hits=reranking.rerank)
     async with open_searcher(reads, reranker=reranker) as searcher:
-        return (await searcher.search([reads.row()], request)).hits
+        return (await searcher.search([reads.row()], request)).selection.matches
 
 
 def list_fits(hits: Sequence[SearchHit]) -> dict[str, float]:

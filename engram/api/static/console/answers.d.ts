@@ -13,7 +13,8 @@ export interface CandidateExplained {
   timestamp?: string | null;
   index?: number | null;
   excerpt?: string;
-  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated";
+  outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
+  rules?: string[];
   reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;

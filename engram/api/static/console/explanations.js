@@ -180,6 +180,11 @@ function explainRelatedMemory(context, { reason, anchor: reference }) {
       };
     case "time":
       return { short: "from the time asked about", full: "It was said at the time that the question names." };
+    case "plea":
+      return {
+        short: "may ask not to mention something",
+        full: "It may ask not to bring up a subject, or is what such a request refers to.",
+      };
     case "previous_conversation":
       return {
         short: "end of the previous session",

@@ -19,6 +19,7 @@ const REASON_LABELS = {
   unpaired: "A call of a tool without its result",
   other_prompt: "The system prompt of another conversation",
   private: "Private, or off the record",
+  withheld: "Outdated, or held back by another rule",
 };
 
 const ROWS_MAX = 50;

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
-from engram.recall.context.selection.guess_selection import DATE_TOKENS, SPEAKER_TOKENS
+from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.search_types import PleaHit, SearchHit
 from engram.recall.text.pleas import find_plea_sentence
@@ -67,6 +67,8 @@ class Pleas(NamedTuple):
     standing: Sequence[Plea] = ()
     """Shown beside any line."""
     others: Sequence[Plea] = ()
+    latest_ms: int = 0
+    """When the latest was said."""
 
     def find_about(self, key: MessageKey | None, text: str) -> list[SearchHit]:
         """Return the messages of those `others` that may be about a line."""
@@ -92,7 +94,7 @@ def prepare_pleas(
             remaining_tokens -= cost
         else:
             others.append(plea)
-    return Pleas(standing, others)
+    return Pleas(standing, others, max((each.hit.message.when_ms for each in found), default=0))
 
 
 def _prepare_plea(found: PleaHit, count_tokens: Callable[[str], int]) -> Plea:

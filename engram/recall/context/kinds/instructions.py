@@ -17,7 +17,7 @@ a sentence before it that is no greeting or fact about the user, as in "Act as a
 session, a pause of 30 minutes ends the conversation.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -29,9 +29,8 @@ from engram.recall.context.kinds.profile import Profile
 from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
-from engram.recall.context.selection.memories import cut_instructions
 from engram.recall.index.session import EPISODE_GAP_MS
-from engram.recall.search_types import InstructionHit, SearchHit, SearchResult
+from engram.recall.search_types import InstructionHit, SearchResult
 from engram.recall.text.instruction_feedback import is_complaint
 from engram.recall.text.instructions import (
     NumberedMessage,
@@ -55,10 +54,19 @@ class _Conversation(NamedTuple):
         return message.session_key == self.session_key and message.ordinal >= self.first_ordinal
 
 
-async def separate_instructions(
+class Instructions(NamedTuple):
+    """The standing instructions of a context."""
+
+    section: ListSection
+    in_force: Mapping[MessageKey, str]
+    """Their texts by the keys of their messages, also of those that the caller has."""
+    ended: Collection[MessageKey]
+
+
+async def read_instructions(
     reads: ContextReads, inputs: ContextInputs, result: SearchResult, profile: Profile
-) -> tuple[ListSection, SearchResult]:
-    """Return the section of standing instructions, oldest first, and the result with the hits that remain as memories.
+) -> Instructions:
+    """Return the standing instructions, oldest first.
 
     Each row of the section is a message, with only the text of its instruction.
     """
@@ -82,8 +90,8 @@ async def separate_instructions(
         has_whole_texts=False,
         session_ids=session_ids,
     )
-    hits = without.filter_hits(_drop_instruction_hits(result, instructions, disputed, inputs))
-    return section, result._replace(hits=list(hits))
+    in_force = {message_key(instruction): instruction.text for instruction in instructions}
+    return Instructions(section, in_force, _find_ended(result.standing.instructions, {*in_force, *disputed}))
 
 
 async def _find_conversation(
@@ -106,24 +114,14 @@ async def _find_conversation(
     return _Conversation(session.session_key, start)
 
 
-def _drop_instruction_hits(
-    result: SearchResult, instructions: Sequence[MessageRow], disputed: Collection[MessageKey], inputs: ContextInputs
-) -> list[SearchHit]:
-    """Return the hits without those that the instructions section shows whole, and without the instructions that do not hold.
-
-    A local instruction is often a small part of a task, which remains a memory.
-    """
-    active_texts = {message_key(instruction): instruction.text for instruction in instructions}
-    ended = {
-        key
-        for each in result.standing.instructions
-        if each.is_instruction
-        and (key := message_key(each.message)) not in disputed
-        and key not in active_texts
-        and (not has_local_instruction(each.message.text) or is_mostly_instructions(each.message.text))
+def _find_ended(hits: Sequence[InstructionHit], kept: Collection[MessageKey]) -> set[MessageKey]:
+    """Return the messages whose instructions do not hold. A local one is often a small part of a task, which stays whole."""
+    return {
+        message_key(message)
+        for _, message, is_instruction in hits
+        if is_instruction and message_key(message) not in kept
+        if not has_local_instruction(message.text) or is_mostly_instructions(message.text)
     }
-    hits = (cut_instructions(h, inputs.count_tokens) if message_key(h.message) in ended else h for h in result.hits)
-    return [hit for hit in hits if hit.message.text != active_texts.get(message_key(hit.message), "")]
 
 
 def _extract_active_instructions(

@@ -16,7 +16,7 @@ from engram.recall.text.terms import count_terms, extract_query_terms, split_wor
 FRAME_TERMS: Final = 2
 """A note that only rewords its message still has two words of its own: "the user", and a verb."""
 
-NEVER_GUESSED_KINDS: Final[frozenset[NoteKind]] = frozenset({"health", "people"})
+DELICATE_KINDS: Final[frozenset[NoteKind]] = frozenset({"health", "people"})
 """Health and other people are delicate. The profile decides when they are shown."""
 
 
@@ -27,22 +27,18 @@ class NotedMessages:
         keys: defaultdict[MessageKey, list[SearchKey]] = defaultdict(list)
         self._changes: dict[MessageKey, dict[str, StoredNote]] = {}
         """By the key of a message: the current notes of other messages that replaced its notes."""
-        self._ended_wishes: Counter[MessageKey] = Counter()
+        self.ended_wishes: Counter[MessageKey] = Counter()
         """The characters of a message that say a wish which has ended, or that end one."""
         self._unlisted: defaultdict[MessageKey, list[str]] = defaultdict(list)
         """The texts of a message's current notes that are in no profile."""
         self._meanings: dict[MessageKey, str] = {}
-        self.never_guessed: set[MessageKey] = set()
-        """The messages with a note that is replaced, or of one of the `NEVER_GUESSED_KINDS`."""
+        self.outdated: set[MessageKey] = set()
+        """The messages with a note that is replaced."""
+        self.delicate: set[MessageKey] = set()
         self.wish_quotes: dict[MessageKey, list[str]] = {}
         for stored in notes.with_repeats:
             key, note, successor = message_key(stored.message), stored.note, notes.current_successor(stored)
-            if note.kind == "wish":
-                self.wish_quotes.setdefault(key, []).append(note.quote)
-            elif successor is not None or note.kind in NEVER_GUESSED_KINDS:
-                self.never_guessed.add(key)
-            if note.kind == "wish" and (note.ends or successor is not None):
-                self._ended_wishes[key] += len(note.quote)
+            self._record_for_admission(stored, is_replaced=successor is not None)
             if successor is None and note.kind != "wish":  # wishes have a section of their own
                 version = (stored.record.session_key, stored.record.name, stored.record.log_index)
                 keys[key] += (SearchKey(stored.note_id, text, version) for text in (note.text, *note.cues))
@@ -51,6 +47,18 @@ class NotedMessages:
             elif successor is not None and message_key(successor.message) != key:
                 self._changes.setdefault(key, {})[successor.note_id] = successor
         self.search_keys = MessageKeys(_name_owner(notes), keys) if keys else None
+
+    def _record_for_admission(self, stored: StoredNote, *, is_replaced: bool) -> None:
+        key = message_key(stored.message)
+        note = stored.note
+        if note.kind == "wish":
+            self.wish_quotes.setdefault(key, []).append(note.quote)
+        elif is_replaced:
+            self.outdated.add(key)
+        elif note.kind in DELICATE_KINDS:
+            self.delicate.add(key)
+        if note.kind == "wish" and (note.ends or is_replaced):
+            self.ended_wishes[key] += len(note.quote)
 
     def find_changes(self, key: MessageKey) -> Collection[StoredNote]:
         """Return the current notes that replaced those of a message."""
@@ -62,12 +70,10 @@ class NotedMessages:
         """Return the memories, each outdated one with its change at the end of its text, so that no budget can separate the two.
 
         An assistant's reply may repeat the old value, so it gets the change if the user's message is not among the memories.
-        A match that is unclear by itself, such as "yes, all of it", gets its notes. A message that is mostly a wish which has ended, or its withdrawal, is left out with what it brought along.
+        A match that is unclear by itself, such as "yes, all of it", gets its notes.
         """
-        if not (self._changes or self._ended_wishes or self._unlisted):
+        if not (self._changes or self._unlisted):
             return memories
-        ended = {message_key(hit.message) for hit in memories if self._is_ended_wish(hit)}
-        memories = [hit for hit in memories if ended.isdisjoint((message_key(hit.message), hit.anchor))]
         shown = {message_key(hit.message) for hit in memories}
         marked: list[SearchHit] = []
         for hit in memories:
@@ -99,10 +105,6 @@ class NotedMessages:
                 f" [note: {text}]" for text, each in terms.items() if len(each - said) - FRAME_TERMS > len(each & said)
             )
         return self._meanings[key]
-
-    def _is_ended_wish(self, hit: SearchHit) -> bool:
-        is_whole_memory = hit.characters_max is not None and hit.left_out_tokens is None
-        return is_whole_memory and 2 * self._ended_wishes[message_key(hit.message)] > len(hit.message.text)
 
 
 def _name_owner(notes: NoteSet) -> str:

@@ -162,7 +162,7 @@ def _spend_rest(allocation: BudgetAllocation, max_tokens: int) -> None:
 def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllocation:
     """Return a finished allocation with whole long answers, for `spent_max` at most. Only memories that fit better come before one."""
     candidates, tokens_left = allocation.candidates, allocation.candidates.long_answer_tokens
-    groups = [(hit, group) for group in candidates.guesses for hit in group if hit.characters_max is None]
+    groups = [(hit, group) for group in candidates.long_answers for hit in group if hit.characters_max is None]
     if not groups:
         return allocation
     hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)}
@@ -200,7 +200,7 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
     remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - allocation.memory_tokens)
     remaining_tokens -= notice_cost
-    for group in candidates.guesses:
+    for group in (*candidates.long_answers, *candidates.guesses):
         if remaining_tokens < TURN_TOKENS_MIN:
             break
         spent = allocation.spent

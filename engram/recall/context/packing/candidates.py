@@ -33,8 +33,10 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Messages that may be unrelated, best first, in groups that are shown whole or not at all. They get only what all else leaves, ..."""
     guess_tokens: int = 0
     """... and only until all memories together have so many tokens."""
+    long_answers: Sequence[Sequence[SearchHit]] = ()
+    """Such groups around an answer without a limit of length. They may displace memories that fit less well, ..."""
     long_answer_tokens: int = 0
-    """Guesses without a limit of length come first. They may displace memories that fit less well, and have so many tokens of their own."""
+    """... and have so many tokens of their own."""
     pleas: Sequence[Sequence[SearchHit]] = ()
     """Groups of messages that get their room before all other memories."""
     companions: Mapping[MessageKey, Sequence[SearchHit]] = {}
@@ -43,10 +45,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Whether pleas and companions count towards `memories_max`."""
     unrelated: Sequence[SearchHit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
-    other_prompts: Sequence[SearchHit] = ()
-    """Hits that are the `opening` of another session. They are not shown, as this session has its own."""
-    private: Sequence[SearchHit] = ()
-    """Hits that are not shown, as they have a secret, or are off the record."""
+    withheld: Sequence[SearchHit] = ()
+    """Hits that a rule of admission keeps out."""
     task: Sequence[MessageRow] = ()
     """The user's last message, or the last consecutive ones, perhaps after the answer that they reply to. In `recent`, or before it."""
     opening: Sequence[MessageRow] = ()

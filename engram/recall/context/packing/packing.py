@@ -20,7 +20,7 @@ the budget, the allocation is repeated with a smaller one.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -52,6 +52,13 @@ from engram.recall.context.packing.candidates import ContextCandidates, passes_s
 from engram.recall.search_types import SearchHit
 
 OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt", "private"]
+
+REASONS_BY_RULE: Final[Mapping[str, Literal["other_prompt", "private"]]] = {
+    "other_prompt": "other_prompt",
+    "off_the_record": "private",
+    "secret": "private",
+}
+"""What the other rules of admission withhold is listed only by `explain`."""
 
 ESTIMATE_ERROR_TOKENS = 3
 """An allocation is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
@@ -214,8 +221,11 @@ def _list_omitted_pieces(
             if id(row) not in row_costs
         ),
         *hits,
-        *(OmittedPiece("memories", hit.message, "other_prompt") for hit in candidates.other_prompts),
-        *(OmittedPiece("memories", hit.message, "private") for hit in candidates.private),
+        *(
+            OmittedPiece("memories", hit.message, reason)
+            for hit in candidates.withheld
+            if (reason := REASONS_BY_RULE.get(hit.rules[-1]))
+        ),
         *(
             OmittedPiece("memories", hit.message, "threshold")
             for hit in candidates.unrelated

@@ -81,7 +81,7 @@ def build_prompt_arguments(candidates: ContextCandidates, packed: PackedContext,
 def _is_whole_memory(candidates: ContextCandidates, packed: PackedContext) -> bool:
     """Return whether all that can be recalled is shown, and uncut. Then the next question most likely gets the same."""
     shown = {message_key(message) for message in (*packed.conversation, *(hit.message for hit in packed.memories))}
-    hits = chain(candidates.hits, candidates.reserve, *candidates.guesses)
+    hits = chain(candidates.hits, candidates.reserve, *candidates.long_answers, *candidates.guesses)
     return (
         EARLY_BLOCK_TOKENS_MIN <= sum(packed.section_tokens[:-1]) < candidates.guess_tokens
         and all(message_key(hit.message) in shown and not hit.left_out_tokens for hit in hits)

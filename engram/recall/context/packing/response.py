@@ -1,6 +1,7 @@
 """The response to a context request: its text, the source of each piece, and what was left out. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from operator import attrgetter
 from typing import Annotated, Any, Final, Literal, assert_never
 
@@ -22,7 +23,7 @@ from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing.packing import OmissionReason, PackedContext
+from engram.recall.context.packing.packing import REASONS_BY_RULE, OmissionReason, PackedContext
 from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
@@ -31,7 +32,17 @@ from engram.recall.search_types import SearchHit
 ContextFormat = Literal["text", "block", "openai", "anthropic"]
 
 CandidateOutcome = Literal[
-    "memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget", "other_prompt", "private"
+    "memory",
+    "conversation",
+    "asked",
+    "repeats",
+    "threshold",
+    "unrelated",
+    "top_k",
+    "budget",
+    "other_prompt",
+    "private",
+    "withheld",
 ]
 
 
@@ -61,9 +72,10 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
             "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own; "
-            "`private`: it has a secret, or is off the record"
+            "`private`: it has a secret, or is off the record; `withheld`: see `rules`"
         ),
     ]
+    rules: Annotated[list[str], Meta(description="the rules of admission that withheld it, or changed its text")] = []
     reason: Annotated[
         RecallReason,
         Meta(
@@ -134,6 +146,7 @@ def explain_candidates(
             index=hit.message.log_index,
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
             outcome=outcome,
+            rules=list(hit.rules),
             reason=hit.reason,
             anchor=None if hit.reason == "guess" else _build_anchor_reference(candidates, hit.anchor),
             tokens=hit.message.tokens
@@ -182,12 +195,13 @@ def _classify_hit_outcomes(
         )
         if key not in guessed:
             yield shown.get(key, hit), next((outcome for applies, outcome in reasons if applies), "budget")
-    guesses = dict.fromkeys(message_key(hit.message) for group in candidates.guesses for hit in group)
+    guesses = dict.fromkeys(message_key(hit.message) for hit in chain(*candidates.long_answers, *candidates.guesses))
     yield from ((shown[key], "memory") for key in guesses if key in guessed)
     listed = guessed.union(message_key(hit.message) for hit in (*candidates.hits, *in_reserve))
     yield from ((hit, "memory") for key, hit in shown.items() if key not in listed)
-    yield from ((hit, "other_prompt") for hit in candidates.other_prompts)
-    yield from ((hit, "private") for hit in candidates.private)
+    for hit in candidates.withheld:
+        if message_key(hit.message) not in shown:
+            yield hit, REASONS_BY_RULE.get(hit.rules[-1]) or "withheld"
     yield from ((hit, "unrelated") for hit in candidates.unrelated if message_key(hit.message) not in shown)
 
 

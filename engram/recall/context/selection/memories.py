@@ -9,7 +9,6 @@ from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.search_types import SearchHit
 from engram.recall.text.corrections import is_separate_statement
-from engram.recall.text.instructions import remove_instructions
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import compute_specificity, is_small_talk, needs_previous_turns
 
@@ -58,13 +57,6 @@ def cut_to_passage(
     if len(hit.message.text) <= characters_max:
         return hit
     text = finder.extract_passage(hit.message.text, characters_max)
-    message = hit.message._replace(text=text, tokens=count_tokens(text))
-    return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
-
-
-def cut_instructions(hit: SearchHit, count_tokens: Callable[[str], int], quotes: Sequence[str] = ()) -> SearchHit:
-    """Return a hit without its instructions and the `quotes` of noted ones: they may be withdrawn, or meant for another conversation."""
-    text = remove_instructions(hit.message.text, quotes)
     message = hit.message._replace(text=text, tokens=count_tokens(text))
     return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 

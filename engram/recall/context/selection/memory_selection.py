@@ -4,7 +4,7 @@
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
-5. The guesses follow (`guess_selection`). They are chosen independently, so that they change nothing about the others.
+5. The guesses follow (`guess_ranking`). They are chosen independently, so that they change nothing about the others.
 """
 
 import math
@@ -17,7 +17,13 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from engram.recall.context.selection.guess_selection import CORRECTION_TERMS_MAX, select_guesses
+from engram.recall.context.selection.guess_ranking import (
+    CORRECTION_TERMS_MAX,
+    add_neighbours,
+    mark_eligible_rows,
+    rank_guesses,
+)
+from engram.recall.context.selection.long_answers import rank_long_answers
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
     CONFIDENT_FIT,
@@ -28,7 +34,7 @@ from engram.recall.context.selection.relevance import (
     find_self_statements,
 )
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
-from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow
+from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Exchange, Timeline
 from engram.recall.text.date_parsing import TimeSpan
@@ -111,10 +117,30 @@ class MemorySelector(NamedTuple):
     """Guesses are selected for so many tokens."""
     has_long_answers: bool = False
 
-    def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
-        """Return the rows to read, the most important first: each once, and perhaps again among the guesses."""
+    def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
+        """Return the rows to read."""
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
+        timeline = candidates.timeline
+        matches = self._select_matches(candidates)
+        unrelated = (SelectedRow(each.row, "match") for each in candidates.ranked if each.row not in matches)
+        selection = Selection(
+            matches=self._limit_to_read_budget(list(matches.values()), timeline),
+            unrelated=list(islice(unrelated, self.unrelated_max)),
+        )
+        if not self.has_long_answers:
+            return selection
+        is_eligible = mark_eligible_rows(candidates, self.own_sessions)
+        may_be_whole = is_eligible
+        if self.question.period and not self.question.looks_ahead:
+            may_be_whole = is_eligible & timeline.period_mask(self.question.period)
+        return selection._replace(
+            long_answers=add_neighbours(rank_long_answers(candidates, may_be_whole), timeline, is_eligible),
+            guesses=add_neighbours(rank_guesses(candidates, is_eligible, self.guess_tokens), timeline, is_eligible),
+        )
+
+    def _select_matches(self, candidates: RankedCandidates) -> dict[int, SelectedRow]:
+        """Return the matches and the messages around them by their rows, the most important first."""
         is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
         matches = self._find_matches(candidates)
@@ -142,20 +168,7 @@ class MemorySelector(NamedTuple):
             is_new = each.row not in selected or (selected[each.row].is_mere_neighbour and not each.is_mere_neighbour)
             if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
-        others = (SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected)
-        timeline, frame = candidates.timeline, candidates.timeline.frame
-        is_in_time = not period or self.question.looks_ahead or timeline.period_mask(period)
-        may_be_whole = self.has_long_answers and is_in_time
-        rows = [
-            *self._limit_to_read_budget(list(selected.values()), timeline),
-            *islice(others, self.unrelated_max),
-            *select_guesses(candidates, self.own_sessions, self.guess_tokens, may_be_whole=may_be_whole),
-        ]
-        if self.question.is_mere_reply:  # a model could take it for the answer to another conversation's last question
-            is_open = frame.by_assistant & (frame.flags & IS_QUESTION != 0) & (frame.follow_ups < 0)
-            is_open &= ~timeline.session_mask([self.session_key or 0])
-            rows = [each for each in rows if not (is_open[each.row] or is_open[each.anchor or each.row])]
-        return rows
+        return selected
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
         """Return the first rows, as many as can be read quickly: each may be a whole document."""

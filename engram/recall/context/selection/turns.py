@@ -23,7 +23,7 @@ from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.index.embedding_spaces import normalize_across_models
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.ranking.bm25 import idf
-from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
+from engram.recall.ranking.candidates import RankedCandidates, SelectedRow, Selection
 from engram.recall.ranking.rank import Floats, Numbers, standardize_scores, top_k_positions
 from engram.recall.ranking.relevance_score import RARITY_ROWS_MIN
 from engram.recall.ranking.scope_rows import Booleans
@@ -128,7 +128,7 @@ class TurnSelector(NamedTuple):
     unrelated_max: int
     """Turns that are reported as unrelated."""
 
-    def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
+    def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
         """Return the rows of the best turns, and of those after the very best.
 
         Of each turn come its longest answer, and anchored to that its other answers and its prompt. A turn may lack a prompt or an answer.
@@ -137,24 +137,24 @@ class TurnSelector(NamedTuple):
         scores = _score_turns(candidates, turns)
         best = top_k_positions(scores, self.options.count_max + self.spare_count + self.unrelated_max).tolist()
         following = [turn + 1 for turn in best[:CONTINUED_TURNS] if turn + 1 < len(scores)]
-        return [
+        rows = [
             row
             for turn in dict.fromkeys(best + following)
             for row in _select_rows(candidates, turns, turn, scores.item(turn))
         ]
+        return Selection(rows)
 
     def separate_unrelated(self, result: SearchResult) -> SearchResult:
         """Return the result with only the turns that score enough, or continue such a turn. A hit's fit is the score of its turn."""
         score_min = STRICT_SCORE_MIN if self.options.is_strict else SCORE_MIN
-        turns = _group_turns(result.hits)
+        turns = _group_turns(result.selection.matches)
         related = [turn for turn in turns if turn[0].fit is not None and turn[0].fit >= score_min]
         following = [turn for earlier in related[:CONTINUED_TURNS] for turn in turns if _continues(turn, earlier)]
         ahead = max(self.options.count_max - 1, 1)  # the last place is for a turn that continues another one
         kept = {message_key(turn[0].message): turn for turn in (*related[:ahead], *following, *related[ahead:])}
         unrelated = [turn[0] for turn in turns if message_key(turn[0].message) not in kept]
-        return result._replace(
-            hits=[hit for turn in kept.values() for hit in turn], unrelated=unrelated[: self.unrelated_max]
-        )
+        matches = [hit for turn in kept.values() for hit in turn]
+        return result._replace(selection=Selection(matches, unrelated[: self.unrelated_max]))
 
 
 def _find_turns(timeline: Timeline) -> _Turns:

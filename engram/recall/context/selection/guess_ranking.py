@@ -14,27 +14,23 @@ Of a very large scope, the 4 096 best messages are considered. Guesses that did 
 These messages, and the answers to them, are never guessed, but can be matches:
 
 * those outside the user's own sessions, so the context of an agent without a user has no guessed messages;
-* system messages, results of tools, and pasted texts of more than 2 000 words besides the commonest;
-* [private messages](rules.md#private-messages), and the source of a statement that has ended;
-* those with a note that was replaced, or is of the kind `health` or `people`, also with `profile=False`.
+* system messages, results of tools, and pasted texts of more than 2 000 words besides the commonest.
 
-A standing instruction may have been withdrawn, so it is cut out of a guess. Otherwise a private or outdated message can be a guess for any
-request.
+[Admission](rules.md#admission) holds back a few more.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 import numpy as np
 
-from engram.recall.context.selection.long_answers import rank_long_answers
 from engram.recall.index.session import IS_QUESTION, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
 from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.similarity_baseline import compute_redundancy
-from engram.recall.ranking.timeline import DOCUMENT_TERMS
+from engram.recall.ranking.timeline import DOCUMENT_TERMS, Timeline
 
 SUBSTANCE_TERMS: Final = 10
 """A message with fewer terms is a worse guess: "syrup how" says nothing by itself."""
@@ -77,30 +73,28 @@ USER_CHARACTERS: Final = 1_200
 ANSWER_CHARACTERS: Final = 400
 
 
-def select_guesses(
-    candidates: RankedCandidates, own_sessions: Collection[int], tokens: int, *, may_be_whole: Booleans | bool
-) -> Iterator[SelectedRow]:
-    """Yield long answers without a limit of length, and then enough guesses to fill `tokens`. The best come first, each followed by its rows."""
-    if not (tokens or np.any(may_be_whole)):
-        return
-    frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
-    is_eligible = _mark_eligible_rows(candidates, own_sessions) & (terms <= DOCUMENT_TERMS)
-    is_eligible &= is_eligible[frame.requests] | (frame.requests == NO_ROW)  # an answer may repeat its request
-    may_correct = is_eligible & (terms <= CORRECTION_TERMS_MAX) & (frame.flags & IS_QUESTION == 0)
-    for each in (
-        *rank_long_answers(candidates, is_eligible & may_be_whole),
-        *_rank_rows(candidates, is_eligible, tokens),
-    ):
-        yield each
-        if (request := frame.requests.item(each.row)) not in (each.row, NO_ROW):
-            yield SelectedRow(request, "guess", each.row, USER_CHARACTERS if each.characters_max else ANSWER_CHARACTERS)
-        later, corrections = frame.follow_ups.item(each.row), 0
-        while later != NO_ROW and may_correct[later] and corrections < CORRECTIONS_MAX:
-            yield SelectedRow(later, "guess", each.row, USER_CHARACTERS)
-            later, corrections = frame.follow_ups.item(later), corrections + 1
+def add_neighbours(leads: Iterable[SelectedRow], timeline: Timeline, is_eligible: Booleans) -> list[SelectedRow]:
+    """Return guesses or long answers, each followed by its request and by the user's next messages that may correct it."""
+    frame = timeline.frame
+    may_correct = is_eligible & (timeline.term_counts <= CORRECTION_TERMS_MAX) & (frame.flags & IS_QUESTION == 0)
+    rows: list[SelectedRow] = []
+    for lead in leads:
+        rows.append(lead)
+        request = frame.requests.item(lead.row)
+        if request not in (lead.row, NO_ROW):
+            characters_max = USER_CHARACTERS if lead.characters_max else ANSWER_CHARACTERS
+            rows.append(SelectedRow(request, "guess", lead.row, characters_max))
+        later = lead.row
+        for _ in range(CORRECTIONS_MAX):
+            later = frame.follow_ups.item(later)
+            if later == NO_ROW or not may_correct[later]:
+                break
+            rows.append(SelectedRow(later, "guess", lead.row, USER_CHARACTERS))
+    return rows
 
 
-def _rank_rows(candidates: RankedCandidates, is_eligible: Booleans, tokens: int) -> Iterator[SelectedRow]:
+def rank_guesses(candidates: RankedCandidates, is_eligible: Booleans, tokens: int) -> Iterator[SelectedRow]:
+    """Yield enough guesses to fill `tokens`, the best first."""
     if tokens < LINE_TOKENS_MIN:
         return
     frame, terms = candidates.timeline.frame, candidates.timeline.term_counts
@@ -127,11 +121,14 @@ def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
     return costs
 
 
-def _mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
-    """Return which rows may be guessed: none of another user or of a tool."""
+def mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
+    """Return which rows may be guessed: none of another user or of a tool, and no pasted document."""
     timeline = candidates.timeline
     is_eligible: Booleans = (timeline.by_user | timeline.frame.by_assistant) & timeline.session_mask(own_sessions)
     is_eligible[list(candidates.conversation)] = False
+    is_eligible &= timeline.term_counts <= DOCUMENT_TERMS
+    requests = timeline.frame.requests
+    is_eligible &= is_eligible[requests] | (requests == NO_ROW)  # an answer may repeat its request
     return is_eligible
 
 

@@ -1,0 +1,30 @@
+"""What the rules of admission know of one context."""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from engram.projections.primary.rows import MessageKey
+from engram.recall.context.admission.pleas import Pleas
+from engram.recall.context.admission.secrets import Secrets
+from engram.recall.context.admission.wishes import Wishes
+from engram.recall.context.selection.exclusions import Exclusions
+
+
+class Evidence(NamedTuple):
+    """It is read before the first line is judged, so that the rules are pure."""
+
+    session_key: int | None
+    """Of the conversation."""
+    conversation: Collection[MessageKey]
+    is_mere_reply: bool
+    """Whether the question only agrees or chooses."""
+    without: Exclusions
+    other_prompts: Collection[MessageKey]
+    """The system prompts of other sessions, if this one has its own."""
+    outdated: Collection[MessageKey]
+    """The sources of ended statements, and of replaced notes."""
+    delicate: Collection[MessageKey]
+    """The messages with a note on health or on other people."""
+    secrets: Secrets
+    wishes: Wishes
+    pleas: Pleas

@@ -1,0 +1,132 @@
+"""The rules of admission, in their order, and the kinds of line that each covers. Pure.
+
+## Admission
+
+Besides relevance and the budget, only these rules keep something out of a context. `explain` lists them as `rules`.
+
+| rule | applies to | effect |
+|---|---|---|
+| `excluded` | messages | What the request lists in `without` is left out. |
+| `off_the_record` | memories, but not whole turns | A [private message](rules.md#private-messages) comes only when it is asked for. |
+| `secret` | memories, but not whole turns | So does a message with a secret. |
+| `other_prompt` | memories | A session with a system prompt does not recall that of another. |
+| `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |
+| `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match. |
+| `delicate` | guesses | So does a message with a note of the kind `health` or `people`, also with `profile=False`. |
+| `listed_wish` | memories | A standing instruction is not shown twice. |
+| `ended_wish` | matches | One that no longer holds is cut out. The rest of its message stays. |
+| `guessed_wish` | guesses | Any instruction is cut out, and its short answer is left out. |
+| `plea` | all but files and whole turns | A [request not to mention something](rules.md#requests-not-to-mention-something) is added. |
+
+No rule changes the running conversation, pinned facts, statements, or passages that match.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Final, NamedTuple, get_args
+
+from msgspec.structs import replace
+
+from engram.recall.context.admission.evidence import Evidence
+from engram.recall.context.admission.lines import (
+    Line,
+    LineKind,
+    MessageKind,
+    PieceKind,
+    Shorten,
+    ShowWith,
+    Verdict,
+    Withhold,
+)
+from engram.recall.index.session import OFF_THE_RECORD
+from engram.recall.ranking.scope_rows import IS_OPEN_QUESTION
+from engram.recall.search_types import SearchHit
+
+
+class Rule(NamedTuple):
+    """A row of the table."""
+
+    name: str
+    kinds: Collection[LineKind]
+    check: Callable[[Line, Evidence], Verdict]
+
+
+class Decision(NamedTuple):
+    """What all rules make of a line."""
+
+    text: str | None
+    """None: it is withheld."""
+    rules: tuple[str, ...]
+    """Those that changed it, or the one that withholds it."""
+    companions: Sequence[SearchHit] = ()
+    is_shortened: bool = False
+
+
+def _withhold_if(applies: Callable[[Line, Evidence], bool]) -> Callable[[Line, Evidence], Verdict]:
+    return lambda line, evidence: Withhold() if applies(line, evidence) else None
+
+
+def _is_excluded(line: Line, evidence: Evidence) -> bool:
+    hit = line.hit
+    return hit is not None and evidence.without.has_message(hit.session.session_id, hit.message.message_id)
+
+
+def _is_off_the_record(line: Line, evidence: Evidence) -> bool:
+    return bool(line.flags & OFF_THE_RECORD) and not evidence.secrets.is_clearly_asked_for(line)
+
+
+def _is_open_question(line: Line, evidence: Evidence) -> bool:
+    """A model could take a mere "yes" for the answer to it."""
+    if not (evidence.is_mere_reply and line.flags & IS_OPEN_QUESTION):
+        return False
+    return line.hit is not None and line.hit.session.session_key != evidence.session_key
+
+
+def _add_pleas(line: Line, evidence: Evidence) -> Verdict:
+    pleas = evidence.pleas.find_about(line.key, line.text)
+    return ShowWith(pleas) if pleas else None
+
+
+_GUESSES: Final[tuple[LineKind, ...]] = ("guess", "long_answer")
+_MEMORIES: Final[tuple[LineKind, ...]] = ("match", "companion", *_GUESSES)
+_MATCHES: Final[tuple[LineKind, ...]] = ("match", "turn", "conversation")
+
+PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "statement", "note", "wish", "summary")
+"""The kinds of line that a plea may be about."""
+
+RULES: Final = (
+    Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
+    Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record)),
+    Rule("secret", _MEMORIES, lambda line, evidence: evidence.secrets.check_secret(line)),
+    Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
+    Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
+    Rule("outdated", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.outdated)),
+    Rule("delicate", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.delicate)),
+    Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line))),
+    Rule("ended_wish", _MATCHES, lambda line, evidence: evidence.wishes.check_match(line)),
+    Rule("guessed_wish", _GUESSES, lambda line, evidence: evidence.wishes.check_guess(line)),
+    Rule("plea", PLEA_SUBJECTS, _add_pleas),
+)
+
+_RULES_BY_KIND: Final = {
+    kind: [rule for rule in RULES if kind in rule.kinds] for kind in (*get_args(MessageKind), *get_args(PieceKind))
+}
+
+
+def admit(line: Line, evidence: Evidence) -> Decision:
+    """Take a line through the rules for its kind."""
+    applied: tuple[str, ...] = ()
+    companions: list[SearchHit] = []
+    is_shortened = False
+    for name, _, check in _RULES_BY_KIND[line.kind]:
+        match check(line, evidence):
+            case None:
+                pass
+            case Withhold():
+                return Decision(None, (name,))
+            case Shorten(text):
+                line = replace(line, text=text)
+                applied += (name,)
+                is_shortened = True
+            case ShowWith(hits):
+                companions += hits
+    return Decision(line.text, applied, companions, is_shortened)

@@ -1,0 +1,137 @@
+"""Takes the proposals of one context through the rules, and records what they withhold and add. Pure."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.recall.context.admission.evidence import Evidence
+from engram.recall.context.admission.lines import Line, MessageKind, PieceKind
+from engram.recall.context.admission.rules import PLEA_SUBJECTS, admit
+from engram.recall.context.layout.sections import ListSection, SectionName
+from engram.recall.context.selection.guess_groups import Guess
+from engram.recall.search_types import SearchHit
+
+PIECE_KINDS: Final[Mapping[SectionName, PieceKind]] = {
+    "today": "date",
+    "core": "fact",
+    "knowledge": "statement",
+    "profile": "note",
+    "wishes": "wish",
+    "summaries": "summary",
+    "files": "passage",
+}
+
+
+class Admission:
+    """Admit the matches first: a message that is asked for is shown in that form everywhere."""
+
+    def __init__(self, evidence: Evidence, count_tokens: Callable[[str], int]) -> None:
+        self._evidence = evidence
+        self._count_tokens = count_tokens
+        self._matches: dict[MessageKey, SearchHit] = {}
+        self._companions: dict[MessageKey, Sequence[SearchHit]] = {}
+        self._pleas_for_pieces: list[Sequence[SearchHit]] = []
+        self._withheld: dict[MessageKey, SearchHit] = {}
+        self._has_personal_piece = False
+
+    def admit_matches(self, hits: Sequence[SearchHit], kind: MessageKind) -> list[SearchHit]:
+        """Return what may be shown of the matches and the messages around them."""
+        by_key = {message_key(hit.message): hit for hit in hits}
+        for key, hit in by_key.items():
+            lead = by_key.get(hit.anchor or key, hit)
+            admitted = self._admit_hit("conversation" if hit.characters_max is None else kind, hit, lead)
+            if admitted is not None and admitted.message.text:
+                self._matches[key] = admitted
+        return list(self._matches.values())
+
+    def admit_guesses(self, guesses: Iterable[Guess]) -> Iterator[Guess]:
+        """Yield what may be shown of the guesses."""
+        return filter(None, (self._admit_group("guess", guess) for guess in guesses))
+
+    def admit_long_answers(self, answers: Iterable[Guess]) -> Iterator[Guess]:
+        """Yield what may be shown of the long answers. One that is a match is shown anyway, so it can be whole."""
+        for answer in answers:
+            admitted = self._admit_group("long_answer", answer)
+            if match := self._matches.get(message_key(answer.lead.message)):
+                whole = replace(answer.lead, message=match.message, rules=match.rules)
+                yield Guess(whole) if admitted is None else admitted._replace(lead=whole)
+            elif admitted is not None:
+                yield admitted
+
+    def admit_section(self, section: ListSection) -> ListSection:
+        """Return a list section as it may be shown."""
+        kind = PIECE_KINDS[section.name]
+        for row in section.rows:
+            decision = admit(Line(kind, row.text), self._evidence)
+            self._has_personal_piece |= kind in PLEA_SUBJECTS
+            if decision.companions:
+                self._pleas_for_pieces.append(decision.companions)
+        return section
+
+    def list_pleas(
+        self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]
+    ) -> list[list[SearchHit]]:
+        """Return the pleas that come before all other memories; none if the context has nothing that they could be about."""
+        pleas = self._evidence.pleas
+        # An old conversation is resumed, and a plea came in between.
+        older = [message for message in recent if message.when_ms < pleas.latest_ms]
+        if not (memories or older or self._has_personal_piece):
+            return []
+        groups = [
+            *(plea.hits for plea in pleas.standing),
+            *self._pleas_for_pieces,
+            *(pleas.find_about(None, message.text) for message in older),
+        ]
+        return [self._admit_companions(group) for group in groups if group]
+
+    def list_companions(self, memories: Mapping[MessageKey, SearchHit]) -> dict[MessageKey, list[SearchHit]]:
+        """Return, by their keys, what the `memories` need beside them. The conversation has its own messages."""
+        conversation = self._evidence.conversation
+        return {
+            key: self._admit_companions([hit for hit in hits if message_key(hit.message) not in conversation])
+            for key, hits in list(self._companions.items())
+            if key in memories
+        }
+
+    def list_withheld(self, memories: Mapping[MessageKey, SearchHit]) -> list[SearchHit]:
+        """Return the messages that a rule withheld, each once, unless they are among the `memories` in another role."""
+        return [hit for key, hit in self._withheld.items() if key not in memories]
+
+    def _admit_group(self, kind: MessageKind, guess: Guess) -> Guess | None:
+        """An answer may repeat its request, so it needs that. A later message that is withheld hides only itself."""
+        request = None if guess.request is None else self._admit_hit(kind, guess.request, guess.lead)
+        if guess.request is not None and request is None:
+            rules = self._withheld[message_key(guess.request.message)].rules
+            self._withheld[message_key(guess.lead.message)] = replace(guess.lead, rules=rules)
+            return None
+        lead = self._admit_hit(kind, guess.lead, guess.lead, guess.request)
+        if lead is None:
+            return None
+        later = [self._admit_hit(kind, hit, guess.lead) for hit in guess.later]
+        return Guess(lead, request, [hit for hit in later if hit is not None])
+
+    def _admit_companions(self, hits: Sequence[SearchHit]) -> list[SearchHit]:
+        admitted = [self._admit_hit("companion", hit, hit) for hit in hits]
+        return [hit for hit in admitted if hit is not None and hit.message.text]
+
+    def _admit_hit(
+        self, kind: MessageKind, hit: SearchHit, lead: SearchHit, request: SearchHit | None = None
+    ) -> SearchHit | None:
+        message = hit.message
+        key = message_key(message)
+        decision = admit(Line(kind, message.text, key, hit.flags, hit, lead, request), self._evidence)
+        if decision.rules and not decision.text:
+            self._withheld.setdefault(key, replace(hit, rules=decision.rules))
+        if decision.text is None:
+            return None
+        if decision.companions:
+            self._companions.setdefault(key, decision.companions)
+        if not decision.rules:
+            return hit
+        tokens = self._count_tokens(decision.text)
+        changed = replace(hit, message=message._replace(text=decision.text, tokens=tokens), rules=decision.rules)
+        if decision.is_shortened:
+            return replace(changed, left_out_tokens=max(message.tokens - tokens, 1))
+        return changed

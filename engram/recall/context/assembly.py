@@ -1,0 +1,123 @@
+"""Assembles the candidates for packing: what is proposed passes admission, and is then cut to length. Pure."""
+
+from collections.abc import Sequence
+from functools import partial
+from itertools import chain
+from typing import Final
+
+from msgspec.structs import replace
+
+from engram.projections.primary.rows import message_key
+from engram.recall.context.admission.stage import Admission
+from engram.recall.context.inputs import ContextInputs
+from engram.recall.context.kinds.profile import NO_PROFILE, Profile
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
+from engram.recall.context.message_recall import REPORTED_HITS_MAX, Recall
+from engram.recall.context.packing.candidates import ContextCandidates, take_top_hits
+from engram.recall.context.selection.guess_groups import cut_guess, group_guesses, take_guesses
+from engram.recall.ranking.candidates import Selection
+from engram.recall.search_types import SearchHit
+
+UNREPORTED_RULES: Final = frozenset({"excluded", "listed_wish"})
+"""The caller has what these withhold."""
+
+
+def admit_candidates(
+    recall: Recall,
+    sections: Sequence[ListSection],
+    selection: Selection[SearchHit],
+    notes: Profile,
+    admission: Admission,
+) -> ContextCandidates:
+    """Return all that a context may include."""
+    inputs = recall.inputs
+    request = inputs.request
+    sources = inputs.sources
+    profile = notes if request.include_profile else NO_PROFILE
+    matches = admission.admit_matches(selection.matches, "turn" if request.turns else "match")
+    memories, uninformative = recall.prepare(matches, [row for section in sections for row in section.rows])
+    memories = profile.messages.annotate(memories, sources.utc_offset_min, inputs.count_tokens)
+    sections = _complete_sections(inputs, sections, profile, memories[: recall.memories_max])
+    conversation = [*sources.opening, *sources.task, *sources.recent]
+    hits = take_top_hits(memories, conversation, min(recall.memories_max, REPORTED_HITS_MAX))
+    candidates = ContextCandidates(
+        sections=[admission.admit_section(section) for section in sections],
+        recent=sources.recent,
+        hits=hits,
+        reserve=memories[len(hits) :],
+        guess_tokens=inputs.guess_tokens,
+        long_answer_tokens=request.guess_tokens,
+        unrelated=[*uninformative, *request.without.filter_hits(selection.unrelated)] if request.explain else [],
+        question_message=None if inputs.question is None else inputs.question.message,
+        memories_max=recall.memories_max,
+        has_hard_limit=request.long_term_top_k is not None,
+        similarity_threshold=request.similarity_threshold,
+        task=sources.task,
+        opening=sources.opening,
+        utc_offset_min=sources.utc_offset_min,
+        now_ms=inputs.now_ms,
+        is_prompt=request.prompt is not None or request.format == "block",
+    )
+    return _add_records_of_admission(_add_guesses(candidates, inputs, selection, notes, admission), admission)
+
+
+def _complete_sections(
+    inputs: ContextInputs, sections: Sequence[ListSection], profile: Profile, memories: Sequence[SearchHit]
+) -> list[ListSection]:
+    """Return the sections with the profile and the date, in their order."""
+    utc_offset_min = inputs.sources.utc_offset_min
+    sections = list(sections)
+    if inputs.is_greeting:
+        sections += profile.build_greeting_sections(utc_offset_min, inputs.count_tokens)
+    else:
+        in_conversation = [hit for hit in memories if hit.characters_max is None]
+        sections += profile.build_sections(in_conversation, utc_offset_min, inputs.count_tokens)
+    if inputs.request.include_date:
+        sections.append(build_today_section(inputs.now_ms, utc_offset_min, inputs.count_tokens))
+    # A response lists no other empty section.
+    return sort_for_display(each for each in sections if each.rows or each.name == "core")
+
+
+def _add_guesses(
+    candidates: ContextCandidates,
+    inputs: ContextInputs,
+    selection: Selection[SearchHit],
+    notes: Profile,
+    admission: Admission,
+) -> ContextCandidates:
+    """Add the long answers and the guesses. Only as many guesses are judged as there is room for."""
+    cut = partial(cut_guess, finder=PassageFinder(inputs.question_text), count_tokens=inputs.count_tokens)
+    annotate = partial(
+        notes.messages.annotate, utc_offset_min=candidates.utc_offset_min, count_tokens=inputs.count_tokens
+    )
+    long_answers = map(cut, admission.admit_long_answers(group_guesses(selection.long_answers)))
+    guesses = map(cut, admission.admit_guesses(group_guesses(selection.guesses)))
+    return replace(
+        candidates,
+        long_answers=[annotate(group) for group in long_answers],
+        guesses=[annotate(group) for group in take_guesses(guesses, inputs.guess_tokens) if group],
+    )
+
+
+def _add_records_of_admission(candidates: ContextCandidates, admission: Admission) -> ContextCandidates:
+    """Add the messages that the rules ask for, and report those that they withheld."""
+    matches = [*candidates.hits, *candidates.reserve]
+    guesses = [*chain(*candidates.guesses, *candidates.long_answers)]
+    outside = [hit for hit in matches if hit.characters_max is not None]
+    memories = {message_key(hit.message): hit for hit in (*guesses, *outside)}
+    pleas = admission.list_pleas(memories, candidates.recent)
+    companions = admission.list_companions(memories)
+    withheld = [hit for hit in admission.list_withheld(memories) if hit.rules[-1] not in UNREPORTED_RULES]
+    withheld_keys = {message_key(hit.message) for hit in withheld}
+    unrelated = candidates.unrelated[:REPORTED_HITS_MAX]
+    return replace(
+        candidates,
+        pleas=pleas,
+        companions=companions,
+        withheld=withheld,
+        unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
+        repeat_counts={
+            message_key(hit.message): hit.repeat_count for hit in (*guesses, *matches) if hit.repeat_count > 1
+        },
+    )

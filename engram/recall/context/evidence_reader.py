@@ -1,0 +1,75 @@
+"""Reads what the rules of admission need to know."""
+
+from collections.abc import Mapping, Sequence
+
+from engram.projections.primary.rows import MessageKey, message_key
+from engram.recall.context.admission.evidence import Evidence
+from engram.recall.context.admission.pleas import Pleas, prepare_pleas
+from engram.recall.context.admission.secrets import Secrets
+from engram.recall.context.admission.wishes import Wishes
+from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSources
+from engram.recall.context.kinds.instructions import Instructions
+from engram.recall.context.kinds.knowledge import read_ended_sources
+from engram.recall.context.kinds.noted_messages import NotedMessages
+from engram.recall.search_types import PleaHit, SearchHit, SearchResult
+from engram.recall.text.pleas import LIKELY, POSSIBLE
+
+
+async def read_evidence(
+    reads: ContextReads, inputs: ContextInputs, result: SearchResult, instructions: Instructions, noted: NotedMessages
+) -> Evidence:
+    """Return the evidence for the proposals in `result`."""
+    sources = inputs.sources
+    selection = result.selection
+    ended_sources = await _read_ended_sources(reads, inputs, [*selection.long_answers, *selection.guesses])
+    ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
+    return Evidence(
+        session_key=None if sources.session is None else sources.session.session_key,
+        conversation=set(map(message_key, (*sources.task, *sources.recent))),
+        is_mere_reply=inputs.question is not None and inputs.question.is_mere_reply,
+        without=inputs.request.without,
+        other_prompts=await _read_other_prompts(reads, sources, selection.matches),
+        outdated=noted.outdated | ended_sources,
+        delicate=noted.delicate,
+        secrets=Secrets(result.standing.secrets, inputs.question),
+        wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
+        pleas=_choose_pleas(inputs, result.standing.pleas),
+    )
+
+
+def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit]) -> Pleas:
+    request = inputs.request
+    if request.turns or not found:
+        return Pleas()
+    has_standing_pleas = request.long_term_top_k is None and not inputs.is_greeting
+    return prepare_pleas(
+        [plea for plea in found if request.without.filter_hits([plea.hit])],
+        rating_min=POSSIBLE if request.guess_tokens else LIKELY,
+        max_tokens=request.max_tokens if has_standing_pleas else 0,
+        count_tokens=inputs.count_tokens,
+    )
+
+
+async def _read_ended_sources(reads: ContextReads, inputs: ContextInputs, hits: Sequence[SearchHit]) -> set[MessageKey]:
+    """Return the keys of those hits that are the source of a statement which has ended."""
+    if not hits:
+        return set()
+    sessions = (inputs.sources.session, *[hit.session for hit in hits])
+    with_records = {row.session_key: row for row in sessions if row is not None and row.record_count}
+    ended = await read_ended_sources(reads, inputs, with_records.values())
+    return {message_key(hit.message) for hit in hits if (hit.session.session_id, hit.message.message_id) in ended}
+
+
+async def _read_other_prompts(
+    reads: ContextReads, sources: ContextSources, hits: Sequence[SearchHit]
+) -> set[MessageKey]:
+    """Return the keys of the system prompts of the hits' sessions. A session without a prompt may recall them."""
+    if not sources.opening:
+        return set()
+    last_ordinals = dict(sorted([message_key(hit.message) for hit in hits if hit.message.role == "system"]))
+    return {
+        message_key(message)
+        for session_key, last_ordinal in last_ordinals.items()
+        if session_key != sources.opening[0].session_key
+        for message in await reads.opening_messages(session_key, last_ordinal + 1)
+    }
