@@ -150,11 +150,14 @@ class Eraser:
             await self._store.blank_leftover_contents(message_entry_indexes)
         await self._store.blank_erased_items(erasures)
         await self._forget_cached([erasure.session_key for erasure in erasures])
-        while not await self._store.scrub_deleted_data():
-            _logger.warning("a long read keeps deleted pages on disk; trying again")
+        await self._scrub()
         await self._store.complete_erasures(erasures, log_only=True)
         self._batch_done.set()
         self._batch_done = asyncio.Event()
+
+    async def _scrub(self) -> None:
+        while not await self._store.scrub_deleted_data():
+            _logger.warning("a long read keeps deleted pages on disk; trying again")
 
     async def _rewrite_entries(self, erasures_by_entry: _ErasuresByEntry) -> None:
         """Rewrite each entry once for all its erasures: every part of a file is in each of its versions."""
@@ -215,14 +218,16 @@ class Eraser:
         erasures = await self._store.pending_erasures(limit=BATCH_ERASURES, log_is_clean=True)
         if self._long_term is not None:
             await self._erase_from_long_term(self._long_term, erasures)
-        if erasures:
+        if not erasures:
+            return 0
+        async with self.rewrite_lock:  # the file is not being copied or replaced
             await self._store.complete_erasures(erasures, log_only=False)
             # Those rows had the id of a session or the labels of a namespace, which can be the name of a user.
             if any(
                 erasure.kind in _SESSION_ENDING_KINDS or not is_client_session(erasure.session_id)
                 for erasure in erasures
             ):
-                await self._store.scrub_deleted_data()
+                await self._scrub()
         return len(erasures)
 
     async def _erase_from_long_term(self, long_term: LongTermStore, erasures: Sequence[Erasure]) -> None:

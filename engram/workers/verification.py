@@ -7,11 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from engram.disk import files as disk
-from engram.disk.free_space import default_reserve_bytes
 from engram.errors import ConflictError
 from engram.observability.metrics import Metrics
 from engram.projections.maintenance.runner import MaintenanceRunner
+from engram.projections.maintenance.scratch_folders import has_space_for_copy
 from engram.util.clock import Clock
 
 HOUR_S: Final = 3600
@@ -41,7 +40,7 @@ async def verify_daily(
     """Begin a verification when it is `hour`, 0 to 23 in UTC, until cancelled. One that is under way counts."""
     while True:
         await sleep(seconds_until_hour(clock.now_ms(), hour))
-        if await asyncio.to_thread(_has_space_for_copy, path):
+        if await asyncio.to_thread(has_space_for_copy, path):
             with suppress(ConflictError):
                 maintenance.start_job("verify")
             await maintenance.wait_ended()
@@ -52,11 +51,6 @@ async def verify_daily(
 def seconds_until_hour(now_ms: int, hour: int) -> float:
     """Return the seconds until the next time that it is `hour` in UTC: more than 0, and a day at most."""
     return (hour * HOUR_S - now_ms / 1000) % DAY_S or DAY_S
-
-
-def _has_space_for_copy(path: Path) -> bool:
-    """Return whether a verification, which folds the log into a file of the same size, leaves room for writes."""
-    return disk.free_bytes(path.parent) > disk.file_size_bytes(path) + default_reserve_bytes(path.parent)
 
 
 def _count_findings(maintenance: MaintenanceRunner) -> int:

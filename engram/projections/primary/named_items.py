@@ -40,10 +40,11 @@ def remove_items(
             for slot in session.items_by_kind[kind].removed_slots
         ]
         update_or_delete_rows(connection, f"{remove_sql} WHERE slot = ?", removed_slots)
-        decrement_sql = (
-            f"UPDATE state SET {name} = {name} - (SELECT {item_table.count_column} FROM sessions WHERE session_key = ?)"
-        )
-        update_or_delete_rows(connection, decrement_sql, [(session.key,) for session in deleted_sessions])
+        if removed_slots:
+            connection.execute("UPDATE state SET blanked = blanked + ?", (len(removed_slots),))
+        count_sql = f"(SELECT {item_table.count_column} FROM sessions WHERE session_key = ?)"
+        decrement_sql = f"UPDATE state SET {name} = {name} - {count_sql}, blanked = blanked + {count_sql}"
+        update_or_delete_rows(connection, decrement_sql, [(session.key, session.key) for session in deleted_sessions])
 
 
 def insert_items(connection: Connection, batch: BatchState, sessions: Sequence[SessionState]) -> None:

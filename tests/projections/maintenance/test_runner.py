@@ -10,16 +10,22 @@ from typing import Literal, NamedTuple
 import pytest
 
 from engram.disk.database import Database
+from engram.disk.files import file_size_bytes
 from engram.errors import ConflictError, InvalidError
 from engram.events import encode
 from engram.observability.metrics import Metrics
+from engram.projections.eraser import Eraser
 from engram.projections.lance.feed import FeedOptions as LanceOptions
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
+from engram.projections.maintenance import runner
 from engram.projections.maintenance.job import JobKind, MaintenanceJob
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.projections.maintenance.verify import verify_running_node
+from engram.projections.primary.compaction import copy_live_rows
+from engram.projections.primary.rows import RecallBlob
+from engram.projections.primary.schema import BLANKED_MAX
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.layout import KeySpace
@@ -27,8 +33,21 @@ from engram.projections.redis.projection import RedisProjection
 from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
 from engram.util.clock import SystemClock
+from tests.deadlines import DEADLINE_S
 from tests.projections.damage import drop_row_from_index
-from tests.projections.histories import History, MemoryLog, appended, apply, created, deleted, embedded, to_entries
+from tests.projections.histories import (
+    History,
+    MemoryLog,
+    appended,
+    apply,
+    created,
+    deleted,
+    embedded,
+    pinned,
+    session_deleted,
+    to_entries,
+    unpinned,
+)
 from tests.projections.redis_scene import Failures, needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
@@ -332,3 +351,76 @@ async def test_unreachable_redis_is_a_note_and_no_difference(tmp_path: Path, clo
 
     assert (job.state, job.findings) == ("done", [])
     assert any(note.startswith("Redis is not compared") for note in job.notes)
+
+
+KEPT_COUNT = 100
+MIXED_HISTORY: History = [
+    entry
+    for number in range(KEPT_COUNT)
+    for entry in (
+        appended(f"m{number}", f"kept text {number}", session_id="kept"),
+        [appended(f"m{number}-{each}", "x" * 500) for each in range(BLANKED_MAX // KEPT_COUNT + 1)],
+    )
+]
+"""Two sessions that share their pages; `s` is worth a compaction."""
+
+
+async def erase_all(node: MaintenanceHarness) -> None:
+    while await Eraser.offline(node.log, node.store).erase_log_batch():
+        pass
+
+
+def read_files(folder: Path) -> bytes:
+    return b"".join(path.read_bytes() for path in folder.rglob("*.db*"))
+
+
+@pytest.mark.parametrize("is_facts", [False, True])
+async def test_a_running_node_gives_the_room_of_deleted_data_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_facts: bool
+) -> None:
+    monkeypatch.setattr(runner, "COMPACTION_CHECK_S", 0)
+    facts = [MIXED_HISTORY[0], *(pinned(f"f{number}", f"{number:500}") for number in range(BLANKED_MAX + 1))]
+    replaced = asyncio.Event()
+    async with running_node(tmp_path, facts if is_facts else MIXED_HISTORY, replaced=replaced.set) as node:
+        await node.maintenance.compact_if_due()
+        assert not replaced.is_set()
+        await node.store.apply([node.log.append(session_deleted())])
+        await node.store.save_recall_blob(1, blob := RecallBlob(1, 0, 0, b"an index"))
+        await erase_all(node)
+        size_bytes = await asyncio.to_thread(file_size_bytes, node.path)
+        digest = await node.store.digest()
+
+        async with asyncio.timeout(DEADLINE_S), asyncio.TaskGroup() as tasks:
+            working = tasks.create_task(node.maintenance.run())
+            await replaced.wait()
+            async with node.rewriting:
+                working.cancel()
+
+        assert await asyncio.to_thread(file_size_bytes, node.path) < size_bytes / 3
+        assert (await node.store.digest(), await node.store.recall_blob(1)) == (digest, blob)
+        assert scratch_folders(tmp_path) == []
+
+
+async def test_a_compaction_keeps_the_writes_and_the_erasures_that_are_under_way(tmp_path: Path) -> None:
+    async with running_node(tmp_path, [*MIXED_HISTORY, pinned("f", "kept text", session_id="t")]) as node:
+        await node.store.apply([node.log.append(session_deleted()), node.log.append(unpinned("f", session_id="t"))])
+        copied = asyncio.Event()
+        node.store.add_scrubbing_listener(lambda _: copied.set())
+
+        async with asyncio.TaskGroup() as tasks, node.store.open_lock:
+            compacting = tasks.create_task(node.maintenance.compact_if_due())
+            await copied.wait()
+            assert node.rewriting.locked()
+            await node.store.apply([node.log.append(session_deleted("kept")), node.log.append(appended("late"))])
+            digest = await node.store.digest()
+        await erase_all(node)
+
+        assert compacting.result()
+        assert await node.store.digest() == digest
+        assert b"kept text" not in await asyncio.to_thread(read_files, tmp_path)
+        assert not any(b"kept text" in entry.data or b"xxx" in entry.data for entry in node.log.committed)
+
+
+async def test_a_stop_does_not_wait_for_the_copy_of_a_compaction(tmp_path: Path) -> None:
+    async with running_node(tmp_path, MIXED_HISTORY) as node:
+        assert not await copy_live_rows(node.path, tmp_path / "copy.db", is_stopping=lambda: True)

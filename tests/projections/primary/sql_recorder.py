@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 import engram
 
 PACKAGE = Path(engram.__file__).parent
-OTHER_DATABASES = ("log/", "disk/", "import_export/importers/")
-"""Folders whose statements are about other files. Those of `disk/bulk.py` are found where it is called."""
+OTHER_DATABASES = ("log/", "disk/", "import_export/importers/", "projections/primary/compaction.py")
+"""Paths whose statements are about other files. Those of `disk/bulk.py` are found where it is called."""
 
 BULK_FUNCTIONS = {"insert_rows", "select_by_keys", "update_or_delete_rows"}
 WIDE_COLUMNS = {"tenant", "agent_hash", "collection"}
