@@ -78,6 +78,22 @@ groups:
         annotations:
           summary: "{{ $value }} messages of {{ $labels.job }} wait for vectors, and they do not get fewer"
           runbook: docs/runbook.md#engramembedderbehind
+      - alert: EngramRecallModelBehind
+        expr: |
+          max by (namespace, job) (engram_recall_vectors_pending) > 1000
+            and sum by (namespace, job) (delta(engram_recall_vectors_pending[10m])) >= 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} texts of {{ $labels.job }} wait for the recall model, and they do not get fewer"
+          runbook: docs/runbook.md#engramrecallmodelbehind
+      - alert: EngramContextsDegraded
+        expr: rate(engram_contexts_degraded_total[10m]) / rate(engram_memory_context_requests_total[10m]) > 0.05
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the contexts of {{ $labels.instance }} are degraded"
+          runbook: docs/runbook.md#engramcontextsdegraded
       - alert: EngramWorkAbandoned
         expr: increase(engram_work_abandoned_total[1h]) > 0
         labels: {severity: warning}

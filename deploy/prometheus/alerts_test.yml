@@ -23,6 +23,10 @@ tests:
       - {series: 'engram_http_requests_total{job="engram", instance="a", route="/search", status="200"}', values: 0+100x240}
       - {series: 'engram_http_requests_total{job="engram", instance="a", route="/ready", status="503"}', values: 0+100x240}
       - {series: 'engram_memory_embedding_queue_size{job="engram", instance="a"}', values: 5000-20x240}
+      - {series: 'engram_recall_vectors_pending{job="engram", instance="a"}', values: 9000-20x240}
+      - {series: 'engram_recall_vectors_pending{job="engram", instance="b"}', values: 0x240}
+      - {series: 'engram_memory_context_requests_total{job="engram", instance="a"}', values: 0+100x240}
+      - {series: 'engram_contexts_degraded_total{job="engram", instance="a"}', values: 0+1x240}
       - {series: 'engram_work_abandoned_total{job="engram", instance="a", work="embed"}', values: 2x240}
       - {series: 'engram_read_model_digest{job="engram", instance="a", model="messages"}', values: 7x240}
       - {series: 'engram_read_model_digest{job="engram", instance="b", model="messages"}', values: 7x120 8x120}
@@ -41,6 +45,8 @@ tests:
       - {alertname: EngramLoopBlocked, eval_time: 55m}
       - {alertname: EngramErrors, eval_time: 55m}
       - {alertname: EngramEmbedderBehind, eval_time: 55m}
+      - {alertname: EngramRecallModelBehind, eval_time: 55m}
+      - {alertname: EngramContextsDegraded, eval_time: 55m}
       - {alertname: EngramWorkAbandoned, eval_time: 55m}
       - {alertname: EngramNodesDiffer, eval_time: 55m}
       - {alertname: EngramCertificateExpires, eval_time: 55m}
@@ -111,6 +117,9 @@ tests:
       - {series: 'engram_http_requests_total{job="engram", instance="a", route="/search", status="200"}', values: 0+95x240}
       - {series: 'engram_http_requests_total{job="engram", instance="a", route="/search", status="503"}', values: 0+5x240}
       - {series: 'engram_memory_embedding_queue_size{job="engram", instance="a"}', values: 2000x240}
+      - {series: 'engram_recall_vectors_pending{job="engram", instance="a"}', values: 2000+5x240}
+      - {series: 'engram_memory_context_requests_total{job="engram", instance="a"}', values: 0+100x240}
+      - {series: 'engram_contexts_degraded_total{job="engram", instance="a"}', values: 0+20x240}
       - {series: 'engram_work_abandoned_total{job="engram", instance="a", work="embed"}', values: 0x120 4x120}
       - {series: 'engram_read_model_digest{job="engram", instance="a", model="messages"}', values: 7x240}
       - {series: 'engram_read_model_digest{job="engram", instance="b", model="messages"}', values: 8x240}
@@ -130,6 +139,8 @@ tests:
           - {labels: '{alertname="EngramLoopBlocked"}', value: 1}
           - {labels: '{alertname="EngramErrors"}', value: 1}
           - {labels: '{alertname="EngramEmbedderBehind"}', value: 1}
+          - {labels: '{alertname="EngramRecallModelBehind"}', value: 1}
+          - {labels: '{alertname="EngramContextsDegraded"}', value: 1}
           - {labels: '{alertname="EngramWorkAbandoned"}', value: 1}
           - {labels: '{alertname="EngramNodesDiffer"}', value: 1}
           - {labels: '{alertname="EngramMemoryDamaged"}', value: 1}

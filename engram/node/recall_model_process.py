@@ -3,6 +3,7 @@
 import asyncio
 import os
 import socket
+import time
 from collections.abc import Sequence
 from functools import cache, partial
 from typing import Final
@@ -15,7 +16,7 @@ from engram.processes.on_demand import READY
 from engram.processes.rpc import open_channel
 from engram.util import system
 from engram.util.allocator import configure_malloc
-from engram.workers.embedding.recall_vectors import EMBED, PREPARE, ModelStatus
+from engram.workers.embedding.recall_vectors import EMBED, PREPARE, EmbeddedBatch, ModelStatus
 
 NICENESS: Final = 10
 
@@ -44,8 +45,13 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
             start_loading.cache_clear()
         return ModelStatus(is_done=True, error=error)
 
-    embed = EMBED.bind_handler(lambda texts: embed_compactly(get_model(), texts))
-    handlers = [READY.bind_handler(lambda: None), PREPARE.bind_handler(prepare), embed]
+    def embed(texts: list[str]) -> EmbeddedBatch:
+        began_s = time.perf_counter()
+        began_processor_s = time.process_time()
+        vectors = embed_compactly(get_model(), texts)
+        return EmbeddedBatch(vectors, time.perf_counter() - began_s, time.process_time() - began_processor_s)
+
+    handlers = [READY.bind_handler(lambda: None), PREPARE.bind_handler(prepare), EMBED.bind_handler(embed)]
     try:
         async with open_channel(sockets[0], handlers) as channel:
             await channel.ended.wait()

@@ -31,9 +31,6 @@ from engram.session_ids import is_client_session
 
 _logger = logging.getLogger(__name__)
 
-_SESSION_ENDING_KINDS = frozenset({ErasureKind.SESSION, ErasureKind.STALE})
-"""Erasures after which nothing else may name their session."""
-
 BATCH_ERASURES: int = 256
 """Erasures taken at a time: they share one rewriting of the log, which costs a flush."""
 
@@ -152,6 +149,8 @@ class Eraser:
         await self._forget_cached([erasure.session_key for erasure in erasures])
         await self._scrub()
         await self._store.complete_erasures(erasures, log_only=True)
+        if any(erasure.kind is ErasureKind.STALE for erasure in erasures):
+            await self._scrub()  # their rows had the ids of forgotten messages
         self._batch_done.set()
         self._batch_done = asyncio.Event()
 
@@ -224,8 +223,7 @@ class Eraser:
             await self._store.complete_erasures(erasures, log_only=False)
             # Those rows had the id of a session or the labels of a namespace, which can be the name of a user.
             if any(
-                erasure.kind in _SESSION_ENDING_KINDS or not is_client_session(erasure.session_id)
-                for erasure in erasures
+                erasure.kind is ErasureKind.SESSION or not is_client_session(erasure.session_id) for erasure in erasures
             ):
                 await self._scrub()
         return len(erasures)

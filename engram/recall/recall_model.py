@@ -81,6 +81,21 @@ class RecallModel(SessionCache[MessageVectors]):
             current[key] = vectors = current[key].extend(list(rows))
             self._keep(key, builds[key], vectors, vectors.size_bytes, sessions[0].tenant)
         visible = [each.as_of(horizon) for each in current.values()]
-        total = sum([row.next_ordinal for row in sessions]) - conversation_count
-        is_covered = sum([each.end for each in visible]) >= COVERAGE_MIN * total > 0
+        total = await self._count_messages(sessions, [row.next_ordinal for row in sessions]) - conversation_count
+        read_count = await self._count_messages(sessions, [each.end for each in visible])
+        is_covered = read_count >= COVERAGE_MIN * total > 0
         return [each for each in visible if len(each.scales)] if is_covered else ()
+
+    async def _count_messages(self, sessions: Sequence[SessionRow], ends: Sequence[int]) -> int:
+        """Return how many messages the sessions have, each before its ordinal in `ends`. Erased ones do not count."""
+        count = 0
+        bounds: list[tuple[int, int]] = []
+        for row, end in zip(sessions, ends, strict=True):
+            if row.deletions:
+                bounds.append((row.session_key, end))
+            else:
+                count += end
+        if bounds:
+            query = partial(recall_vectors.count_messages_before, bounds=bounds)
+            count += await self._reads.run_query(query, is_small=True)
+        return count

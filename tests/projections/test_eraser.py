@@ -13,7 +13,15 @@ import pytest
 from engram.disk.database import Connection, get_wal_path
 from engram.disk.files import file_size_bytes
 from engram.errors import StorageError
-from engram.events import TENANT_DEFAULT, Event, MessageDeleted, SessionCreated, WorkAbandoned, decode
+from engram.events import (
+    TENANT_DEFAULT,
+    Event,
+    MessageDeleted,
+    RecallVectorsAdded,
+    SessionCreated,
+    WorkAbandoned,
+    decode,
+)
 from engram.projections import eraser as eraser_module
 from engram.projections.eraser import ENTRIES_MAX, Eraser
 from engram.projections.lance.feed import LanceFeed
@@ -32,6 +40,7 @@ from tests.projections.histories import (
     open_store,
     pinned,
     session_deleted,
+    summarized,
     to_entries,
     unpinned,
     vector,
@@ -560,3 +569,19 @@ async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
     assert await store.digest() == seen
     await store.close()
     assert b"secret" not in (tmp_path / "projections.db").read_bytes()
+
+
+@pytest.mark.parametrize(
+    "late_work",
+    [
+        RecallVectorsAdded(session_id="ottoline", at_ms=1, message_id="ottoline-1", source_index=1, vectors=b"v"),
+        embedded("ottoline-1", 1, session_id="ottoline"),
+        summarized("ottoline-1", source_index=1, session_id="ottoline"),
+    ],
+)
+async def test_work_for_a_forgotten_session_leaves_no_id_on_disk(store: PrimaryStore, late_work: Event) -> None:
+    log = await erased(store, [late_work])
+
+    assert remaining_events(log) == [[]]
+    for path in (store.path, get_wal_path(store.path)):
+        assert b"ottoline" not in await asyncio.to_thread(path.read_bytes)

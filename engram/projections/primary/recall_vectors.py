@@ -51,6 +51,12 @@ _NEXT_RECORDS: Final = f"""
 SELECT tenant, session_id, r.slot, '', '', (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
 FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
 """
+_COUNT_BEFORE: Final = """
+WITH wanted (session_key, bound) AS (VALUES (?,?))
+SELECT message_count - (SELECT count(*) FROM messages m WHERE m.session_key = s.session_key AND m.ordinal >= bound)
+FROM wanted CROSS JOIN sessions s USING (session_key)
+"""
+"""Counted from the end, where there are few."""
 _OWNERS: Final = """
 WITH wanted (tenant, session_id) AS (VALUES (?,?))
 SELECT session_key, tenant, CASE WHEN user_hash NOTNULL THEN 'user_hash' WHEN agent_hash NOTNULL THEN 'agent_hash' ELSE 'session_key' END,
@@ -87,6 +93,11 @@ def read_message_vectors(
 ) -> list[tuple[int, int, int, bytes]]:
     """Return session key, ordinal, log index and vectors of messages, in order; `firsts` are session keys with the first ordinal."""
     return sorted(select_by_keys(connection, _OF_MESSAGES, firsts))
+
+
+def count_messages_before(connection: Connection, bounds: Sequence[tuple[int, int]]) -> int:
+    """Return how many messages exist before some ordinals, in all; `bounds` are session keys, each with its ordinal."""
+    return sum(count for (count,) in select_by_keys(connection, _COUNT_BEFORE, bounds))
 
 
 def read_record_vectors(connection: Connection, versions: Sequence[RecordVersion]) -> RecordVectors | None:

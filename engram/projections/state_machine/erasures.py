@@ -51,7 +51,9 @@ class Erasure(NamedTuple):
     """Key of the session; 0 when the session does not exist."""
     tenant: str
     session_id: str
-    """Empty for the kind SESSION: all deleted sessions of the tenant that the long-term store still has."""
+    """Empty for the kind SESSION: all deleted sessions of the tenant that the long-term store still has.
+    Always empty for SESSIONLESS_KINDS: late work must not bring the id of a forgotten session back to the disk.
+    """
     source_index: int = 0
     """For stale vectors: log index of their message. For a fact: its slot. For a key: the entry that names the user.
     For deletions: only those before this time are erased; 0 for all.

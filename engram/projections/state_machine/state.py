@@ -13,7 +13,7 @@ from enum import StrEnum
 from typing import Any, Final, Literal, NamedTuple
 
 from engram.events import Event, MessageAppended, MetadataValue, Role, Visibility
-from engram.projections.state_machine.erasures import Erasure, ErasureKind
+from engram.projections.state_machine.erasures import SESSIONLESS_KINDS, Erasure, ErasureKind
 from engram.projections.state_machine.key_state import KeyState
 from engram.projections.state_machine.named_items import HasSlot, ItemKind, ItemT, NamedItems
 from engram.projections.state_machine.summary_coverage import SummaryState
@@ -404,7 +404,7 @@ class BatchState:
                 subject=subject,
                 session_key=key,
                 tenant=event.tenant,
-                session_id=event.session_id,
+                session_id="" if kind in SESSIONLESS_KINDS else event.session_id,
                 source_index=source_index,
             )
         )

@@ -1,9 +1,9 @@
 """Which sessions have texts that wait for the recall model. It is found again from the read models after each start or election."""
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import Owner
@@ -16,15 +16,19 @@ PAGE_SESSIONS: Final = 256
 
 OWNERS_MAX: Final = 10_000
 
+KeyT = TypeVar("KeyT")
+ValueT = TypeVar("ValueT")
+
 
 class RecallBacklog:
-    """Only owners with more than a broad context can show are in it."""
+    """Only owners with more than a broad context can show are in it. Tenants take turns, within them owners, and then sessions."""
 
     def __init__(self, store: PrimaryStore) -> None:
         self._store = store
         self._lock = asyncio.Lock()
-        self.pending: dict[int, int] = {}
-        """Texts by session key, in the order of their turns."""
+        self._queues: dict[str, dict[Owner, dict[int, int]]] = {}
+        """Waiting texts by tenant, owner and session key, each in the order of their turns. None is empty."""
+        self._text_count = 0
         self._changed: set[tuple[str, str]] = set()
         self._large_owners: LRU[Owner, bool] = LRU(OWNERS_MAX)
         """All sessions of these were counted, so only the changed ones need to be counted again."""
@@ -44,7 +48,10 @@ class RecallBacklog:
     async def reset(self) -> None:
         """Forget everything, and collect nothing until the next `refresh`."""
         async with self._lock:
-            self.pending, self._changed, self._scanned_key = {}, set(), 0
+            self._queues.clear()
+            self._text_count = 0
+            self._changed.clear()
+            self._scanned_key = 0
             self._large_owners.clear()
 
     async def refresh(self) -> int:
@@ -58,22 +65,48 @@ class RecallBacklog:
                 self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
             if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
                 await self.recount(await self._find_sessions_of_large_owners(names))
-            return sum(self.pending.values()) + len(self._changed) + (self._scanned_key is not None)
+            return self._text_count + len(self._changed) + (self._scanned_key is not None)
 
-    async def recount(self, session_keys: Collection[int]) -> None:
-        """Count the waiting texts of sessions, whose turns then come last."""
-        counts = await self._store.run_query(partial(recall_vectors.count_pending, session_keys=session_keys))
-        for key, count in counts.items():
-            self.pending.pop(key, None)
-            if count:
-                self.pending[key] = count
+    def take_turn(self) -> tuple[int, Owner] | None:
+        """Return the key and the owner of the session whose turn it is; None if no text waits. `recount` it afterwards."""
+        if not self._queues:
+            return None
+        _, owners = _rotate(self._queues)
+        owner, sessions = _rotate(owners)
+        session_key, _ = _rotate(sessions)
+        return session_key, owner
 
-    async def _find_sessions_of_large_owners(self, names: list[tuple[str, str]]) -> set[int]:
+    async def recount(self, owners: Mapping[int, Owner]) -> None:
+        """Count the waiting texts of the sessions with these keys and owners. One that is waiting keeps its place."""
+        counts = await self._store.run_query(partial(recall_vectors.count_pending, session_keys=owners))
+        for session_key, owner in owners.items():
+            self._set_count(owner, session_key, counts[session_key])
+
+    def _set_count(self, owner: Owner, session_key: int, count: int) -> None:
+        owners = self._queues.setdefault(owner.tenant, {})
+        sessions = owners.setdefault(owner, {})
+        self._text_count += count - sessions.get(session_key, 0)
+        sessions[session_key] = count
+        if not count:
+            del sessions[session_key]
+        if not sessions:
+            del owners[owner]
+        if not owners:
+            del self._queues[owner.tenant]
+
+    async def _find_sessions_of_large_owners(self, names: list[tuple[str, str]]) -> dict[int, Owner]:
         owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names))
         unknown = {owner for owner in owners.values() if not self._large_owners.get(owner)}
-        keys = {key for key, owner in owners.items() if owner not in unknown}
+        large = {key: owner for key, owner in owners.items() if owner not in unknown}
         query = partial(recall_vectors.find_large_owners, owners=unknown, tokens_min=BROAD_TOKENS)
         for owner, session_keys in (await self._store.run_query(query)).items():
             self._large_owners.put(owner, True)  # noqa: FBT003 - a set
-            keys.update(session_keys)
-        return keys
+            large |= dict.fromkeys(session_keys, owner)
+        return large
+
+
+def _rotate(queue: dict[KeyT, ValueT]) -> tuple[KeyT, ValueT]:
+    """Move the first item to the end, and return it."""
+    key = next(iter(queue))
+    queue[key] = queue.pop(key)
+    return key, queue[key]

@@ -2,8 +2,9 @@
 
 ## Recall model
 
-* It embeds in the background, and pauses while the node is busy; `engram_recall_vectors_pending` counts what waits. It ranks once it has
-  read three quarters of an owner's messages, or all of their files or notes. The owner is the user, else the agent, else the session.
+* It embeds in the background, on one core, and pauses only while the node is busy and no core is free. Tenants take turns, and within
+  them owners: the user, else the agent, else the session. `engram_recall_vectors_pending` counts what waits.
+* It ranks once it has read three quarters of an owner's messages, or all of their files or notes. Erased messages do not count.
 * It changes only English contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
 * It reads the first 12 800 characters of a message.
 * Its vectors are events in the log, so all members, `as_of` and `engram replay` give the same context. A backup has them, and an export
@@ -47,7 +48,11 @@ MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
 """The rest of a longer message is found by its words."""
 
 PAUSE_FACTOR: Final = 20
-"""While the node is fully busy, the model rests so many times as long as it has worked: a low priority does not spare the CPU's caches."""
+"""While the node is fully busy, the model rests so many times as long as it has lacked a core: a low priority spares
+neither the CPU's caches nor a container's quota."""
+
+FREE_CORE_SLOWDOWN_MAX: Final = 1.5
+"""A batch that took at most so many times its processor time had a free core: at its priority it gets little of a busy one."""
 
 PAUSE_S_MAX: Final = 20.0
 """Less than the time after which the idle process ends."""
@@ -63,8 +68,22 @@ class ModelStatus(NamedTuple):
     error: str = ""
 
 
+class EmbeddedBatch(NamedTuple):
+    """The vectors of some texts, and what they took in the model's process."""
+
+    vectors: list[bytes]
+    took_s: float
+    processor_s: float
+
+
 PREPARE: Final = RpcMethod("prepare", NoneType, ModelStatus)
-EMBED: Final = RpcMethod("embed", list[str], list[bytes])
+EMBED: Final = RpcMethod("embed", list[str], EmbeddedBatch)
+
+
+def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
+    """Return how long the model rests after a batch, during which the main process used `load` cores."""
+    starved_s = max(0.0, batch.took_s - FREE_CORE_SLOWDOWN_MAX * batch.processor_s)
+    return min(PAUSE_FACTOR * min(load, 1.0) ** 2 * starved_s, PAUSE_S_MAX)
 
 
 class RecallVectorWorker:
@@ -107,8 +126,10 @@ class RecallVectorWorker:
             await asyncio.sleep(POLL_S / 10 if self._backlog.is_behind else POLL_S)
             if await self._model.has_vectors() and not await self._model.load():
                 await self._prepare_model()
-            while await self.count_pending() and self._backlog.pending:
-                await self._embed_next(next(iter(self._backlog.pending)))
+            while await self.count_pending() and (turn := self._backlog.take_turn()):
+                session_key, owner = turn
+                await self._embed_next(session_key)
+                await self._backlog.recount({session_key: owner})
 
     async def _prepare_model(self) -> None:
         """Return once the process has the model, however long that takes."""
@@ -160,7 +181,6 @@ class RecallVectorWorker:
         if (error := (await self._recorder.record_in_order(entries)).error) is not None:
             _log.info("vectors of the recall model were not recorded: %s", error)
             await asyncio.sleep(WRITE_RETRY_S)
-        await self._backlog.recount([session_key])
 
     async def _read_texts(self, pending: recall_vectors.PendingText) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
@@ -181,8 +201,7 @@ class RecallVectorWorker:
             batch, began_s, began_cpu_s = english[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
             if (embedded := await self._process.call(EMBED, batch)) is None:
                 return None
-            vectors.update(zip(batch, embedded, strict=True))
-            took_s = time.perf_counter() - began_s
-            load = min(1.0, (time.process_time() - began_cpu_s) / took_s)
-            await asyncio.sleep(min(PAUSE_FACTOR * load**2 * took_s, PAUSE_S_MAX))
+            vectors.update(zip(batch, embedded.vectors, strict=True))
+            load = (time.process_time() - began_cpu_s) / (time.perf_counter() - began_s)
+            await asyncio.sleep(compute_pause_s(embedded, load))
         return vectors
