@@ -36,6 +36,6 @@ export type {
   Scope,
   SearchOptions,
 } from "./search_context.ts";
-export { type ListOptions, type MessageOptions, type RewindOptions, Session } from "./session.ts";
+export { type AddOptions, type ListOptions, type MessageOptions, type RewindOptions, Session } from "./session.ts";
 export { User, type UserContextOptions } from "./user.ts";
 export type * from "./wire.ts";

@@ -23,30 +23,41 @@ export interface PreparedMessage {
   id: string;
   /** The client generated the id, so nobody else can have written the message. */
   hasGeneratedId: boolean;
+  isPrivate: boolean;
   json: string;
 }
 
 const encoder = new TextEncoder();
 
 /** Encode a message as JSON, generating an id if it has none. */
-function prepareMessage(message: Drafted): PreparedMessage {
+function prepareMessage(message: Drafted, markAsPrivate?: boolean): PreparedMessage {
   if (typeof message !== "object" || message === null || (Array.isArray(message) && message.length !== 2)) {
     throw new InvalidError(`a message is ${formatValue(message)}; it takes [role, content], or an object`);
   }
   const fields = Array.isArray(message) ? { role: message[0], content: message[1] } : message as { id?: string | null };
   const callerId = (fields as { id?: string | null }).id;
   const id = callerId ?? newId();
-  return { id, hasGeneratedId: callerId === undefined || callerId === null, json: JSON.stringify({ ...fields, id }) };
+  // `false` is left out, since an older node would store it as a field of the message.
+  const mark = markAsPrivate || (fields as { private?: unknown }).private || undefined;
+  return {
+    id,
+    hasGeneratedId: callerId === undefined || callerId === null,
+    isPrivate: mark !== undefined,
+    json: JSON.stringify({ ...fields, id, private: mark }),
+  };
 }
 
 /** Yield the messages in order, in batches that fit into one request; an oversized message gets its own batch. */
-export function* batchMessages(messages: Iterable<Drafted>): Generator<PreparedMessage[], void, undefined> {
+export function* batchMessages(
+  messages: Iterable<Drafted>,
+  markAsPrivate?: boolean,
+): Generator<PreparedMessage[], void, undefined> {
   if (typeof messages === "string" || typeof messages?.[Symbol.iterator] !== "function") {
     throw new InvalidError(`messages is ${formatValue(messages)}; it takes a list of them: addAll([...])`);
   }
   let batch: PreparedMessage[] = [];
   let size = 0;
-  for (const prepared of [...messages].map(prepareMessage)) {
+  for (const prepared of [...messages].map((message) => prepareMessage(message, markAsPrivate))) {
     const length = encoder.encode(prepared.json).length;
     if (batch.length === BATCH_MESSAGES_MAX || (batch.length && size + length > BATCH_BYTES_MAX)) {
       yield batch;

@@ -24,7 +24,7 @@ import {
   truncateQuery,
 } from "./call.ts";
 import { batchMessages, type Drafted, type PreparedMessage, type Role } from "./message_batches.ts";
-import { EngramError, InvalidError } from "./errors.ts";
+import { ConflictError, EngramError, InvalidError } from "./errors.ts";
 import { PIN_OPTIONS, pinFact, type PinOptions, unpinFact } from "./facts.ts";
 import type { Transport } from "./transport.ts";
 import { Graph, SESSION_GRAPH_ROUTES } from "./graph.ts";
@@ -72,8 +72,17 @@ const PAGE_SIZE = 200;
 /** As many as the running conversation has messages. Without a limit, the longer a user chats, the more old messages resemble each new one. */
 const CHAT_MEMORIES_MAX = 20;
 
+/** What holds for all messages that a call adds. */
+export interface AddOptions extends CallOptions {
+  /**
+   * A private message and its reply are recalled only when they are clearly asked for, and feed no note, statement, summary or
+   * standing instruction. If a node cannot honour that, the call throws a `ConflictError` with the code `nodes_too_old`.
+   */
+  private?: boolean;
+}
+
 /** What a message can have besides its text. */
-export interface MessageOptions extends CallOptions {
+export interface MessageOptions extends AddOptions {
   /** `user` if left out. */
   role?: Role;
   /** Give one if you may have to add the same message again. */
@@ -93,6 +102,7 @@ const MESSAGE_OPTIONS = [
   "at",
   "metadata",
   "data",
+  "private",
   "timestamp",
   "tool_calls",
   "tool_call_id",
@@ -180,12 +190,12 @@ export class Session {
    * Add messages, in order. Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them
    * ids if you may have to add the same again.
    */
-  async addAll(messages: Iterable<Drafted>, options: CallOptions = {}): Promise<wire.Written[]> {
-    options = checkOptions("session.addAll", options);
+  async addAll(messages: Iterable<Drafted>, options: AddOptions = {}): Promise<wire.Written[]> {
+    const { private: markAsPrivate, ...others } = checkOptions("session.addAll", options, ["private", ...CALL_OPTIONS]);
     const written: wire.Written[] = [];
-    for (const batch of batchMessages(messages)) {
+    for (const batch of batchMessages(messages, markAsPrivate)) {
       try {
-        written.push(...await this.#addBatch(batch, options));
+        written.push(...await this.#addBatch(batch, others));
       } catch (error) {
         if (written.length && error instanceof EngramError) {
           error.message += `; the first ${written.length} messages are written`;
@@ -199,7 +209,7 @@ export class Session {
   async #addBatch(batch: PreparedMessage[], options: CallOptions): Promise<wire.Written[]> {
     const claim = JSON.stringify(this.#buildOwnerClaim()).slice(1, -1);
     const previousIndex = this.#transport.seenIndex;
-    const { messages } = await this.#transport.request<wire.MessagesDone>({
+    const { messages } = await this.#sendMessages<wire.MessagesDone>(batch, {
       ...options,
       route: routes.ADD_MESSAGES,
       pathParams: [this.id],
@@ -210,6 +220,20 @@ export class Session {
     if (last.status === "created") this.#transport.detectLogReset(last.index, previousIndex);
     // A message with a generated id can only be a duplicate of itself, after a retry: so this call created it.
     return messages.map((message, index) => batch[index]!.hasGeneratedId ? { ...message, status: "created" } : message);
+  }
+
+  /** Send a call that adds messages. An older node would ignore a private mark, but refuses an unknown parameter. */
+  async #sendMessages<T>(messages: PreparedMessage[], call: ApiCall): Promise<T> {
+    if (!messages.some((message) => message.isPrivate)) return await this.#transport.request<T>(call);
+    try {
+      return await this.#transport.request<T>({ ...call, query: { has_private: true } });
+    } catch (error) {
+      if (!(error instanceof InvalidError) || error.code !== "unknown_parameter") throw error;
+      throw new ConflictError(
+        "the node cannot keep a message private, so nothing was written: upgrade all nodes to 0.5.0 or later",
+        { code: "nodes_too_old", status: error.status, requestId: error.requestId, ids: error.ids },
+      );
+    }
   }
 
   /** The messages, in the order in which they were written, or with `desc` the other way round. */
@@ -284,7 +308,7 @@ export class Session {
     }
     const prepared = replacement === undefined || replacement === null ? undefined : [...batchMessages(replacement)].flat();
     const messages = prepared ? `[${prepared.map((message) => message.json).join()}]` : "null";
-    return await this.#transport.request({
+    return await this.#sendMessages(prepared ?? [], {
       ...others,
       ...this.#buildCall(routes.REWIND),
       body: `{"to":${JSON.stringify(extractId(to) ?? null)},"replacement":${messages}}`,

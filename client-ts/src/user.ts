@@ -38,7 +38,7 @@ import {
   type SearchOptions,
   toModelContext,
 } from "./search_context.ts";
-import { type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
+import { type AddOptions, type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
 import type * as wire from "./wire.ts";
 
 /** The idle timeout of an export. */
@@ -115,8 +115,8 @@ export class User {
   }
 
   /** Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `addAll`. */
-  async addAll(messages: Iterable<Drafted>, options: CallOptions & AgentOption = {}): Promise<wire.Written[]> {
-    const { agent_id, ...others } = checkOptions("user.addAll", options, ["agent_id", ...CALL_OPTIONS]);
+  async addAll(messages: Iterable<Drafted>, options: AddOptions & AgentOption = {}): Promise<wire.Written[]> {
+    const { agent_id, ...others } = checkOptions("user.addAll", options, ["agent_id", "private", ...CALL_OPTIONS]);
     return await this.session(undefined, { agent_id }).addAll(messages, others);
   }
 

@@ -352,6 +352,11 @@ export interface NewMessage {
   data?: unknown;
   /** The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`. */
   session?: Owner | null;
+  /**
+   * True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
+   * summary or standing instruction.
+   */
+  private?: boolean | null;
 }
 
 /**
@@ -392,6 +397,11 @@ export interface ChatMessage {
   data?: unknown;
   /** The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`. */
   session?: Owner | null;
+  /**
+   * True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
+   * summary or standing instruction.
+   */
+  private?: boolean | null;
   /** The tools that the assistant calls. */
   tool_calls?: Array<Record<string, unknown>> | null;
   /** The call that this message is the result of. */
@@ -444,9 +454,11 @@ export interface MessageView {
   data?: unknown;
   /**
    * The message as it was sent, if it had more than `role` and `content`; without null fields, `id`, `name`,
-   * `timestamp`, `metadata` and `data`.
+   * `timestamp`, `metadata`, `data` and `private`.
    */
   original?: unknown;
+  /** The app marked it as private. */
+  private?: boolean;
 }
 
 /** A page of messages. */
@@ -1264,6 +1276,8 @@ export interface HitView {
   times?: number;
   /** With `explain`: the reasons for its rank. */
   explain?: HitExplained | null;
+  /** The app marked the message as private. */
+  private?: boolean;
 }
 
 /** Where a hit comes from. A field that does not apply is left out. */
@@ -1422,6 +1436,8 @@ export interface EventView {
   original?: unknown;
   /** Minutes that `occurred_at` was ahead of UTC. */
   utc_offset_min?: number;
+  /** The app marked the message as private. */
+  private?: boolean;
   /** Entry of the message, or of the last one that was summarized; 0: this one. */
   source_index?: number;
   /** The model that made the vectors or the summary. */

@@ -400,6 +400,9 @@ class NewMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     omitted."""
     session: "SessionIfNew | None" = None
     """The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`."""
+    private: bool | None = None
+    """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
+    summary or standing instruction."""
 
 
 class SessionIfNew(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -440,6 +443,9 @@ class ChatMessage(Result, frozen=True, kw_only=True, omit_defaults=True):
     omitted."""
     session: "SessionIfNew | None" = None
     """The owner and metadata of the session, if this write creates it; in a batch it stands beside `messages`."""
+    private: bool | None = None
+    """True: the message and its reply are recalled only when they are clearly asked for, and feed no note, statement,
+    summary or standing instruction."""
     tool_calls: list[dict[str, Any]] | None = None
     """The tools that the assistant calls."""
     tool_call_id: str | None = None
@@ -496,7 +502,9 @@ class MessageView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """JSON that the client attached."""
     original: Any = None
     """The message as it was sent, if it had more than `role` and `content`; without null fields, `id`, `name`,
-    `timestamp`, `metadata` and `data`."""
+    `timestamp`, `metadata`, `data` and `private`."""
+    private: bool = False
+    """The app marked it as private."""
 
 
 class MessageList(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1303,6 +1311,8 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """How often this was said, maybe with other numbers; the latest is shown."""
     explain: "HitExplained | None" = None
     """With `explain`: the reasons for its rank."""
+    private: bool = False
+    """The app marked the message as private."""
 
     def __str__(self) -> str:
         return display.message_as_text(self)
@@ -1474,6 +1484,8 @@ class EventView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Fields of a message as the client sent them."""
     utc_offset_min: int | None = None
     """Minutes that `occurred_at` was ahead of UTC."""
+    private: bool | None = None
+    """The app marked the message as private."""
     source_index: int | None = None
     """Entry of the message, or of the last one that was summarized; 0: this one."""
     model: str | None = None

@@ -12,7 +12,7 @@ import msgspec
 from engram.errors import InvalidError
 from engram.events import Role
 
-NATIVE_FIELDS: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
+NATIVE_FIELDS: Final = frozenset({"id", "name", "timestamp", "metadata", "data", "private"})
 """Fields of a message that engram stores itself, besides `role` and `content`."""
 
 TEXT_PLACEHOLDER: Final[Mapping[str, Any]] = {}

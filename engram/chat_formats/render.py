@@ -47,7 +47,7 @@ class StoredMessage(Protocol):
 
 
 def restore_original(original: str, text: str) -> Any:
-    """Return a message as it was sent, less `id`, `name`, `timestamp`, `metadata` and `data`."""
+    """Return a message as it was sent, less `id`, `name`, `timestamp`, `metadata`, `data` and `private`."""
     message = msgspec.json.decode(original)
     if not isinstance(message, dict):  # an import may have stored any JSON
         return message

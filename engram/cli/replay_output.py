@@ -254,7 +254,8 @@ def _format_summary(summary: SummaryRow) -> str:
 
 def _format_message(message: MessageRow) -> str:
     text = message.text or message.original or message.data or ""
-    return f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}: {to_printable_line(text)}\n"
+    mark = " (private)" if message.private else ""
+    return f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}{mark}: {to_printable_line(text)}\n"
 
 
 def _to_json(value: object) -> str:

@@ -159,7 +159,7 @@ def _describe_item(event: Event) -> tuple[ItemKey | None, object]:  # noqa: PLR0
         case VisibilityChanged():
             return ItemKey(event.session_id, "visibility"), event.visibility
         case MessageAppended():
-            content = (event.role, event.name, event.text, event.labels, event.data, event.original)
+            content = (event.role, event.name, event.text, event.labels, event.data, event.original, event.private)
             return ItemKey(event.session_id, "message", event.message_id), content
         case MessageDeleted():
             return ItemKey(event.session_id, "message", event.message_id), None

@@ -12,7 +12,7 @@ MUTANTS = (
         "client-new-id-for-each-attempt",
         "a message whose answer was lost stands there twice",
         f"{_PACKAGE}/message_batches.py",
-        '{**message, "id": message_id}',
+        "_set_fields(message, id=message_id)",
         "message",
         (_TRANSPORT,),
     ),

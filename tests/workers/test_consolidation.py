@@ -25,6 +25,7 @@ from engram.workers.consolidation import (
     BATCH_CHARACTERS_MAX,
     BATCH_MESSAGES_MAX,
     DUTY_CYCLE,
+    EMPTY_SUMMARY,
     OVERDUE_FACTOR,
     PAUSE_S_MAX,
     QUIET_PERIOD_MS,
@@ -598,3 +599,47 @@ def test_tool_results_are_not_attributed_to_the_user() -> None:
     rows = [message(1, "How cold is it?"), message(2, "12 degrees")._replace(original=original)]
 
     assert [each.speaker for each in transcript_lines(rows)] == ["user", "tool"]
+
+
+class Echo(MockSummarizer):
+    """Its summary is all that it was sent."""
+
+    async def summarize(self, messages: Sequence[TranscriptLine], usage: TokenUsage | None = None) -> str:
+        return " ".join(message.text for message in messages)
+
+
+async def add_turns(rig: Rig, *turns: str) -> None:
+    """Add each `role:text` in an entry of its own, with the text as its id. The text `secret` is private."""
+    for role, text in (turn.split(":") for turn in turns):
+        draft = MessageDraft(text, role, text, None, None, {}, 1, private=text == "secret")
+        await rig.log.record(
+            append_messages(tenant=TENANT_DEFAULT, session_id="s1", drafts=[draft], vectors=[None], at_ms=AT_MS)
+        )
+
+
+async def summarize_now(rig: Rig, *, resummarize: bool = False) -> list[str]:
+    worker = rig.worker_of(Echo())
+    await worker.request_summary(await rig.session(), resummarize=resummarize)
+    await worker.consolidate()
+    return [summary.text for summary in await rig.summaries()]
+
+
+async def test_a_private_exchange_is_left_out_also_where_it_spans_two_summaries(rig: Rig) -> None:
+    await add_turns(rig, "user:secret", "tool:result", "assistant:echo", "user:next", "assistant:answer")
+    await summarize_now(rig)
+    await rig.add_messages(WINDOW)
+
+    assert await summarize_now(rig) == [EMPTY_SUMMARY, "next answer"]
+    assert await summarize_now(rig, resummarize=True) == [EMPTY_SUMMARY, "next answer"]
+
+
+async def test_the_reply_stays_out_of_the_summary_after_the_private_message_is_forgotten(rig: Rig) -> None:
+    await add_turns(rig, "user:first", "assistant:answer", "user:secret", "system:rule", "assistant:echo")
+    await rig.add_messages(WINDOW)
+    before = await summarize_now(rig)
+
+    for message_id in ("first", "secret"):
+        await rig.log.record(delete_message(tenant=TENANT_DEFAULT, session_id="s1", message_id=message_id, at_ms=AT_MS))
+
+    assert before == ["first answer rule"]
+    assert await summarize_now(rig) == ["answer rule"]

@@ -17,7 +17,7 @@ from engram_client.asynchronous.learning import SESSION_NOTE_ROUTES, AsyncNotes,
 from engram_client.asynchronous.mentions import SESSION_MENTION_ROUTES, AsyncMentions
 from engram_client.asynchronous.pagination import AsyncPages, read_messages_page
 from engram_client.asynchronous.transport import AsyncTransport
-from engram_client.errors import EngramError, InvalidError, NotFoundError
+from engram_client.errors import ConflictError, EngramError, InvalidError, NotFoundError
 from engram_client.hints import refuse_search_options
 from engram_client.http import routes
 from engram_client.http.call import (
@@ -134,14 +134,17 @@ class AsyncSession:
         at: datetime | None = None,
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
+        private: bool = False,
     ) -> Written:
         """Add a message. It is durable, and is found by searches, when this returns.
 
         `at` is when it was said, else now. `data` is any JSON up to 256 KiB: returned as it is, but neither searched nor counted
-        as tokens.
+        as tokens. A `private` message and its reply are recalled only when they are clearly asked for, and feed no note,
+        statement, summary or standing instruction.
 
         Raises:
-            ConflictError: `id` is taken by another message, or the session belongs to someone else.
+            ConflictError: `id` is taken by another message, or the session belongs to someone else. With the code
+                `nodes_too_old`: a node could not keep the message private, so it was not written.
         """
         message = NewMessage(
             role=role,
@@ -152,19 +155,19 @@ class AsyncSession:
             metadata=dict(metadata) if isinstance(metadata, Mapping) else metadata,
             data=data,
         )
-        return (await self.add_all([message]))[0]
+        return (await self.add_all([message], private=private))[0]
 
-    async def add_all(self, messages: Iterable[MessageInput]) -> list[Written]:
+    async def add_all(self, messages: Iterable[MessageInput], *, private: bool = False) -> list[Written]:
         """Add messages, in order: each a `NewMessage`, a role and a text, or a message of a chat API as it is.
 
         Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them ids if you may
-        have to add the same again.
+        have to add the same again. `private` marks all of them, as in `add`; to mark one, give it that field.
 
         Raises:
             ConflictError: An id is taken by another message, or the session belongs to someone else.
         """
         written: list[Written] = []
-        for batch in batch_messages(messages):
+        for batch in batch_messages(messages, private=private):
             try:
                 written += await self._add_batch(batch)
             except EngramError as error:
@@ -182,7 +185,7 @@ class AsyncSession:
             written_ids=[each.message_id for each in batch],
         )
         previous_index = self._transport.seen_index
-        results = (await self._transport.request(call)).messages
+        results = (await self._send_messages(call, batch)).messages
         if results[-1].status == "created":
             self._transport.detect_log_reset(results[-1].index, previous_index)
         # A message with a generated id can only be a duplicate of itself, after a retry: so this call created it.
@@ -190,6 +193,22 @@ class AsyncSession:
             Written(id=each.id, index=each.index, status="created") if prepared.has_generated_id else each
             for prepared, each in zip(batch, results, strict=True)
         ]
+
+    async def _send_messages(self, call: ApiCall[T], messages: list[PreparedMessage]) -> T:
+        """Send a call that adds messages. An older node would ignore a private mark, but refuses an unknown parameter."""
+        if not any(each.is_private for each in messages):
+            return await self._transport.request(call)
+        try:
+            return await self._transport.request(replace(call, query={"has_private": True}))
+        except InvalidError as error:
+            if error.code != "unknown_parameter":
+                raise
+            raise ConflictError(
+                "the node cannot keep a message private, so nothing was written: upgrade all nodes to 0.5.0 or later",
+                code="nodes_too_old",
+                status=error.status,
+                request_id=error.request_id,
+            ) from None
 
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> AsyncPages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
@@ -261,6 +280,7 @@ class AsyncSession:
         """Erase all messages after `to`, to regenerate an answer. With `replacement`, to edit: `to` is erased too, and these are added.
 
         All of it happens, or nothing. The replacement is given as for `add_all`. An erased id cannot be used again.
+        The replacement of a private message is private only if it has that field, too.
 
         Raises:
             NotFoundError: There is no such message.
@@ -275,9 +295,8 @@ class AsyncSession:
             "replacement": None if replacement is None else [each.encoded for each in prepared],
         }
         ids = [each.message_id for each in prepared]
-        return await self._transport.request(
-            self._build_call(routes.REWIND, _read_rewind, body=encode_json(body), written_ids=ids)
-        )
+        call = self._build_call(routes.REWIND, _read_rewind, body=encode_json(body), written_ids=ids)
+        return await self._send_messages(call, prepared)
 
     async def clear(self) -> bool:
         """Erase all messages, and return whether there were any. Pinned facts and the session's owner are retained."""

@@ -145,16 +145,19 @@ class AsyncUser:
         at: datetime | None = None,
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
+        private: bool = False,
         agent_id: str | None = None,
     ) -> Written:
         """Add a message to the user's default session, or to that of `agent_id`. The other arguments are those of a session's `add`."""
         return await self.session(agent_id=agent_id).add(
-            content, role=role, id=id, name=name, at=at, metadata=metadata, data=data
+            content, role=role, id=id, name=name, at=at, metadata=metadata, data=data, private=private
         )
 
-    async def add_all(self, messages: Iterable[MessageInput], *, agent_id: str | None = None) -> list[Written]:
+    async def add_all(
+        self, messages: Iterable[MessageInput], *, private: bool = False, agent_id: str | None = None
+    ) -> list[Written]:
         """Add messages to the user's default session, or to that of `agent_id`, in order. They are given as for a session's `add_all`."""
-        return await self.session(agent_id=agent_id).add_all(messages)
+        return await self.session(agent_id=agent_id).add_all(messages, private=private)
 
     async def add_file(self, file: FileSource, *, name: str | None = None) -> FileStored:
         """Store a file, so that the user's contexts have its relevant passages. Arguments and errors are those of `user.files.add`."""

@@ -10,7 +10,7 @@ from typing import Any, Final, Never
 import httpx2
 from msgspec import UNSET, UnsetType
 
-from engram_client.errors import EngramError, InvalidError, NotFoundError
+from engram_client.errors import ConflictError, EngramError, InvalidError, NotFoundError
 from engram_client.hints import refuse_search_options
 from engram_client.http import routes
 from engram_client.http.call import (
@@ -135,14 +135,17 @@ class Session:
         at: datetime | None = None,
         metadata: Mapping[str, Any] | None = None,
         data: Any = None,
+        private: bool = False,
     ) -> Written:
         """Add a message. It is durable, and is found by searches, when this returns.
 
         `at` is when it was said, else now. `data` is any JSON up to 256 KiB: returned as it is, but neither searched nor counted
-        as tokens.
+        as tokens. A `private` message and its reply are recalled only when they are clearly asked for, and feed no note,
+        statement, summary or standing instruction.
 
         Raises:
-            ConflictError: `id` is taken by another message, or the session belongs to someone else.
+            ConflictError: `id` is taken by another message, or the session belongs to someone else. With the code
+                `nodes_too_old`: a node could not keep the message private, so it was not written.
         """
         message = NewMessage(
             role=role,
@@ -153,19 +156,19 @@ class Session:
             metadata=dict(metadata) if isinstance(metadata, Mapping) else metadata,
             data=data,
         )
-        return (self.add_all([message]))[0]
+        return (self.add_all([message], private=private))[0]
 
-    def add_all(self, messages: Iterable[MessageInput]) -> list[Written]:
+    def add_all(self, messages: Iterable[MessageInput], *, private: bool = False) -> list[Written]:
         """Add messages, in order: each a `NewMessage`, a role and a text, or a message of a chat API as it is.
 
         Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them ids if you may
-        have to add the same again.
+        have to add the same again. `private` marks all of them, as in `add`; to mark one, give it that field.
 
         Raises:
             ConflictError: An id is taken by another message, or the session belongs to someone else.
         """
         written: list[Written] = []
-        for batch in batch_messages(messages):
+        for batch in batch_messages(messages, private=private):
             try:
                 written += self._add_batch(batch)
             except EngramError as error:
@@ -183,7 +186,7 @@ class Session:
             written_ids=[each.message_id for each in batch],
         )
         previous_index = self._transport.seen_index
-        results = (self._transport.request(call)).messages
+        results = (self._send_messages(call, batch)).messages
         if results[-1].status == "created":
             self._transport.detect_log_reset(results[-1].index, previous_index)
         # A message with a generated id can only be a duplicate of itself, after a retry: so this call created it.
@@ -191,6 +194,22 @@ class Session:
             Written(id=each.id, index=each.index, status="created") if prepared.has_generated_id else each
             for prepared, each in zip(batch, results, strict=True)
         ]
+
+    def _send_messages(self, call: ApiCall[T], messages: list[PreparedMessage]) -> T:
+        """Send a call that adds messages. An older node would ignore a private mark, but refuses an unknown parameter."""
+        if not any(each.is_private for each in messages):
+            return self._transport.request(call)
+        try:
+            return self._transport.request(replace(call, query={"has_private": True}))
+        except InvalidError as error:
+            if error.code != "unknown_parameter":
+                raise
+            raise ConflictError(
+                "the node cannot keep a message private, so nothing was written: upgrade all nodes to 0.5.0 or later",
+                code="nodes_too_old",
+                status=error.status,
+                request_id=error.request_id,
+            ) from None
 
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
@@ -262,6 +281,7 @@ class Session:
         """Erase all messages after `to`, to regenerate an answer. With `replacement`, to edit: `to` is erased too, and these are added.
 
         All of it happens, or nothing. The replacement is given as for `add_all`. An erased id cannot be used again.
+        The replacement of a private message is private only if it has that field, too.
 
         Raises:
             NotFoundError: There is no such message.
@@ -276,9 +296,8 @@ class Session:
             "replacement": None if replacement is None else [each.encoded for each in prepared],
         }
         ids = [each.message_id for each in prepared]
-        return self._transport.request(
-            self._build_call(routes.REWIND, _read_rewind, body=encode_json(body), written_ids=ids)
-        )
+        call = self._build_call(routes.REWIND, _read_rewind, body=encode_json(body), written_ids=ids)
+        return self._send_messages(call, prepared)
 
     def clear(self) -> bool:
         """Erase all messages, and return whether there were any. Pinned facts and the session's owner are retained."""

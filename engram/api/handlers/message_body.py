@@ -33,6 +33,7 @@ class _PlainMessage(Struct, kw_only=True, forbid_unknown_fields=True):
     name: str | None = None
     timestamp: str | None = None
     metadata: dict[str, MetadataValue] | None = None
+    private: bool | None = None
 
 
 class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -44,6 +45,7 @@ class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
     name: str | None = None
     timestamp: str | None = None
     metadata: dict[str, MetadataValue] | None = None
+    private: bool | None = None
     messages: list[_PlainMessage] | UnsetType = UNSET
     session: SessionIfNew | None = None
 
@@ -69,6 +71,7 @@ class _OwnFields(Struct, kw_only=True):
     name: str | None = None
     timestamp: str | None = None
     metadata: dict[str, MetadataValue] | None = None
+    private: bool | None = None
     tool_calls: list[dict[str, Any]] | None = None
     tool_call_id: str | None = None
 
@@ -88,6 +91,7 @@ class _RewindBody(Struct, kw_only=True, forbid_unknown_fields=True):
 
 _OWN_FIELD_NAMES: Final = frozenset(_OwnFields.__struct_fields__)
 _BOTH_FORMS_MESSAGE: Final = "the body has both messages and a message of its own; it takes one of the two"
+_BATCH_MARK_MESSAGE: Final = "private stands beside messages; it belongs into each message that it is meant for"
 
 _plain_decoder: Final = msgspec.json.Decoder(_PlainBody)
 _rewind_decoder: Final = msgspec.json.Decoder(_RewindBody)
@@ -135,6 +139,8 @@ def _parse_body(data: bytes, new_id: IdGenerator) -> MessageBody:
     if body.messages is not UNSET:
         if body.role is not UNSET or body.content is not UNSET:
             raise InvalidError(_BOTH_FORMS_MESSAGE)
+        if body.private:
+            raise InvalidError(_BATCH_MARK_MESSAGE)
         _check_batch_size(body.messages)
         drafts = [
             _parse_plain_message(message, message.role, message.content, f"messages[{position}].", new_id)
@@ -157,6 +163,8 @@ def _parse_chat_body(data: bytes, new_id: IdGenerator) -> MessageBody:
         return MessageBody([_parse_chat_message(body, "", new_id)], is_batch=False, session=session)
     if "role" in body or "content" in body:
         raise InvalidError(_BOTH_FORMS_MESSAGE)
+    if body.get("private"):
+        raise InvalidError(_BATCH_MARK_MESSAGE)
     reason = describe_mismatch(body, _MessageBatch)
     if reason is not None:
         raise InvalidError(reason)
@@ -212,8 +220,9 @@ def _build_draft(
     at_ms = None if timestamp is None else parse_time(f"{field_prefix}timestamp", timestamp)
     offset_min = None if timestamp is None else parse_utc_offset(timestamp)
     return MessageDraft(
-        message_id, role, text, fields.name, at_ms, fields.metadata or {}, tokens=0, utc_offset_min=offset_min
-    )
+        message_id, role, text, fields.name, at_ms, fields.metadata or {}, tokens=0, utc_offset_min=offset_min,
+        private=bool(fields.private),
+    )  # fmt: skip
 
 
 def _check_batch_size(messages: Sequence[object]) -> None:

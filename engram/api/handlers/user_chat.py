@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import Meta
 
 from engram.api.default_sessions import build_owned_id, build_plain_id
 from engram.api.handlers import context as contexts
@@ -25,8 +25,8 @@ AgentParam = Annotated[
 ]
 
 
-class AgentQuery(Struct, frozen=True, kw_only=True):
-    """Which default session of a user is meant."""
+class AgentQuery(messages.NewMessagesQuery, frozen=True, kw_only=True):
+    """Which default session of a user gets the messages."""
 
     agent_id: AgentParam | None = None
 

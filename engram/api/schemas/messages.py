@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from engram.api.http.common_schemas import Id, NextCursor
-from engram.api.schemas.resources import Count, LogIndex, NewMessage
+from engram.api.schemas.resources import Count, LogIndex, NewMessage, PrivateMark
 from engram.events import MetadataValue, Role
 from engram.limits import BATCH_MESSAGES_MAX
 from engram.projections.primary.rows import EmbeddingStatus
@@ -26,6 +26,7 @@ class ChatMessage(Struct, kw_only=True):
     content: Annotated[str | list[dict[str, Any]] | None, Meta(description=CONTENT_DESCRIPTION)] = None
     tool_calls: Annotated[list[dict[str, Any]] | None, Meta(description="the tools that the assistant calls")] = None
     tool_call_id: Annotated[str, Meta(description="the call that this message is the result of")] | None = None
+    private: PrivateMark = None
 
 
 class MessageDone(Struct, kw_only=True):
@@ -67,7 +68,7 @@ class RewindDone(Struct, kw_only=True):
     messages: Annotated[list[MessageDone], Meta(description="one result per message of `replacement`")]
 
 
-class MessageView(Struct, kw_only=True):
+class MessageView(Struct, kw_only=True, omit_defaults=True):
     """A message."""
 
     id: Id
@@ -86,11 +87,12 @@ class MessageView(Struct, kw_only=True):
             Raw,
             Meta(
                 description="the message as it was sent, if it had more than `role` and `content`; without null fields, "
-                "`id`, `name`, `timestamp`, `metadata` and `data`"
+                "`id`, `name`, `timestamp`, `metadata`, `data` and `private`"
             ),
         ]
         | UnsetType
     ) = UNSET
+    private: Annotated[bool, Meta(description="the app marked it as private")] = False
 
 
 class MessageList(Struct, kw_only=True):

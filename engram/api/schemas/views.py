@@ -68,6 +68,7 @@ def view_message(row: MessageRow) -> MessageView:
         metadata=row.metadata,
         data=UNSET if row.data is None else Raw(row.data),
         original=UNSET if row.original is None else view_original(row.original, row.text),
+        private=row.private,
     )
 
 

@@ -37,6 +37,7 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     """An id that another export may have for another message, as the number of a row."""
     content_id: str = ""
     """The id to take then."""
+    private: bool = False
 
 
 class ForeignFact(msgspec.Struct, frozen=True, kw_only=True):

@@ -217,6 +217,7 @@ class ExportConverter:
                 metadata=scalars,
                 lists=lists,
                 original=content.original,
+                private=content.private,
             )
         try:
             check_event(event, now_ms=self._options.now_ms)

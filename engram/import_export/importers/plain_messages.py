@@ -409,7 +409,13 @@ def _convert_message(
         name=name if is_valid_id(name) else None,
         metadata=metadata,
         original=parsed.original,
+        private=_is_marked_private(inner.get("private")),
     )
+
+
+def _is_marked_private(value: object) -> bool:
+    """Databases also dump a boolean as a number or a word. In doubt, the message is private."""
+    return bool(value) and str(value).lower() not in {"false", "f", "no", "0"}
 
 
 def _find_time_ms(record: Record) -> int | None:

@@ -10,6 +10,7 @@ from engram.disk.database import Connection
 from engram.events import IMPORTED_VERSION, LEARNED_COLLECTION, NOTES_COLLECTION
 from engram.projections.primary import queries, record_queries
 from engram.projections.primary.message_columns import encode_message_id
+from engram.projections.primary.private_exchanges import is_in_private_exchange
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import MessageRow, NoteRow, RecordRow, SessionRow, message_key
 from engram.projections.primary.schema import optional_owner_hash
@@ -34,8 +35,9 @@ WHERE r.session_key = messages.session_key AND r.message_id = messages.message_i
   AND r.collection = '{LEARNED_COLLECTION}'
 """
 _WAS_READ: Final = f"json_extract(r.value, '$.version') IS NOT '{IMPORTED_VERSION}'"
+_IS_SOURCE: Final = f"private IS NULL AND {HAS_USER_TEXT_SQL}"
 _UNREAD: Final = f"""
-FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND at_ms >= ?3 AND {HAS_USER_TEXT_SQL} AND NOT EXISTS (
+FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND at_ms >= ?3 AND {_IS_SOURCE} AND NOT EXISTS (
   SELECT 1 {_MARKER} AND ?5 IS NULL AND (?4 IS NULL OR json_extract(r.value, '$.version') IS ?4 OR json_extract(r.value, '$.edited'))
     AND (?3 > 0 OR {_WAS_READ})
 ) AND (?5 IS NULL OR EXISTS (SELECT 1 {_MARKER} AND {IS_SKIPPED_SQL} AND r.slot >> {ENTRY_BITS} <= ?5))
@@ -70,7 +72,7 @@ _PAGE_END: Final = (
 )
 _NEW_UNREAD: Final = f"""
 SELECT tenant, session_id, session_key, user_hash, ordinal, at_ms FROM messages CROSS JOIN sessions USING (session_key)
-WHERE slot > ? AND slot <= ? AND at_ms >= ? AND {HAS_USER_TEXT_SQL} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
+WHERE slot > ? AND slot <= ? AND at_ms >= ? AND {_IS_SOURCE} AND NOT EXISTS (SELECT 1 {_MARKER}) ORDER BY slot
 """
 
 _WISH_KIND: Final = re.compile(r'"kind": ?"wish"')
@@ -113,7 +115,7 @@ class UnreadMessage(NamedTuple):
 
     message: MessageRow
     assistant: MessageRow | None
-    """The message that it replies to."""
+    """The message that it replies to, unless that is part of a private exchange."""
     marker_index: int
     """Log index of the record that says that it was read before, or imported; 0: there is none."""
     was_read: bool = False
@@ -280,4 +282,5 @@ def scan_new_messages(connection: Connection, *, after_slot: int, since_ms: int,
 def _previous_assistant_message(connection: Connection, message: MessageRow) -> MessageRow | None:
     row = connection.execute(_PREVIOUS_ORDINAL, message_key(message)).fetchone()
     previous = [] if row is None else queries.messages_at(connection, [(message.session_key, row[0])])
-    return next((each for each in previous if each.role == "assistant"), None)
+    replies = (each for each in previous if each.role == "assistant")
+    return next((each for each in replies if not is_in_private_exchange(connection, each)), None)

@@ -46,6 +46,7 @@ export interface ChatMessage {
   metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
   data?: unknown;
   session?: SessionIfNew | null;
+  private?: boolean | null;
   tool_calls?: Record<string, unknown>[] | null;
   tool_call_id?: string | null;
 }
@@ -408,6 +409,7 @@ export interface EventView {
   data?: unknown;
   original?: unknown;
   utc_offset_min?: number;
+  private?: boolean;
   source_index?: number;
   model?: string;
   dimension?: number;
@@ -625,6 +627,7 @@ export interface HitView {
   headings?: string[] | null;
   times?: number;
   explain?: HitExplained | null;
+  private?: boolean;
 }
 
 export interface ImportRefusal {
@@ -878,6 +881,7 @@ export interface MessageView {
   metadata: Record<string, string | number | boolean | unknown[] | null>;
   data?: unknown;
   original?: unknown;
+  private?: boolean;
 }
 
 export interface MessagesDone {
@@ -955,6 +959,7 @@ export interface NewMessage {
   metadata?: Record<string, string | number | boolean | unknown[] | null> | null;
   data?: unknown;
   session?: SessionIfNew | null;
+  private?: boolean | null;
 }
 
 export interface NewMessages {

@@ -1,0 +1,63 @@
+"""Which messages nothing may be derived from: those that an app marked as private, and their replies.
+
+## Private messages
+
+* The reply to a private message is all that the assistant and tools say after it, up to the user's next own text.
+  Neither gives a note, an extracted statement or a line of a summary, or is sent to the chat model for one.
+  That holds for the reply even after the private message is forgotten.
+* Lists, searches, events and exports have both, and the embedder reads them.
+* The mark cannot be changed: the same id with another mark is 409 `message_conflict`. A replacement needs its own mark.
+"""
+
+# ruff: noqa: S608 - queries are put together from constants; values are always bound
+
+from collections.abc import Sequence
+from typing import Final
+
+from engram.disk.database import Connection
+from engram.projections.primary.queries import NO_LIMIT, messages_between, snapshot
+from engram.projections.primary.rows import MessageRow, message_key
+from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, has_user_text
+
+_SESSION_EXISTS: Final = "SELECT 1 FROM sessions WHERE session_key = ?"
+_LATEST_MARK: Final = """
+SELECT max(ordinal) FROM (
+  SELECT max(ordinal) AS ordinal FROM messages INDEXED BY messages_private
+  WHERE session_key = ?1 AND ordinal < ?2 AND private = 1
+  UNION ALL
+  SELECT max(private_ordinal) FROM tombstones INDEXED BY tombstones_private
+  WHERE session_key = ?1 AND private_ordinal < ?2
+)
+"""
+_USER_TEXT_BETWEEN: Final = f"""
+SELECT 1 FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal < ? AND {HAS_USER_TEXT_SQL} LIMIT 1
+"""
+
+
+def is_in_private_exchange(connection: Connection, message: MessageRow) -> bool:
+    """Return whether a message is private, or part of the reply to a private one, which may be forgotten by now."""
+    if message.private:
+        return True
+    if message.role == "system" or has_user_text(message):
+        return False
+    (marked_ordinal,) = connection.execute(_LATEST_MARK, message_key(message)).fetchone()
+    if marked_ordinal is None:
+        return False
+    since_mark = (message.session_key, marked_ordinal, message.ordinal)
+    return connection.execute(_USER_TEXT_BETWEEN, since_mark).fetchone() is None
+
+
+def drop_private_exchanges(
+    connection: Connection, session_key: int, messages: Sequence[MessageRow]
+) -> list[MessageRow]:
+    """Return the other messages of a session; none if it was deleted since they were read, and its marks with it."""
+    with snapshot(connection):
+        if connection.execute(_SESSION_EXISTS, (session_key,)).fetchone() is None:
+            return []
+        return [message for message in messages if not is_in_private_exchange(connection, message)]
+
+
+def read_without_private_exchanges(connection: Connection, session_key: int, first: int, end: int) -> list[MessageRow]:
+    """Return the other messages among those with the ordinals [first, end)."""
+    messages = messages_between(connection, session_key, first, end, NO_LIMIT)
+    return drop_private_exchanges(connection, session_key, messages)
