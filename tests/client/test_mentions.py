@@ -142,8 +142,7 @@ def test_every_kind_is_erased_from_disk_and_other_users_keep_theirs(
         ("Sorry, correction: it's cashews.", True),
         ("I meant walnuts", True),
         ("*hazelnuts", True),
-        ("no, almonds", True),
-        ("Actually it was pecans, I always mix those up.", True),
+        ("Almonds, not peanuts.", True),
         ("Sorry, I have to go now.", False),
         ("I meant to ask you about trains.", False),
         ("Wait, is tomorrow a holiday?", False),
@@ -156,6 +155,26 @@ def test_a_correction_goes_with_what_it_corrects(ann: User, following: str, *, i
     ann.add_all([("user", "My sister is allergic to peanuts."), ("assistant", "Noted."), ("user", following)])
 
     assert (following in [each.text for each in ann.mentions.find("my sister's allergy")]) == is_erased
+
+
+@pytest.mark.parametrize(
+    "following",
+    [
+        "Sorry, he is allergic to penicillin.",
+        "Sorry, he is 12.",
+        "no, fifty",
+        "Actually it was more, I always mix those up.",
+        "I mean, I really love my bees.",
+    ],
+)
+def test_a_doubtful_correction_is_optional(ann: User, following: str) -> None:
+    ann.add_all([("user", "My salary is 48,000."), ("user", following)])
+
+    found = ann.mentions.find("my salary")
+    ann.mentions.forget(found)
+
+    assert [(each.text, each.reason) for each in found.optional] == [(following, "nearby")]
+    assert [each.content for each in ann.messages()] == [following]
 
 
 def test_a_subject_can_name_its_owner(ann: User) -> None:

@@ -14,7 +14,7 @@ and namespaces without a user are not read. A node makes two lists at a time. Ne
 | `derived` | like its message | is a note, statement or summary that was made from a listed message |
 | `passing` | no | is a file or long text that is mostly about other things |
 | `old_version` | no | named the subject in a version that `as_of` still shows; erasing it also erases the current one |
-| `nearby` | no | belongs to the same exchange |
+| `nearby` | no | belongs to the same exchange, or may be a correction: "No, almonds." |
 | `same_detail` | no | has the subject's name or round number: "Ana called." after "my sister Ana" |
 | `similar` | no | has a word like "stepsister", the words in different sentences, or a word in what may be another sense |
 | `related` | no | is one of the ten items nearest in meaning, or in the exchange of a listed one |
@@ -26,6 +26,7 @@ and namespaces without a user are not read. A node makes two lists at a time. Ne
 What was changed after the listing stays, and is counted as `changed`, unless it is replaced in the very moment of its deletion.
 """
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
@@ -37,7 +38,7 @@ from engram.recall.mentions.items import Item
 from engram.recall.mentions.related import find_related
 from engram.recall.mentions.subject import Sentence, Subject, TextMatch, normalize_words, split_sentences
 from engram.recall.mentions.vocabulary import Vocabulary
-from engram.recall.text.corrections import is_correction
+from engram.recall.text.corrections import is_correction, resembles_correction
 from engram.recall.text.first_person import is_about_addressee, is_about_author
 from engram.recall.text.small_talk import has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms
@@ -67,6 +68,9 @@ ROUTINE_FIELD_MIN: Final = 3
 
 CURRENT_TURN_MS: Final = 15 * 60 * 1000
 """A tool call that has no result after this time was abandoned."""
+
+_PERSON: Final = re.compile(r"\b(?:he|she|they|his|her|their)\b", re.IGNORECASE)
+"""After a salary, "It is 52,000." is a new value, but "He is 12." is a new fact."""
 
 _SURE_REASONS: Final = frozenset(get_args(SureReason))
 
@@ -259,11 +263,13 @@ class _Selection:
         is_alike = any(
             word.isdigit() in shapes for word in words if details.has_digit(word)
         )  # a code corrects no number
-        corrects = is_number and refers_back and is_alike
+        corrects = is_number and refers_back and is_alike and _PERSON.search(request.text) is None
+        is_doubtful = bool(stated) and resembles_correction(request.text, previous[0].text)
+        is_remark = is_short and (is_number or (stated and not is_about_author(request.text)))
         if (is_short and (answers or corrects)) or (stated and is_correction(request.text, previous[0].text)):
             self.add(request, "answers")
             self._statements[request] = sentences
-        elif was_asked or refers_back or (is_short and (is_number or (stated and not is_about_author(request.text)))):
+        elif was_asked or refers_back or is_doubtful or is_remark:
             self.add(request, "nearby")
 
     def _add_reply(self, reply: Item, request: Item, said: set[int], *, is_answered: bool) -> None:

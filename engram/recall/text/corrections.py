@@ -42,7 +42,7 @@ _RETRACTION: Final = re.compile(
     r"|i meant?(?! to\b)|i should(?: have)? sa(?:y|id)|korrektur|vertippt|vertan|ich meinte|je voulais dire|quise decir|corrección"
     r"|quis dizer|correção|volevo dire|correzione|ik bedoel(?:de)?)\b"
 )
-"""Says that the last message was wrong, or has an asterisk at one end, as in chats."""
+"""May say that the last message was wrong, or has an asterisk at one end, as in chats."""
 
 _DENIAL: Final = re.compile(
     r"\b(?:no|not|nope|actually|rather|sorry|oops|whoops|wait|wrong|nein|nicht|sondern|eigentlich|falsch|entschuldigung|non|plutôt"
@@ -50,9 +50,55 @@ _DENIAL: Final = re.compile(
 )
 """These also begin a new topic, so they count only in a fragment, or with a reference to what was said."""
 
+_OPENING: Final = re.compile(
+    rf"(?:(?!not\b|nicht\b)(?:{_DENIAL.pattern}|(?:oh|ah|ups|my bad|my mistake)\b)[\s,.:;!-]*)*"
+)
+"""What comes before a correction, and before many other things: "Oh no, sorry, "."""
+
+_PLAIN_RETRACTION: Final = re.compile(
+    r"""
+      (?:correction|typo|korrektur|vertippt|corrección|correção|correzione)\s*[:,.!-]  # typo: blackbird
+    | i\ (?:misspoke|mistyped|misremembered)\s*[:,.!-]                                 # I misspoke, it is lupus
+    | i\ meant\ to\ (?:say|write|type)\ \S+$                                           # I meant to say Tuesday
+    | i\ meant\ (?!(?:to|it|what|every|no|well|for)\b)                                 # I meant walnuts
+    | make\ that\ \W?\d                                                                # make that 52,000
+    | (?:ich\ meinte|je\ voulais\ dire|quise\ decir|quis\ dizer|volevo\ dire|ik\ bedoelde)\b  # ich meinte Montag
+    | \*[^\s*]+(?:\ [^\s*]+){0,2}$                                                     # *hazelnuts
+    | [^\s*]+(?:\ [^\s*]+){0,2}\*$                                                     # hazelnuts*
+    """,
+    re.VERBOSE,
+)
+_ONLY_NUMBER: Final = re.compile(r"(?:it'?s |it is |it was |i mean )?\W?\d[\d\s,.:]*k?\W*")
+_CONTRAST: Final = re.compile(r", (?:not|nicht) (?P<denied>[^,]+)$")
+
 
 def is_correction(text: str, earlier: str) -> bool:
-    """Return whether `text` surely corrects the `earlier` message: it may be erased for that."""
+    """Return whether `text` surely corrects the `earlier` message: it may be erased for that.
+
+    It must say so at its beginning, replace a number ("No, 52"), or deny the earlier words ("Cashews, not peanuts").
+    """
+    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX:
+        return False
+    lowered = text.strip().lower().replace("\N{RIGHT SINGLE QUOTATION MARK}", "'")
+    statement = _OPENING.sub("", lowered, count=1)
+    if _PLAIN_RETRACTION.match(statement):
+        return True
+    has_opening = statement != lowered
+    if has_opening and _ONLY_NUMBER.fullmatch(statement):
+        return any(map(str.isdigit, earlier))
+    return _denies_earlier_words(statement, earlier)
+
+
+def _denies_earlier_words(statement: str, earlier: str) -> bool:
+    contrast = _CONTRAST.search(statement)
+    if contrast is None or len(split_words(statement)) > FRAGMENT_WORDS_MAX:
+        return False
+    denied = set(hash_terms(split_words(contrast["denied"])))
+    return bool(denied) and denied.issubset(hash_terms(split_words(earlier)))
+
+
+def resembles_correction(text: str, earlier: str) -> bool:
+    """Return whether `text` has the form of a correction of `earlier`. Most such texts are none, so a person decides."""
     if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX or is_small_talk(_DENIAL.sub("", text.lower())):
         return False
     if _RETRACTION.search(text.strip().lower()):

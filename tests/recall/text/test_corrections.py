@@ -1,8 +1,8 @@
-"""Which messages cannot be a correction of the one before them. Texts are model-written."""
+"""Which messages surely correct the one before them, and which cannot. Texts are model-written."""
 
 import pytest
 
-from engram.recall.text.corrections import is_separate_statement
+from engram.recall.text.corrections import is_correction, is_separate_statement
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,33 @@ def test_a_complete_statement_on_another_subject_is_separate(earlier: str, text:
 )
 def test_whatever_may_correct_is_not_separate(text: str) -> None:
     assert not is_separate_statement(text, "I grow tomatoes.")
+
+
+@pytest.mark.parametrize(
+    ("correction", "near_miss"),
+    [
+        ("Sorry, correction: it's Tuesday.", "The correction of the exams took all night."),
+        ("Oops, typo: Tuesday.", "There is a typo in my thesis."),
+        ("I misspoke, it is on Tuesday.", "I misspoke at the wedding."),
+        ("Sorry, I meant Tuesday.", "I meant what I said."),
+        ("I meant to say Tuesday.", "I meant to say that my cat is ill."),
+        ("My bad, I mean 15.", "My bad knee hurts again."),
+        ("Make that 15.", "Make that soup again."),
+        ("Nein, ich meinte Dienstag.", "Nein, er hat Asthma."),
+        ("*Tuesday", "* buy milk"),
+        ("Tuesday*", "My daughter got an A*"),
+        ("No, 15.", "No, 2 children."),
+        ("Actually it's 15", "Actually it's raining"),
+        ("Wait, 15", "15"),
+        ("Tuesday, not Monday.", "Tea, not coffee."),
+    ],
+)
+def test_only_a_plain_correction_is_sure(correction: str, near_miss: str) -> None:
+    earlier = "My therapy is on Monday, in room 14."
+
+    assert is_correction(correction, earlier)
+    assert not is_correction(near_miss, earlier)
+
+
+def test_a_number_corrects_only_a_number() -> None:
+    assert not is_correction("No, 15.", "My diagnosis is lupus.")
