@@ -753,6 +753,8 @@ export interface Item {
   agent_id?: string | null;
   /** True: a memory or passage that may be unrelated, and is shown because the budget had room. */
   guess?: boolean;
+  /** True: a secret or a code in it is shown as `[hidden]`. */
+  masked?: boolean;
 }
 
 /** A piece that is not shown. */

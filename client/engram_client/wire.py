@@ -829,6 +829,8 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     """For a passage: the agent that has the file."""
     guess: bool = False
     """True: a memory or passage that may be unrelated, and is shown because the budget had room."""
+    masked: bool = False
+    """True: a secret or a code in it is shown as `[hidden]`."""
 
 
 class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -6,7 +6,7 @@ from zlib import crc32
 import numpy as np
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.index.session import BY_USER, HAS_SECRET, MENTIONS_TIME, STARTS_EPISODE, SessionIndex
+from engram.recall.index.session import BY_USER, MENTIONS_TIME, STARTS_EPISODE, SessionIndex
 from engram.recall.search_types import Line
 
 
@@ -34,7 +34,7 @@ def seal_line_index(index: SessionIndex, lines: Sequence[Line], session_key: int
     names = (f"{session_key} {line.kind} {line.line_id}" for line in lines)
     rows = index.rows._replace(
         ordinals=np.arange(len(lines), dtype=np.uint32),
-        flags=(index.rows.flags & (MENTIONS_TIME | HAS_SECRET) | BY_USER | STARTS_EPISODE).astype(np.uint32),
+        flags=(index.rows.flags & MENTIONS_TIME | BY_USER | STARTS_EPISODE).astype(np.uint32),
         speakers=np.zeros(len(lines), np.uint16),
         shapes=np.array([crc32(name.encode()) for name in names], np.uint32),
     )

@@ -23,6 +23,7 @@ async def read_evidence(
     selection = result.selection
     ended_sources = await _read_ended_sources(reads, inputs, [*selection.long_answers, *selection.guesses])
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
+    texts = {message_key(hit.message): hit.message.text for hit in selection._replace(unrelated=()).flatten()}
     return Evidence(
         session_key=None if sources.session is None else sources.session.session_key,
         conversation=set(map(message_key, (*sources.task, *sources.recent))),
@@ -31,7 +32,7 @@ async def read_evidence(
         other_prompts=await _read_other_prompts(reads, sources, selection.matches),
         outdated=noted.outdated | ended_sources,
         delicate=noted.delicate,
-        secrets=Secrets(result.standing.secrets, inputs.question),
+        secrets=Secrets(result.standing.secrets, inputs.question, texts, masks_codes=inputs.request.guess_tokens > 0),
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
         pleas=_choose_pleas(inputs, result.standing.pleas),
     )

@@ -23,7 +23,6 @@ from engram.recall.files.dates import find_asked_spans, is_within, names_date
 from engram.recall.files.index import FileDetails, PassageBlock
 from engram.recall.files.references import FileEntry, asks_for_file_names, find_referenced_files
 from engram.recall.index.builtin_vectors import embed_query
-from engram.recall.index.session import HAS_SECRET
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
 from engram.recall.ranking.query_vectors import VectorFunction
@@ -195,7 +194,6 @@ def select_passages(
         is_match[leading] |= are_fitting | bool(dated and names_date(query.request or query.text))
         best = np.concatenate([leading, best])
     best = best[is_match[best]] if named or not query.is_broad else best
-    best = best[is_match[best] | (np.concatenate([block.rows.rows.flags for block in blocks])[best] & HAS_SECRET == 0)]
     chosen: dict[int, ChosenPassage] = {}
     for positions, tokens_max in ((first, query.max_tokens), (best, np.inf)):
         tokens = 0

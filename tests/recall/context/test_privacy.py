@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.recall.context.users import User
+from tests.recall.context.users import User, memory_items
 
 UNRELATED = (
     "What is a comet?",
@@ -39,16 +39,19 @@ def test_a_secret_and_its_repeats_come_only_on_request(user):
 
     assert list_leaks(user, "hunter2") == []
     assert "don't drive" in context["context"]
-    assert {each["id"] for each in context["omitted"] if each["reason"] == "private"} == {"m0", "m1"}
-    assert "private" in {each["outcome"] for each in context["explain"]["candidates"]}
+    assert [item["excerpt"] for item in memory_items(context) if item.get("masked")] == [
+        "Here it is, in full: db = [hidden]",
+        "My staging password is [hidden], why is it refused?",
+    ]
+    assert ["secret"] in [each["rules"] for each in context["explain"]["candidates"]]
     assert "hunter2" in user.context("What is my staging password?", recall="strict")["context"]
 
 
 @pytest.mark.parametrize("question", UNRELATED[:3])
 def test_a_withheld_message_has_no_second_outcome(user, question):
     user.store_conversation(
-        "03-19", "My staging password is hunter2-Xk9!", "Noted.", "Actually, I like rice.", "Good.",
-        "No, my PIN is 4821.", "I see.", "Which key is it?", "Your API key is sk-Xk93hunterAbc2Def7Ghi1Jkl.",
+        "03-19", "Off the record, I am quitting.", "Noted.", "Actually, I like rice.", "Good.",
+        "No, off the record: pasta.", "I see.", "Which key is it?", "Your API key is sk-Xk93hunterAbc2Def7Ghi1Jkl.",
     )  # fmt: skip
 
     context = user.context(question)
@@ -101,7 +104,7 @@ def test_a_secret_is_no_standing_instruction_and_does_not_follow_a_match(user):
     assert "Zebra" not in user.context("What is my cat Mortimer called?")["context"]
 
 
-def test_a_passage_of_a_file_with_a_secret_is_no_guess(user):
+def test_a_secret_in_a_guessed_passage_is_masked(user):
     for name, text in (
         ("deploy.txt", "DB_PASSWORD=kelp-Forest88x"),
         ("garden.txt", "The roses are pruned in February."),
@@ -132,3 +135,31 @@ def test_a_private_message_needs_no_reply_and_leaves_the_fact_before_it(user, pr
 
     assert list_leaks(user, "Initech") == []
     assert "nuts" in user.context(UNRELATED[0])["context"]
+
+
+@pytest.mark.parametrize(
+    ("said", "question", "value"),
+    [
+        ("My wifi password is Tr0ub4dor&3x.", "What is my wifi password?", "Tr0ub4dor"),
+        ("At the cash machine I use 3309.", "What is my PIN for the cash machine?", "3309"),
+    ],
+)
+@pytest.mark.parametrize("later", ["Suggest a film.", "ok"])
+def test_only_the_present_question_asks_for_a_secret(user, said, question, value, later):
+    user.store_conversation("03-01", said)
+    asked = user.context(question)["context"]
+    user.store_conversation("03-20", question, "I would rather not write it here.", later)
+
+    prompt = user.call("POST", f"/sessions/{user.user_id}-03-20/prompt", {})
+
+    assert value in asked
+    assert value not in str(prompt["arguments"])
+
+
+def test_a_message_whose_secret_cannot_be_cut_out_is_withheld(user):
+    user.store_conversation("03-01", "Mein Passwort lautet Passwort4711x")
+
+    context = user.context(UNRELATED[0])
+
+    assert "4711" not in context["context"]
+    assert "private" in {each["reason"] for each in context["omitted"]}

@@ -673,6 +673,7 @@ export interface Item {
   user_id?: string | null;
   agent_id?: string | null;
   guess?: boolean;
+  masked?: boolean;
 }
 
 export interface JobView {

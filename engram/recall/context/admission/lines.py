@@ -21,6 +21,8 @@ class Line(Struct, frozen=True, gc=False):
     kind: LineKind
     text: str
     """As the earlier rules have left it."""
+    session_key: int | None = None
+    """Of a message or a summary."""
     key: MessageKey | None = None
     """Of a message."""
     flags: int = 0
@@ -42,11 +44,17 @@ class Shorten(Struct, frozen=True):
     text: str
 
 
+class Mask(Struct, frozen=True):
+    """The line is shown as this text, in which values are replaced."""
+
+    text: str
+
+
 class ShowWith(Struct, frozen=True):
     """The line is shown only together with these messages."""
 
     hits: Sequence[SearchHit]
 
 
-Verdict = Withhold | Shorten | ShowWith | None
+Verdict = Withhold | Shorten | Mask | ShowWith | None
 """None: the rule has no objection."""

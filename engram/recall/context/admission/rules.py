@@ -7,8 +7,7 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | rule | applies to | effect |
 |---|---|---|
 | `excluded` | messages | What the request lists in `without` is left out. |
-| `off_the_record` | memories, but not whole turns | A [private message](rules.md#private-messages) comes only when it is asked for. |
-| `secret` | memories, but not whole turns | So does a message with a secret. |
+| `off_the_record` | memories, but not whole turns | A message with "off the record" near its start, and its reply, come only if they match the question clearly. |
 | `other_prompt` | memories | A session with a system prompt does not recall that of another. |
 | `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |
 | `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match. |
@@ -16,6 +15,8 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | `listed_wish` | memories | A standing instruction is not shown twice. |
 | `ended_wish` | matches | One that no longer holds is cut out. The rest of its message stays. |
 | `guessed_wish` | guesses | Any instruction is cut out, and its short answer is left out. |
+| `secret` | memories, summaries, instructions, notes, guessed passages | The value of a [secret](rules.md#secrets-and-codes) is masked. |
+| `code` | weakly related memories, summaries | So is what may be a code. |
 | `plea` | all but files and whole turns | A [request not to mention something](rules.md#requests-not-to-mention-something) is added. |
 
 No rule changes the running conversation, pinned facts, statements, or passages that match.
@@ -30,6 +31,7 @@ from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.lines import (
     Line,
     LineKind,
+    Mask,
     MessageKind,
     PieceKind,
     Shorten,
@@ -96,7 +98,6 @@ PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "state
 RULES: Final = (
     Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
     Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record)),
-    Rule("secret", _MEMORIES, lambda line, evidence: evidence.secrets.check_secret(line)),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
     Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
     Rule("outdated", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.outdated)),
@@ -104,6 +105,12 @@ RULES: Final = (
     Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line))),
     Rule("ended_wish", _MATCHES, lambda line, evidence: evidence.wishes.check_match(line)),
     Rule("guessed_wish", _GUESSES, lambda line, evidence: evidence.wishes.check_guess(line)),
+    Rule(
+        "secret",
+        (*_MEMORIES, "summary", "wish", "note", "guessed_passage"),
+        lambda line, evidence: evidence.secrets.check_secret(line),
+    ),
+    Rule("code", ("match", "guess", "companion", "summary"), lambda line, evidence: evidence.secrets.check_codes(line)),
     Rule("plea", PLEA_SUBJECTS, _add_pleas),
 )
 
@@ -127,6 +134,9 @@ def admit(line: Line, evidence: Evidence) -> Decision:
                 line = replace(line, text=text)
                 applied += (name,)
                 is_shortened = True
+            case Mask(text):
+                line = replace(line, text=text)
+                applied += (name,)
             case ShowWith(hits):
                 companions += hits
     return Decision(line.text, applied, companions, is_shortened)

@@ -1,48 +1,155 @@
-"""Keeps secrets, and what is off the record, out of a context unless its question asks for them. Pure.
+"""Masks secrets and codes, unless the present question asks for them. Pure.
 
-## Private messages
+## Secrets and codes
 
-A message with a secret, or one that is off the record, is a memory only if it matches the question clearly.
+"The door code is 4821. My son has a nut allergy" is recalled as "The door code is [hidden]. My son has a nut allergy",
+and its item has `masked`. The running conversation, searches and whole turns are not masked.
+
+**Secrets** are passwords, keys, PINs, card numbers and recovery phrases, recognized by their form or by a label near
+them. The latest 64 are also masked where another message repeats them. A secret is shown if its message matches the
+question clearly, or matches and the question names what it is: "my Stripe key". An earlier question does not count,
+nor an English one that asks how or why, or is about "a password". A message whose secret cannot be cut out is
+withheld, as `private`. A sentence with a secret is no standing instruction.
+
+**Codes** are other words with a digit and at least four characters. They are masked in summaries, and in memories of
+up to 4 000 characters that have little to do with the question, but not with `recall=strict`. A dose, an amount, a
+date, a version or an order number stays, if its form, its unit or a word of its sentence shows what it is.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Final
 
-from engram.inference.secret_detection import find_secrets, is_about_secrets_in_general, names_secret
-from engram.projections.primary.rows import MessageRow
-from engram.recall.context.admission.lines import Line, Verdict, Withhold
+from engram.inference.secret_detection import (
+    TYPED_CHARACTERS_MAX,
+    find_secrets,
+    is_about_secrets_in_general,
+    names_secret,
+)
+from engram.projections.primary.rows import MessageKey, MessageRow
+from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
-from engram.recall.context.selection.relevance import CONFIDENT_FIT, GENERAL_SUBJECT_FIT
+from engram.recall.context.selection.relevance import CONFIDENT_FIT, GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
 from engram.recall.index.session import HAS_SECRET
+from engram.recall.text.masking import mask_codes, mask_secrets
+from engram.recall.text.query_cues import is_question
+from engram.recall.text.terms import hash_terms, split_words
+from engram.recall.text.text_cache import cache_by_text
 
-_is_plain = re.compile(r"\d++|[^\W\d]++").fullmatch  # such a secret can be in another conversation by chance
+CODES_CHARACTERS_MAX: Final = 4_000
+"""A longer text is a document or a log, whose many numbers open nothing."""
+
+SECRETS_MAX: Final = 64
+"""A message with more is withheld: masking takes a pass for each."""
+
+_is_plain: Final = re.compile(r"\d++|[^\W\d]++").fullmatch
+"""Such a secret can be in another conversation by chance."""
 
 
 class Secrets:
-    """The user's latest secrets, and what the question asks for."""
+    """The user's latest secrets, and what the question of one context asks for."""
 
-    def __init__(self, messages: Sequence[MessageRow], question: ContextQuery | None) -> None:
-        self._secrets = {(row.session_key, secret) for row in messages for secret in find_secrets(row.text)}
-        self._question = ""
-        if question is not None:
-            self._question = question.text if question.is_mere_reply else question.own_text
+    def __init__(
+        self,
+        messages: Sequence[MessageRow],
+        question: ContextQuery | None,
+        texts: Mapping[MessageKey, str],
+        *,
+        masks_codes: bool,
+    ) -> None:
+        """`texts` are those of the proposed messages."""
+        self._known = {
+            (row.session_key, secret) for row in messages for secret in _list_secrets(row.text)[:SECRETS_MAX]
+        }
+        self._texts = texts
+        self._masks_codes = masks_codes
+        self._question = "" if question is None else f"{question.offer} {question.own_text}".strip()
+        self._is_general = is_about_secrets_in_general(self._question)
+        self._names_secret = names_secret(self._question, in_doubt=False) and not self._is_general
+        self._may_name_secret = names_secret(self._question, in_doubt=True) and not self._is_general
+        # A short question is searched together with the turns before it, which then have a share in every fit.
+        self._earlier_turns = question.text if question is not None and question.includes_previous_turns else ""
+        self._follows_secret = names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
 
     def is_clearly_asked_for(self, line: Line) -> bool:
-        """Return whether a line is a confident match, or of its exchange."""
-        if line.hit is None or line.lead is None or line.lead.reason != "match":
-            return False
-        return line.hit.reason in {"match", "answer", "request"} and (line.lead.fit or 0) >= CONFIDENT_FIT
+        """Return whether a line is a confident match of the present question, or is of its exchange."""
+        is_of_exchange = line.hit is not None and line.hit.reason in {"match", "answer", "request"}
+        return is_of_exchange and _is_match(line) and self._measure_own_fit(line) >= CONFIDENT_FIT
 
     def check_secret(self, line: Line) -> Verdict:
-        """Withhold a message with a secret, unless the question asks for it."""
-        if not self._has_secret(line):
+        """Mask the secrets of a line, unless the question asks for them."""
+        own = self._find_own_secrets(line)
+        secrets = {*own, *self._find_repeats(line)}
+        if not secrets or self._asks_for_secret(line):
             return None
-        if line.lead is None or line.lead.reason != "match" or is_about_secrets_in_general(self._question):
+        if line.hit is not None and (len(own) > SECRETS_MAX or any(secret not in line.text for secret in own)):
             return Withhold()
-        is_named = names_secret(self._question, in_doubt=(line.lead.fit or 0) >= GENERAL_SUBJECT_FIT)
-        return None if is_named or self.is_clearly_asked_for(line) else Withhold()
+        text = mask_secrets(line.text, secrets)
+        if own and len(line.text) <= TYPED_CHARACTERS_MAX:
+            text = mask_codes(text)  # one label may stand for several values
+        return None if text == line.text else Mask(text)
 
-    def _has_secret(self, line: Line) -> bool:
-        found = ((key, secret) for key, secret in self._secrets if secret in line.text)
-        is_repeat = any((line.key and key == line.key[0]) or not _is_plain(secret) for key, secret in found)
-        return bool(line.flags & HAS_SECRET) or is_repeat
+    def check_codes(self, line: Line) -> Verdict:
+        """Mask the codes of a line that has little to do with the question."""
+        if not self._masks_codes or len(line.text) > CODES_CHARACTERS_MAX:
+            return None
+        text = mask_codes(line.text, self._find_question_before(line))
+        return None if text == line.text or self._needs_codes(line) else Mask(text)
+
+    def _find_own_secrets(self, line: Line) -> Sequence[str]:
+        if line.hit is not None:
+            return _list_secrets(line.text) if line.flags & HAS_SECRET else ()
+        # A summary or a passage joins short texts, in each of which a label counts more.
+        return [secret for text in {line.text, *line.text.splitlines()} for secret in _list_secrets(text)]
+
+    def _find_repeats(self, line: Line) -> list[str]:
+        return [
+            secret
+            for session_key, secret in self._known
+            if secret in line.text and (session_key == line.session_key or not _is_plain(secret))
+        ]
+
+    def _find_question_before(self, line: Line) -> str:
+        if line.key is None:
+            return ""
+        session_key, ordinal = line.key
+        text = self._texts.get((session_key, ordinal - 1), "")
+        return text if is_question(text) else ""
+
+    def _asks_for_secret(self, line: Line) -> bool:
+        if self._is_general or not _is_match(line):
+            return False
+        if self._may_name_secret and self._measure_own_fit(line) >= GENERAL_SUBJECT_FIT:
+            return True
+        return self._names_secret or self.is_clearly_asked_for(line)
+
+    def _needs_codes(self, line: Line) -> bool:
+        lead = line.lead
+        if lead is None:
+            return False
+        if lead.reason in {"time", "previous_conversation"}:
+            return True
+        fit = self._measure_own_fit(line) if self._follows_secret else lead.fit or 0.0
+        if self._may_name_secret:
+            return fit >= GENERAL_FIT_MIN or (self._names_secret and _is_match(line))
+        return fit >= SUBJECT_FIT
+
+    def _measure_own_fit(self, line: Line) -> float:
+        """Return the fit of a line's lead; 0 if it owes that to the earlier turns."""
+        lead = line.lead
+        if lead is None or (self._earlier_turns and not _share_word(self._question, lead.message.text)):
+            return 0.0
+        return lead.fit or 0.0
+
+
+def _is_match(line: Line) -> bool:
+    return line.lead is not None and line.lead.reason == "match"
+
+
+def _share_word(question: str, text: str) -> bool:
+    return not set(hash_terms(split_words(question))).isdisjoint(hash_terms(split_words(text[:CODES_CHARACTERS_MAX])))
+
+
+@cache_by_text
+def _list_secrets(text: str) -> Sequence[str]:
+    return list(dict.fromkeys(find_secrets(text)))

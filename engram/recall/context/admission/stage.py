@@ -1,5 +1,6 @@
 """Takes the proposals of one context through the rules, and records what they withhold and add. Pure."""
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -9,6 +10,7 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.lines import Line, MessageKind, PieceKind
 from engram.recall.context.admission.rules import PLEA_SUBJECTS, admit
+from engram.recall.context.layout.response_items import ContextPiece, replace_text
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.selection.guess_groups import Guess
 from engram.recall.search_types import SearchHit
@@ -22,6 +24,9 @@ PIECE_KINDS: Final[Mapping[SectionName, PieceKind]] = {
     "summaries": "summary",
     "files": "passage",
 }
+
+RECOUNTED_CHARACTERS_MAX: Final = 20_000
+"""Counting the tokens of a longer text takes long, and only its passage needs them."""
 
 
 class Admission:
@@ -54,21 +59,34 @@ class Admission:
         """Yield what may be shown of the long answers. One that is a match is shown anyway, so it can be whole."""
         for answer in answers:
             admitted = self._admit_group("long_answer", answer)
-            if match := self._matches.get(message_key(answer.lead.message)):
+            match = self._matches.get(message_key(answer.lead.message))
+            if match is not None and "code" not in match.rules:
                 whole = replace(answer.lead, message=match.message, rules=match.rules)
                 yield Guess(whole) if admitted is None else admitted._replace(lead=whole)
             elif admitted is not None:
                 yield admitted
 
     def admit_section(self, section: ListSection) -> ListSection:
-        """Return a list section as it may be shown."""
-        kind = PIECE_KINDS[section.name]
+        """Return a list section as it may be shown. Its pieces can be masked, but no rule withholds one."""
+        masked: dict[int, ContextPiece] = {}
         for row in section.rows:
-            decision = admit(Line(kind, row.text), self._evidence)
+            kind: PieceKind = "guessed_passage" if section.is_guess(row) else PIECE_KINDS[section.name]
+            session_key = self._evidence.session_key if kind == "summary" else None
+            decision = admit(Line(kind, row.text, session_key), self._evidence)
+            assert decision.text is not None, "no rule withholds a piece"
             self._has_personal_piece |= kind in PLEA_SUBJECTS
             if decision.companions:
                 self._pleas_for_pieces.append(decision.companions)
-        return section
+            if decision.rules:
+                masked[id(row)] = replace_text(row, decision.text, self._count_tokens(decision.text))
+        if not masked:
+            return section
+        return replace(
+            section,
+            rows=[masked.get(id(row), row) for row in section.rows],
+            by_priority=[masked.get(id(row), row) for row in section.by_priority],
+            masked_rows=list(masked.values()),
+        )
 
     def list_pleas(
         self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]
@@ -84,13 +102,15 @@ class Admission:
             *self._pleas_for_pieces,
             *(pleas.find_about(None, message.text) for message in older),
         ]
-        return [self._admit_companions(group) for group in groups if group]
+        return [self._admit_companions(group, memories) for group in groups if group]
 
     def list_companions(self, memories: Mapping[MessageKey, SearchHit]) -> dict[MessageKey, list[SearchHit]]:
         """Return, by their keys, what the `memories` need beside them. The conversation has its own messages."""
         conversation = self._evidence.conversation
         return {
-            key: self._admit_companions([hit for hit in hits if message_key(hit.message) not in conversation])
+            key: self._admit_companions(
+                [hit for hit in hits if message_key(hit.message) not in conversation], memories, memories[key]
+            )
             for key, hits in list(self._companions.items())
             if key in memories
         }
@@ -112,8 +132,17 @@ class Admission:
         later = [self._admit_hit(kind, hit, guess.lead) for hit in guess.later]
         return Guess(lead, request, [hit for hit in later if hit is not None])
 
-    def _admit_companions(self, hits: Sequence[SearchHit]) -> list[SearchHit]:
-        admitted = [self._admit_hit("companion", hit, hit) for hit in hits]
+    def _admit_companions(
+        self, hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit], lead: SearchHit | None = None
+    ) -> list[SearchHit]:
+        """One that is a whole match, too, comes in that form: the question may ask for its secret."""
+        admitted: list[SearchHit | None] = []
+        for hit in hits:
+            memory = memories.get(message_key(hit.message))
+            if memory is not None and memory.reason != "guess" and not memory.left_out_tokens:
+                admitted.append(memory)
+            else:
+                admitted.append(self._admit_hit("companion", hit, hit if hit.reason == "plea" else lead or hit))
         return [hit for hit in admitted if hit is not None and hit.message.text]
 
     def _admit_hit(
@@ -121,7 +150,9 @@ class Admission:
     ) -> SearchHit | None:
         message = hit.message
         key = message_key(message)
-        decision = admit(Line(kind, message.text, key, hit.flags, hit, lead, request), self._evidence)
+        decision = admit(
+            Line(kind, message.text, message.session_key, key, hit.flags, hit, lead, request), self._evidence
+        )
         if decision.rules and not decision.text:
             self._withheld.setdefault(key, replace(hit, rules=decision.rules))
         if decision.text is None:
@@ -130,7 +161,8 @@ class Admission:
             self._companions.setdefault(key, decision.companions)
         if not decision.rules:
             return hit
-        tokens = self._count_tokens(decision.text)
+        will_be_cut = len(decision.text) > max(hit.characters_max or math.inf, RECOUNTED_CHARACTERS_MAX)
+        tokens = message.tokens if will_be_cut else self._count_tokens(decision.text)
         changed = replace(hit, message=message._replace(text=decision.text, tokens=tokens), rules=decision.rules)
         if decision.is_shortened:
             return replace(changed, left_out_tokens=max(message.tokens - tokens, 1))

@@ -134,6 +134,7 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         build_item=_build_item,
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
+        is_guess=attrgetter("chosen.is_guess"),
     )
     return FilesSection((section,), selection.degraded, selection.models)
 
@@ -215,7 +216,7 @@ def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
         page=passage.page,
         heading=passage.heading,
         headings=passage.headings or None,
-        text=passage.text,
+        text=piece.text,
         user_id=session.user_id,
         agent_id=session.agent_id,
         guess=piece.chosen.is_guess,

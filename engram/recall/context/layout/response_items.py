@@ -1,7 +1,7 @@
 """The items of a context response: the id and the origin of each piece. Pure."""
 
 from collections.abc import Sequence
-from typing import Annotated, Protocol
+from typing import Annotated, Protocol, cast
 
 import msgspec
 from msgspec import Meta
@@ -25,6 +25,11 @@ class ContextPiece(Protocol):
     @property
     def log_index(self) -> int:
         """The entry that it comes from."""
+
+
+def replace_text(piece: ContextPiece, text: str, tokens: int) -> ContextPiece:
+    """Return a piece with another text. All pieces are named tuples, which a protocol cannot express."""
+    return cast("MessageRow", piece)._replace(text=text, tokens=tokens)
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -60,6 +65,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         bool,
         Meta(description="true: a memory or passage that may be unrelated, and is shown because the budget had room"),
     ] = False
+    masked: Annotated[bool, Meta(description="true: a secret or a code in it is shown as `[hidden]`")] = False
 
 
 def build_message_item(

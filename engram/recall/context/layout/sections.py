@@ -50,6 +50,10 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """Returns its share of a context's budget, which it gets after facts and before messages; None: `budget_fill` has a rule for it."""
     tokens_max: int = 0
     """After all others, it gets unused tokens until it has so many."""
+    is_guess: Callable[[Any], bool] = lambda _: False
+    """Returns whether a piece may be unrelated to the question."""
+    masked_rows: Sequence[ContextPiece] = ()
+    """Those in which admission has masked a value."""
 
     @property
     def text_section(self) -> TextSection:

@@ -182,7 +182,9 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         spent = result.spent
         for hit in result.add_group(group, room):
             match = matches.get(key := message_key(hit.message), hit)
-            result.guesses[key] = structs.replace(match, message=hit.message, left_out_tokens=hit.left_out_tokens)
+            result.guesses[key] = structs.replace(
+                match, message=hit.message, left_out_tokens=hit.left_out_tokens, rules=hit.rules
+            )
         tokens_left -= result.spent - spent
     _add_memories(result, matches.values(), len(result.memories) + len(matches), spent_max - result.spent)
     return result if result.guesses else allocation

@@ -19,7 +19,7 @@ from engram.recall.context.layout.render import (
     join_sections,
 )
 from engram.recall.context.layout.response_items import ContextPiece, Item, build_message_item
-from engram.recall.context.layout.sections import SectionName
+from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
@@ -28,6 +28,7 @@ from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.search_types import SearchHit
+from engram.recall.text.masking import MASK
 
 ContextFormat = Literal["text", "block", "openai", "anthropic"]
 
@@ -325,9 +326,7 @@ def _build_response_sections(packed: PackedContext, session_id: str) -> list[Par
             Part(
                 name=section.name,
                 tokens=tokens,
-                items=[
-                    section.build_item(row, section.session_ids.get(row.log_index, session_id)) for row in section.rows
-                ],
+                items=[_build_piece_item(section, row, session_id) for row in section.rows],
             )
             for section, tokens in zip(packed.sections, section_tokens, strict=True)
             if section.rows or section.name in required_sections
@@ -376,8 +375,15 @@ def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -
             assert_never(context_format)
 
 
+def _build_piece_item(section: ListSection, row: ContextPiece, session_id: str) -> Item:
+    item = section.build_item(row, section.session_ids.get(row.log_index, session_id))
+    if any(row is each for each in section.masked_rows):
+        return msgspec.structs.replace(item, tokens=row.tokens, masked=True)
+    return item
+
+
 def _build_memory_item(hit: SearchHit) -> Item:
-    return build_message_item(
+    item = build_message_item(
         hit.message,
         hit.session.session_id,
         hit.left_out_tokens,
@@ -385,6 +391,7 @@ def _build_memory_item(hit: SearchHit) -> Item:
         hit.similarity,
         is_guess=hit.reason == "guess",
     )
+    return msgspec.structs.replace(item, masked=True) if hit.rules and MASK in hit.message.text else item
 
 
 def _list_left_out(packed: PackedContext) -> list[LeftOut]:

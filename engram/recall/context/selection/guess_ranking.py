@@ -105,9 +105,10 @@ def rank_guesses(candidates: RankedCandidates, is_eligible: Booleans, tokens: in
     values[rows] = _score_rows(candidates, rows, terms[rows])
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
-    for row, repeat_count in zip(best[:count].tolist(), repeat_counts[:count].tolist(), strict=True):
+    fits = candidates.fits.compute(best[:count]).tolist()
+    for row, fit, repeat_count in zip(best[:count].tolist(), fits, repeat_counts[:count].tolist(), strict=True):
         characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
-        yield SelectedRow(row, "guess", None, characters_max, repeat_count=repeat_count)
+        yield SelectedRow(row, "guess", None, characters_max, fit, repeat_count=repeat_count)
 
 
 def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:

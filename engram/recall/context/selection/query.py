@@ -89,6 +89,8 @@ class ContextQuery(NamedTuple):
     """With `period`: whether it asks about a plan for that time, and not about what was said then."""
     is_mere_reply: bool = False
     """Whether it only agrees or chooses: "Yes, do it"."""
+    offer: str = ""
+    """With `is_mere_reply`: the assistant's question that it answers."""
 
     def takes_guesses(self, *, in_full: bool) -> bool:
         """Return False for small talk, and unless `in_full` for a question about a period. An "ok" that answers is no small talk."""
@@ -143,7 +145,15 @@ def build_context_query(
         period_subject=period_subject,
         looks_ahead=bool(period) and _looks_ahead(text, period, now_ms),
         is_mere_reply=is_reply,
+        offer=_find_offer(turns) if is_reply else "",
     )
+
+
+def _find_offer(turns: Sequence[MessageRow]) -> str:
+    if not turns or turns[-1].role != "assistant":
+        return ""
+    text = visible_text(turns[-1])[-TURN_CHARACTERS:]
+    return text if query_cues.is_question(text) else ""
 
 
 def _build_profile_query(text: str, message: MessageRow | None, *, is_wordless_opening: bool) -> ContextQuery | None:

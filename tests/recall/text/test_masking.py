@@ -1,0 +1,88 @@
+"""Texts and secrets are model-written."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from engram.inference.secret_detection import find_secrets
+from engram.recall.text.masking import MASK, mask_codes, mask_secrets
+from engram_hooks.redaction import redact
+
+KEY_PREFIXES = (
+    "sk- sk_live_ rk_test_ whsec_ ghp_ github_pat_ glpat- xoxb- xapp- hf_ npm_ pypi- gsk_ xai- dop_v1_ shpat_ AIza GOCSPX- "
+    "ya29. hvs. AGE-SECRET-KEY- egk_ dckr_pat_ lin_api_ sntrys_ glsa_ ATATT tskey- sbp_"
+)
+
+
+def mask(text):
+    return mask_secrets(text, find_secrets(text))
+
+
+@pytest.mark.parametrize(
+    ("frame", "secret"),
+    [
+        ("The door code is {}. My son is allergic.", "4821"),
+        ("my password is {}, is that ok?", "sunshine"),
+        ("my password is {} and I like it", "Grün.Tee/77^x"),
+        ("The passphrase is {}, keep it.", "blue horse pony42"),
+        ("Pay with {}, please.", "4111 1111 1111 1111"),
+        ("The CVV is {}.", "804"),
+        ('{{"token": "{}", "page": 2}}', "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.abc/def+ghi=="),
+        ("KEY={}\nDEBUG=1", "Ab3dE5fG7hJ9" * 40),
+        ("-----BEGIN PRIVATE KEY-----\n{}\n-----END", "abcdefgh\nijklmnop"),
+        ("我家门锁密码是{}。", "583920"),
+    ],
+    ids=lambda value: value[:20],
+)
+def test_a_secret_is_masked_whole_and_its_sentence_stays(frame, secret):
+    assert mask(frame.format(secret)) == frame.format(MASK)
+
+
+@pytest.mark.parametrize("prefix", KEY_PREFIXES.split())
+def test_the_node_and_the_client_know_the_same_keys(prefix):
+    text = f"It fails with {prefix}abcdefghij1234567890abcd today."
+
+    assert (mask(text), redact(text)) == ("It fails with [hidden] today.", "It fails with [secret] today.")
+
+
+@pytest.mark.parametrize(
+    "text", ["At the cash machine I use {}.", "Haustür geht mit {} auf.", "Сейф открывается на {}."]
+)
+@pytest.mark.parametrize("code", ["3309", "7391 0448", "Apfel!Baum3"])
+def test_a_code_in_everyday_words_is_masked(text, code):
+    assert mask_codes(text.format(code)) == text.format(MASK)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Is it safe to have 1125 mg?",
+        "The new gate cost 1275.",
+        "It came to £1274, or 1 473 €.",
+        "Die Miete ist 1137.",
+        "I changed my password on 2026-03-14.",
+        "We leave on 14-03-2026 at 14:30.",
+        "The figures are in budget2025.xlsx.",
+        "Our login service runs on Node20 with PostgreSQL16.",
+        "My order number is 77310942.",
+        "milk eggs bread butter apples rice pasta onions garlic cheese yogurt coffee",
+    ],
+)
+def test_a_dose_an_amount_a_date_or_a_name_stays(text):
+    assert mask_codes(mask(text)) == text
+
+
+def test_its_question_tells_what_a_bare_number_is():
+    assert [mask_codes("1137", each) for each in ("How much is the rent?", "Which PIN?")] == ["1137", MASK]
+
+
+@given(
+    st.lists(st.sampled_from(["password", " is ", "=", " ", "\n", "1", "Ab", "4111", "-", "://", "@", "'", "é", "```"]))
+)
+def test_masking_only_replaces(parts):
+    text = "".join(parts)
+    position = 0
+
+    for piece in mask_codes(mask(text)).split(MASK):
+        position = text.find(piece, position)
+        assert position >= 0
