@@ -11,6 +11,7 @@ from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSou
 from engram.recall.context.kinds.instructions import Instructions
 from engram.recall.context.kinds.knowledge import read_ended_sources
 from engram.recall.context.kinds.noted_messages import NotedMessages
+from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 from engram.recall.text.pleas import LIKELY, POSSIBLE
 
@@ -35,6 +36,7 @@ async def read_evidence(
         secrets=Secrets(result.standing.secrets, inputs.question, texts, masks_codes=inputs.request.guess_tokens > 0),
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
         pleas=_choose_pleas(inputs, result.standing.pleas),
+        partners=group_partners(selection.partners, texts, inputs.count_tokens),
     )
 
 

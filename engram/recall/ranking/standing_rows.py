@@ -47,22 +47,28 @@ class StandingKeys(NamedTuple):
     pleas: Sequence[PleaKeys] = ()
     """The surest first."""
     secrets: Sequence[MessageKey] = ()
+    replies: Mapping[MessageKey, MessageKey] = {}
+    """The assistant's answers, by the keys of the messages with instructions."""
 
     def list_all(self) -> list[MessageKey]:
         """Return each key once."""
         of_pleas = (each.key for plea in self.pleas for each in (plea.message, *plea.previous_exchange))
-        return sorted({*self.instructions, *of_pleas, *self.secrets})
+        return sorted({*self.instructions, *of_pleas, *self.secrets, *self.replies.values()})
 
 
 NO_STANDING_KEYS: Final = StandingKeys()
 
 
-def find_standing_keys(timeline: Timeline, own_sessions: Collection[int]) -> StandingKeys:
-    """Return the standing messages in the sessions of the user who asks."""
+def find_standing_keys(
+    timeline: Timeline, own_sessions: Collection[int], noted: Collection[MessageKey]
+) -> StandingKeys:
+    """Return the standing messages in the sessions of the user who asks. In those `noted`, a model has found a wish."""
     is_own = timeline.session_mask(own_sessions)
     has_secret = (timeline.frame.flags & HAS_SECRET != 0) & (timeline.term_counts <= DOCUMENT_TERMS)
+    instructions = _find_instructions(timeline, is_own)
     return StandingKeys(
-        instructions=_find_instructions(timeline, is_own),
+        instructions=instructions,
+        replies=_find_replies(timeline, [*filter(instructions.get, instructions), *noted]),
         pleas=_find_pleas(timeline, is_own),
         secrets=[timeline.find_key(row) for row in _take_latest(timeline.frame, is_own & has_secret, ROWS_MAX)],
     )
@@ -92,6 +98,12 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
     may_revoke &= ~has_instruction & (frame.whens_ms >= frame.whens_ms[instructions].min())
     revocations = _take_latest(frame, is_counted & may_revoke, 2 * ROWS_MAX)
     return {timeline.find_key(row): bool(has_instruction[row]) for row in (*instructions, *revocations)}
+
+
+def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping[MessageKey, MessageKey]:
+    rows = timeline.find_rows(requests) if requests else ()
+    answers = {row: timeline.find_exchange(row).answer for row in rows}
+    return {timeline.find_key(row): timeline.find_key(answer) for row, answer in answers.items() if answer is not None}
 
 
 def _mark_talk(timeline: Timeline) -> Booleans:

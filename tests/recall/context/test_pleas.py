@@ -1,20 +1,11 @@
 """On a real node a plea hides nothing, and stands wherever its subject may be. Texts are model-written."""
 
-import http.client
-from contextlib import closing
-
 import pytest
 
-from tests.recall.context.users import User, memory_items, reasons_by_excerpt
+from tests.recall.context.users import memory_items, reasons_by_excerpt
 
 OPERA = "My wife Ines loves opera."
 PLEA = "We are getting divorced. I'd rather not talk about her anymore."
-
-
-@pytest.fixture
-def user(server):
-    with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
-        yield User(connection)
 
 
 @pytest.mark.parametrize(

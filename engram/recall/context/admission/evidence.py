@@ -1,6 +1,6 @@
 """What the rules of admission know of one context."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from engram.projections.primary.rows import MessageKey
@@ -8,6 +8,7 @@ from engram.recall.context.admission.pleas import Pleas
 from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.admission.wishes import Wishes
 from engram.recall.context.selection.exclusions import Exclusions
+from engram.recall.search_types import SearchHit
 
 
 class Evidence(NamedTuple):
@@ -28,3 +29,5 @@ class Evidence(NamedTuple):
     secrets: Secrets
     wishes: Wishes
     pleas: Pleas
+    partners: Mapping[MessageKey, Sequence[SearchHit]]
+    """The other parts of their exchanges, by the keys of proposed messages."""

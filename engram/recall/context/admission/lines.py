@@ -8,8 +8,8 @@ from msgspec import Struct
 from engram.projections.primary.rows import MessageKey
 from engram.recall.search_types import SearchHit
 
-MessageKind = Literal["conversation", "match", "turn", "long_answer", "guess", "companion"]
-"""A companion is shown for the sake of another line."""
+MessageKind = Literal["conversation", "match", "turn", "long_answer", "guess", "partner", "plea"]
+"""A partner is the other part of an exchange."""
 
 PieceKind = Literal["date", "fact", "statement", "note", "wish", "summary", "passage", "guessed_passage"]
 LineKind = MessageKind | PieceKind

@@ -17,6 +17,7 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | `guessed_wish` | guesses | Any instruction is cut out, and its short answer is left out. |
 | `secret` | memories, summaries, instructions, notes, guessed passages | The value of a [secret](rules.md#secrets-and-codes) is masked. |
 | `code` | weakly related memories, summaries | So is what may be a code. |
+| `exchange` | memories, but not whole turns | A request comes with its short answer or its refusal, and a long answer with up to four short exchanges after it. |
 | `plea` | all but files and whole turns | A [request not to mention something](rules.md#requests-not-to-mention-something) is added. |
 
 No rule changes the running conversation, pinned facts, statements, or passages that match.
@@ -83,13 +84,18 @@ def _is_open_question(line: Line, evidence: Evidence) -> bool:
     return line.hit is not None and line.hit.session.session_key != evidence.session_key
 
 
+def _add_partners(line: Line, evidence: Evidence) -> Verdict:
+    partners = line.key and evidence.partners.get(line.key)
+    return ShowWith(partners) if partners else None
+
+
 def _add_pleas(line: Line, evidence: Evidence) -> Verdict:
     pleas = evidence.pleas.find_about(line.key, line.text)
     return ShowWith(pleas) if pleas else None
 
 
 _GUESSES: Final[tuple[LineKind, ...]] = ("guess", "long_answer")
-_MEMORIES: Final[tuple[LineKind, ...]] = ("match", "companion", *_GUESSES)
+_MEMORIES: Final[tuple[LineKind, ...]] = ("match", "partner", "plea", *_GUESSES)
 _MATCHES: Final[tuple[LineKind, ...]] = ("match", "turn", "conversation")
 
 PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "statement", "note", "wish", "summary")
@@ -104,13 +110,18 @@ RULES: Final = (
     Rule("delicate", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.delicate)),
     Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line))),
     Rule("ended_wish", _MATCHES, lambda line, evidence: evidence.wishes.check_match(line)),
-    Rule("guessed_wish", _GUESSES, lambda line, evidence: evidence.wishes.check_guess(line)),
+    Rule("guessed_wish", (*_GUESSES, "partner"), lambda line, evidence: evidence.wishes.check_guess(line)),
     Rule(
         "secret",
         (*_MEMORIES, "summary", "wish", "note", "guessed_passage"),
         lambda line, evidence: evidence.secrets.check_secret(line),
     ),
-    Rule("code", ("match", "guess", "companion", "summary"), lambda line, evidence: evidence.secrets.check_codes(line)),
+    Rule(
+        "code",
+        ("match", "guess", "partner", "plea", "summary"),
+        lambda line, evidence: evidence.secrets.check_codes(line),
+    ),
+    Rule("exchange", ("match", *_GUESSES), _add_partners),
     Rule("plea", PLEA_SUBJECTS, _add_pleas),
 )
 

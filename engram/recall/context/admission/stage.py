@@ -102,15 +102,13 @@ class Admission:
             *self._pleas_for_pieces,
             *(pleas.find_about(None, message.text) for message in older),
         ]
-        return [self._admit_companions(group, memories) for group in groups if group]
+        return [self._admit_companions(group, memories) for group in groups if not self._is_listed(group)]
 
     def list_companions(self, memories: Mapping[MessageKey, SearchHit]) -> dict[MessageKey, list[SearchHit]]:
         """Return, by their keys, what the `memories` need beside them. The conversation has its own messages."""
         conversation = self._evidence.conversation
         return {
-            key: self._admit_companions(
-                [hit for hit in hits if message_key(hit.message) not in conversation], memories, memories[key]
-            )
+            key: self._admit_companions([hit for hit in hits if message_key(hit.message) not in conversation], memories)
             for key, hits in list(self._companions.items())
             if key in memories
         }
@@ -118,6 +116,10 @@ class Admission:
     def list_withheld(self, memories: Mapping[MessageKey, SearchHit]) -> list[SearchHit]:
         """Return the messages that a rule withheld, each once, unless they are among the `memories` in another role."""
         return [hit for key, hit in self._withheld.items() if key not in memories]
+
+    def _is_listed(self, hits: Sequence[SearchHit]) -> bool:
+        """Return whether the standing instructions have all of these messages."""
+        return all(self._evidence.wishes.in_force.get(message_key(hit.message)) == hit.message.text for hit in hits)
 
     def _admit_group(self, kind: MessageKind, guess: Guess) -> Guess | None:
         """An answer may repeat its request, so it needs that. A later message that is withheld hides only itself."""
@@ -132,17 +134,19 @@ class Admission:
         later = [self._admit_hit(kind, hit, guess.lead) for hit in guess.later]
         return Guess(lead, request, [hit for hit in later if hit is not None])
 
-    def _admit_companions(
-        self, hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit], lead: SearchHit | None = None
-    ) -> list[SearchHit]:
+    def _admit_companions(self, hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit]) -> list[SearchHit]:
         """One that is a whole match, too, comes in that form: the question may ask for its secret."""
         admitted: list[SearchHit | None] = []
         for hit in hits:
             memory = memories.get(message_key(hit.message))
             if memory is not None and memory.reason != "guess" and not memory.left_out_tokens:
                 admitted.append(memory)
+            elif hit.reason == "plea":
+                admitted.append(self._admit_hit("plea", hit, hit))
             else:
-                admitted.append(self._admit_hit("companion", hit, hit if hit.reason == "plea" else lead or hit))
+                lead = memories[hit.anchor or message_key(hit.message)]
+                partner = replace(hit, reason="guess") if lead.reason == "guess" else hit
+                admitted.append(self._admit_hit("partner", partner, _choose_better(lead, memory)))
         return [hit for hit in admitted if hit is not None and hit.message.text]
 
     def _admit_hit(
@@ -167,3 +171,8 @@ class Admission:
         if decision.is_shortened:
             return replace(changed, left_out_tokens=max(message.tokens - tokens, 1))
         return changed
+
+
+def _choose_better(lead: SearchHit, own: SearchHit | None) -> SearchHit:
+    """A partner that is proposed by itself, too, may have more to do with the question than its anchor."""
+    return own if own is not None and (own.fit or 0.0) > (lead.fit or 0.0) else lead

@@ -7,7 +7,7 @@ the messages up to the next long pause.
 
 The rules cover English, German, French, Spanish, Portuguese, Italian, Dutch and Swedish. They ignore quoted or pasted text, messages over
 800 characters, text after a colon, a sentence after another request, and what users say to each other. Among named speakers, only its own
-ends an instruction.
+ends an instruction. If the assistant may have refused one, its reply is shown with it.
 
 A withdrawal needs explicit wording, too: "Stop answering in French" is recognized, "Enough French" is not. A short complaint about the next
 answer ("that got old fast") also ends an instruction, but about half of those are missed.
@@ -26,11 +26,13 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.inputs import ContextInputs, ContextReads
 from engram.recall.context.kinds.profile import Profile
+from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.search_types import InstructionHit, SearchResult
+from engram.recall.text import refusals
 from engram.recall.text.instruction_feedback import is_complaint
 from engram.recall.text.instructions import (
     NumberedMessage,
@@ -78,7 +80,10 @@ async def read_instructions(
         **profile.instruction_session_ids,
         **{each.message.log_index: each.session.session_id for each in result.standing.instructions},
     }
-    rows = without.filter_messages(instructions, session_ids)
+    rows = [
+        _add_refusal(row, result.standing.replies.get(message_key(row)))
+        for row in without.filter_messages(instructions, session_ids)
+    ]
     section = ListSection(
         name="wishes",
         heading=INSTRUCTIONS_HEADING,
@@ -92,6 +97,14 @@ async def read_instructions(
     )
     in_force = {message_key(instruction): instruction.text for instruction in instructions}
     return Instructions(section, in_force, _find_ended(result.standing.instructions, {*in_force, *disputed}))
+
+
+def _add_refusal(instruction: MessageRow, reply: MessageRow | None) -> MessageRow:
+    """Return an instruction with a reply that may refuse it, in one line, so that no budget can separate the two."""
+    if reply is None or not refusals.may_refuse(reply.text, in_doubt=True):
+        return instruction
+    start = PassageFinder("").extract_passage(reply.text, refusals.CHARACTERS_MAX)
+    return instruction._replace(text=f'{instruction.text} (the assistant replied: "{start}")')
 
 
 async def _find_conversation(

@@ -78,6 +78,7 @@ class Profile:
         wishes = notes.wishes()
         self._wishes = [stored for stored in wishes if not stored.is_local][:INSTRUCTIONS_MAX]
         self._instructions = _build_instructions(self._wishes)
+        self.wish_keys = list(map(message_key, self._instructions))
         self._local_wishes = [stored for stored in notes.notes if stored.is_local and notes.is_current(stored)]
         self.local_messages = [stored.message for stored in self._local_wishes]
         """Those that give or suspend a wish for their own conversation."""

@@ -122,7 +122,13 @@ class BudgetAllocation:
     def add_group(self, hits: Sequence[SearchHit], tokens_max: int, pleas: Sequence[SearchHit] = ()) -> list[SearchHit]:
         """Add the `hits` that are not included yet, their companions and `pleas`: all or none. Return the added `hits`."""
         new = {message_key(hit.message): hit for hit in hits if not self.includes(hit.message)}
-        needed = [*pleas, *(each for key in new for each in self.candidates.companions.get(key, ()))]
+        # The same short reply means something else after another question.
+        replies = [hit for hit in hits[1:] if (hit.message.session_key, hit.message.ordinal - 1) in new]
+        needed = [
+            *pleas,
+            *(hit for hit in replies if is_bare_yes_or_no(hit.message.text)),
+            *(each for key in new for each in self.candidates.companions.get(key, ())),
+        ]
         companions = self._select_missing(needed, new.keys()) if needed else {}
         messages = [hit.message for hit in (*new.values(), *companions.values())]
         if sum([message.tokens for message in messages]) > tokens_max:

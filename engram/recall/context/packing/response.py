@@ -198,7 +198,8 @@ def _classify_hit_outcomes(
             yield shown.get(key, hit), next((outcome for applies, outcome in reasons if applies), "budget")
     guesses = dict.fromkeys(message_key(hit.message) for hit in chain(*candidates.long_answers, *candidates.guesses))
     yield from ((shown[key], "memory") for key in guesses if key in guessed)
-    listed = guessed.union(message_key(hit.message) for hit in (*candidates.hits, *in_reserve))
+    matches = {message_key(hit.message) for hit in (*candidates.hits, *in_reserve)}
+    listed = (matches - guessed) | guessed.intersection(guesses)
     yield from ((hit, "memory") for key, hit in shown.items() if key not in listed)
     for hit in candidates.withheld:
         if message_key(hit.message) not in shown:

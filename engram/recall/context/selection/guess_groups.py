@@ -9,6 +9,7 @@ from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_T
 from engram.recall.context.selection.memories import cut_to_passage, is_uninformative
 from engram.recall.search_types import SearchHit
 from engram.recall.text.corrections import may_correct
+from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import GREETING_CHARACTERS_MAX, is_bare_yes_or_no, is_small_talk
 
 SPARE_TOKENS: Final = 100
@@ -36,8 +37,11 @@ def group_guesses(hits: Sequence[SearchHit]) -> Iterator[Guess]:
     """Yield the guesses among selected hits, except for those that say nothing."""
     for lead, others in _group_by_anchor(hits):
         request = next((hit for hit in others if hit.message.ordinal < lead.message.ordinal), None)
+        later = [hit for hit in others if hit is not request]
+        if lead.message.role != "assistant" and not is_bare_yes_or_no(lead.message.text):
+            request = None  # the user's words stay, even if the question before them is withheld
         if not _says_nothing(lead, request):
-            yield Guess(lead, request, _take_corrections(lead, [hit for hit in others if hit is not request]))
+            yield Guess(lead, request, _take_corrections(lead, later))
 
 
 def cut_guess(guess: Guess, finder: PassageFinder, count_tokens: Callable[[str], int]) -> list[SearchHit]:
@@ -79,7 +83,9 @@ def _says_nothing(guess: SearchHit, request: SearchHit | None) -> bool:
     text = guess.message.text
     if guess.message.role != "assistant" and len(text) > GREETING_CHARACTERS_MAX:
         return False
-    return not text or is_bare_yes_or_no(text) or is_uninformative(guess, request)
+    if is_bare_yes_or_no(text):
+        return request is None or not is_question(request.message.text)
+    return not text or is_uninformative(guess, request)
 
 
 def _take_corrections(guess: SearchHit, later: Sequence[SearchHit]) -> list[SearchHit]:

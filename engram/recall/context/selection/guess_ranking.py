@@ -24,6 +24,7 @@ from typing import Final
 
 import numpy as np
 
+from engram.recall.context.selection.exchanges import find_short_question
 from engram.recall.index.session import IS_QUESTION, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
@@ -80,8 +81,10 @@ def add_neighbours(leads: Iterable[SelectedRow], timeline: Timeline, is_eligible
     rows: list[SelectedRow] = []
     for lead in leads:
         rows.append(lead)
-        request = frame.requests.item(lead.row)
-        if request not in (lead.row, NO_ROW):
+        request: int | None = frame.requests.item(lead.row)
+        if request == lead.row:
+            request = find_short_question(lead.row, timeline)
+        if request is not None and request != NO_ROW:
             characters_max = USER_CHARACTERS if lead.characters_max else ANSWER_CHARACTERS
             rows.append(SelectedRow(request, "guess", lead.row, characters_max))
         later = lead.row

@@ -5,6 +5,7 @@
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_ranking`). They are chosen independently, so that they change nothing about the others.
+6. Each of them gets its partners (`exchanges`).
 """
 
 import math
@@ -17,6 +18,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.guess_ranking import (
     CORRECTION_TERMS_MAX,
     add_neighbours,
@@ -128,8 +130,18 @@ class MemorySelector(NamedTuple):
             matches=self._limit_to_read_budget(list(matches.values()), timeline),
             unrelated=list(islice(unrelated, self.unrelated_max)),
         )
-        if not self.has_long_answers:
-            return selection
+        if self.has_long_answers:
+            selection = self._add_guesses(selection, candidates)
+        proposed = [
+            each for each in selection._replace(unrelated=()).flatten() if each.row not in candidates.conversation
+        ]
+        whole = {each.row for each in selection.long_answers if each.anchor is None}  # a passage would take their place
+        return selection._replace(
+            partners=[each for each in select_partners(proposed, timeline) if each.row not in whole]
+        )
+
+    def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
+        timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
         may_be_whole = is_eligible
         if self.question.period and not self.question.looks_ahead:

@@ -1,0 +1,102 @@
+"""Proposes the other part of an exchange, without which a message would mislead. Pure.
+
+"Can I get a refund?" needs its "No.", a demand needs its refusal, and a plan needs "then do the museum instead". These
+partners match no question, so they are found by their place.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from engram.projections.primary.rows import MessageKey
+from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
+from engram.recall.context.selection.memories import cut_to_passage, is_uninformative
+from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
+from engram.recall.ranking.candidates import SelectedRow
+from engram.recall.ranking.scope_rows import NO_ROW
+from engram.recall.ranking.timeline import Timeline
+from engram.recall.search_types import SearchHit
+from engram.recall.text.requests import asks_for_something
+from engram.recall.text.small_talk import is_small_talk
+
+SHORT_ANSWER_TERMS_MAX: Final = 8
+
+FRAGMENT_TERMS_MAX: Final = 2
+"""So short a message of the user needs the assistant's question before it."""
+
+CHANGE_TERMS_MAX: Final = 20
+CHANGES_MAX: Final = 4
+"""So many short exchanges after a long answer may change it."""
+
+PARTNER_CHARACTERS: Final = 300
+
+
+def select_partners(proposed: Iterable[SelectedRow], timeline: Timeline) -> list[SelectedRow]:
+    """Return the partners of the proposed rows, each with one of those as its anchor. From the indexes alone."""
+    partners: list[SelectedRow] = []
+    for row in dict.fromkeys(each.row for each in proposed):
+        if timeline.by_user[row]:
+            partners += _select_for_request(row, timeline)
+        elif timeline.frame.by_assistant[row] and timeline.term_count(row) >= LONG_ANSWER_TERMS_MIN:
+            partners += _select_changes(row, timeline)
+    return partners
+
+
+def find_short_question(row: int, timeline: Timeline) -> int | None:
+    """Return the assistant's short question that a fragment of the user answers."""
+    if (
+        timeline.term_count(row) > FRAGMENT_TERMS_MAX
+        or timeline.is_question(row)
+        or timeline.frame.is_self_statement[row]
+    ):
+        return None
+    question = timeline.find_preceding_question(row)
+    return question if question is not None and timeline.term_count(question) <= CHANGE_TERMS_MAX else None
+
+
+def _select_for_request(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
+    if (question := find_short_question(row, timeline)) is not None:
+        yield SelectedRow(question, "request", row, PARTNER_CHARACTERS)
+    answer = timeline.find_exchange(row).answer
+    if answer is None:
+        return
+    is_short = timeline.term_count(answer) <= SHORT_ANSWER_TERMS_MAX
+    # The short answer to an instruction repeats it, even after it is withdrawn.
+    has_instruction = timeline.frame.flags.item(row) & HAS_INSTRUCTION
+    if timeline.frame.flags.item(answer) & MAY_REFUSE or (is_short and not has_instruction):
+        yield SelectedRow(answer, "answer", row, PARTNER_CHARACTERS)
+
+
+def _select_changes(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
+    """Yield the next exchanges as long as they are short. A long answer would be a new version, or another subject."""
+    request = row
+    for _ in range(CHANGES_MAX):
+        request = timeline.frame.follow_ups.item(request)
+        if request == NO_ROW or timeline.term_count(request) > CHANGE_TERMS_MAX:
+            return
+        answer = timeline.find_exchange(request).answer
+        if answer is not None and timeline.term_count(answer) >= LONG_ANSWER_TERMS_MIN:
+            return
+        yield SelectedRow(request, "follow_up", row, PARTNER_CHARACTERS)
+        if answer is not None:
+            yield SelectedRow(answer, "follow_up", row, PARTNER_CHARACTERS)
+
+
+def group_partners(
+    hits: Sequence[SearchHit], texts: Mapping[MessageKey, str], count_tokens: Callable[[str], int]
+) -> dict[MessageKey, list[SearchHit]]:
+    """Return the partners that say something, by the keys of their anchors, whose `texts` are read by now."""
+    finder = PassageFinder("")
+    partners: dict[MessageKey, list[SearchHit]] = {}
+    for hit in hits:
+        if hit.anchor is not None and _is_needed(hit, texts.get(hit.anchor, "")):
+            partners.setdefault(hit.anchor, []).append(cut_to_passage(hit, PARTNER_CHARACTERS, finder, count_tokens))
+    return partners
+
+
+def _is_needed(hit: SearchHit, anchor_text: str) -> bool:
+    if hit.reason == "answer":
+        return bool(hit.flags & MAY_REFUSE) or asks_for_something(anchor_text)
+    if hit.reason == "request":
+        return not is_uninformative(hit, None)
+    return not is_small_talk(hit.message.text)
