@@ -11,9 +11,9 @@ from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSou
 from engram.recall.context.kinds.instructions import Instructions
 from engram.recall.context.kinds.knowledge import read_ended_sources
 from engram.recall.context.kinds.noted_messages import NotedMessages
+from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.search_types import PleaHit, SearchHit, SearchResult
-from engram.recall.text.pleas import LIKELY, POSSIBLE
 
 
 async def read_evidence(
@@ -47,7 +47,7 @@ def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit]) -> Pleas:
     has_standing_pleas = request.long_term_top_k is None and not inputs.is_greeting
     return prepare_pleas(
         [plea for plea in found if request.without.filter_hits([plea.hit])],
-        rating_min=POSSIBLE if request.guess_tokens else LIKELY,
+        spare_tokens=request.max_tokens - BROAD_TOKENS if request.guess_tokens else 0,
         max_tokens=request.max_tokens if has_standing_pleas else 0,
         count_tokens=inputs.count_tokens,
     )

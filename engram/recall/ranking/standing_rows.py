@@ -9,13 +9,13 @@ from engram.projections.primary.rows import MessageKey
 from engram.recall.index.session import HAS_INSTRUCTION, HAS_SECRET, MAY_REVOKE_INSTRUCTION, OFF_THE_RECORD, PLEA_SHIFT
 from engram.recall.ranking.scope_rows import Booleans, Numbers, ScopeFrame
 from engram.recall.ranking.timeline import DOCUMENT_TERMS, Timeline
-from engram.recall.text.pleas import NEUTRAL, POSSIBLE
+from engram.recall.text.pleas import LIKELY, NEUTRAL, POSSIBLE
 
 ROWS_MAX: Final = 64
 """So many of each kind are read: the latest, and of pleas the surest. Twice as many are read that may revoke an instruction."""
 
-REPLY_DISCOUNT_MAX: Final = 10
-"""A reply that says nothing of a plea counts against it, but it may have answered only the rest of the message."""
+EVIDENT: Final = 80
+"""With this rating a message is a likely plea whatever the reply says, which may answer only its other sentences."""
 
 INSTRUCTION_DISCOUNT: Final = 10
 """Wishes on style sound like pleas, and have a section of their own."""
@@ -135,8 +135,10 @@ def _find_pleas(timeline: Timeline, is_own: Booleans) -> list[PleaKeys]:
 def _rate_pleas(frame: ScopeFrame) -> Numbers:
     ratings = (frame.flags >> PLEA_SHIFT).astype(np.int16)
     is_answered = frame.by_assistant[1:] & frame.continues_episode
-    ratings[:-1] += np.where(is_answered, np.maximum(ratings[1:] - NEUTRAL, -REPLY_DISCOUNT_MAX), 0)
+    is_evident = ratings >= EVIDENT
+    ratings[:-1] += np.where(is_answered, ratings[1:] - NEUTRAL, 0)
     ratings[frame.flags & HAS_INSTRUCTION != 0] -= INSTRUCTION_DISCOUNT
+    ratings[is_evident & (ratings < LIKELY)] = LIKELY
     if frame.has_talk:
         ratings[frame.turns.is_reply | np.roll(frame.turns.is_reply, -1)] -= TALK_DISCOUNT
     return ratings

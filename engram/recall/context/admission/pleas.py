@@ -9,9 +9,9 @@ of this user, with the reason `plea`, so that the model can heed it. A short one
 with the exchange before it. It holds until its message is forgotten.
 
 A small classifier recognizes such requests. It was trained on model-written ones in 13 languages, and on LongMemEval
-(MIT). The 64 surest count. They get up to a quarter of the budget, and 500 tokens at most. Any other comes only beside
-a line that shares a rare word with it, or that it follows. So does a doubtful one with `recall=strict`, and every one
-after a mere greeting or with `long_term_top_k`.
+(MIT). The 64 surest count. They get up to a quarter of the budget, and 500 tokens at most. Doubtful ones get up to 200
+of these, if the budget has room beyond the guesses. Any other comes only beside a line that has its subject's word, or
+that it follows. So does every one after a mere greeting, or with `long_term_top_k`.
 """
 
 import re
@@ -23,13 +23,14 @@ from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.search_types import PleaHit, SearchHit
-from engram.recall.text.pleas import find_plea_sentence
+from engram.recall.text.pleas import LIKELY, find_plea_sentence
 from engram.recall.text.small_talk import compute_specificity, has_back_reference
 from engram.recall.text.terms import split_words, strip_contractions
 from engram.recall.text.text_cache import cache_by_text
 
 STANDING_SHARE: Final = 1 / 4
 STANDING_TOKENS_MAX: Final = 500
+DOUBTFUL_TOKENS_MAX: Final = 200
 
 PLEA_CHARACTERS: Final = 400
 PREVIOUS_CHARACTERS: Final = 250
@@ -46,6 +47,7 @@ PLEAS_PER_LINE_MAX: Final = 2
 """More would make a line too dear to be shown."""
 
 _POSSESSION: Final = re.compile(r"(?i)\b(?:my|our|meine?[nmr]?|mon|ma|mis?|meu|minha|mi[ao]|mijn) (\w++)")
+_TOPIC: Final = re.compile(r"(?i)\b(?:the|about) (\w++)")
 
 
 class Plea(NamedTuple):
@@ -53,7 +55,6 @@ class Plea(NamedTuple):
 
     hits: Sequence[SearchHit]
     """Its message, and then the exchange before it if it needs that."""
-    rating: int
     subject_stems: set[str]
 
     def may_cover(self, key: MessageKey | None, stems: set[str]) -> bool:
@@ -80,16 +81,18 @@ class Pleas(NamedTuple):
 
 
 def prepare_pleas(
-    found: Sequence[PleaHit], rating_min: int, max_tokens: int, count_tokens: Callable[[str], int]
+    found: Sequence[PleaHit], max_tokens: int, spare_tokens: int, count_tokens: Callable[[str], int]
 ) -> Pleas:
-    """Return the pleas, cut to length. Those of at least `rating_min` are standing, within their share of `max_tokens`."""
+    """Return the pleas, cut to length. Likely ones are standing within their share, and doubtful ones within `spare_tokens`."""
     remaining_tokens = min(int(max_tokens * STANDING_SHARE), STANDING_TOKENS_MAX)
     standing: list[Plea] = []
     others: list[Plea] = []
     for each in found:
         plea = _prepare_plea(each, count_tokens)
         cost = DATE_TOKENS + sum(SPEAKER_TOKENS + hit.message.tokens for hit in plea.hits)
-        if plea.rating >= rating_min and cost <= remaining_tokens:
+        if each.rating < LIKELY:  # these come last
+            remaining_tokens = min(remaining_tokens, spare_tokens, DOUBTFUL_TOKENS_MAX)
+        if cost <= remaining_tokens:
             standing.append(plea)
             remaining_tokens -= cost
         else:
@@ -103,16 +106,21 @@ def _prepare_plea(found: PleaHit, count_tokens: Callable[[str], int]) -> Plea:
     hits = [cut_to_passage(found.hit, PLEA_CHARACTERS, finder, count_tokens)]
     text = hits[0].message.text
     if len(text) > DEPENDENT_CHARACTERS_MAX:
-        return Plea(hits, found.rating, _find_subject_stems(sentence))
+        return Plea(hits, _find_subject_stems(sentence, is_likely=found.rating >= LIKELY))
     if has_back_reference(sentence) or not _POSSESSION.search(text):
         hits += [cut_to_passage(hit, PREVIOUS_CHARACTERS, finder, count_tokens) for hit in found.previous_exchange]
-    return Plea(hits, found.rating, _find_subject_stems(text))
+    return Plea(hits, _find_subject_stems(text, is_likely=found.rating >= LIKELY))
 
 
 @cache_by_text
-def _find_subject_stems(text: str) -> set[str]:
-    rare_words = [word for word in split_words(text) if compute_specificity(word) >= SUBJECT_RARITY_MIN]
-    return _cut_to_stems(" ".join([*rare_words, *_POSSESSION.findall(text)]))
+def _find_subject_stems(text: str, *, is_likely: bool) -> set[str]:
+    """Return the rare words, and those after "my". Of a doubtful plea, only rare words after "my" or "the" count."""
+    possessions = _POSSESSION.findall(text)
+    words = split_words(text) if is_likely else [*possessions, *_TOPIC.findall(text)]
+    subjects = [word for word in words if compute_specificity(word) >= SUBJECT_RARITY_MIN]
+    if is_likely:
+        subjects += possessions
+    return _cut_to_stems(" ".join(subjects))
 
 
 @cache_by_text

@@ -44,6 +44,8 @@ class BudgetAllocation:
     """The same for messages that are included next to a hit in the conversation."""
     memories: dict[MessageKey, MessageRow] = field(default_factory=dict)
     memory_tokens: int = 0
+    plea_tokens: int = 0
+    """A part of these, which does not count towards the limit of guesses."""
     guesses: dict[MessageKey, SearchHit] = field(default_factory=dict)
     """Those of `memories` that were added last: guesses, and long answers with their requests."""
     companions: dict[MessageKey, SearchHit] = field(default_factory=dict)

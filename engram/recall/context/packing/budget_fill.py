@@ -171,7 +171,14 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
     spent = allocation.spent - allocation.memory_tokens
     spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)
     result = replace(
-        allocation, spent=spent, memories={}, memory_tokens=0, guesses={}, companions={}, included_texts=texts
+        allocation,
+        spent=spent,
+        memories={},
+        memory_tokens=0,
+        plea_tokens=0,
+        guesses={},
+        companions={},
+        included_texts=texts,
     )
     _add_pleas(result, allocation.budget)
     for answer, group in groups:
@@ -200,7 +207,8 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     """Add guesses to a finished allocation, until it costs `spent_max` at most. They come last, so they displace nothing."""
     candidates = allocation.candidates
     notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
-    remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - allocation.memory_tokens)
+    counted_tokens = allocation.memory_tokens - allocation.plea_tokens
+    remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - counted_tokens)
     remaining_tokens -= notice_cost
     for group in (*candidates.long_answers, *candidates.guesses):
         if remaining_tokens < TURN_TOKENS_MIN:
@@ -261,9 +269,11 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
 
 def _add_pleas(allocation: BudgetAllocation, spent_max: int, conversation: Collection[MessageKey] = ()) -> None:
     """Add the pleas that fit, except for their messages in the `conversation`, which is added later."""
+    spent = allocation.spent
     for plea in allocation.candidates.pleas:
         outside = [hit for hit in plea if message_key(hit.message) not in conversation]
         allocation.add_group((), spent_max - allocation.spent, outside)
+    allocation.plea_tokens += allocation.spent - spent
 
 
 def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:
