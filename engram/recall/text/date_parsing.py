@@ -6,6 +6,7 @@ Nothing here fails, and nothing reads a clock.
 """
 
 import re
+from calendar import SATURDAY
 from collections.abc import Callable, Collection, Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from datetime import date, timedelta
@@ -76,6 +77,8 @@ _UNIT = r"(?P<unit>day|week|month|year)"
 _BARE_WEEKDAY = re.compile(
     rf"(?<!next )\b(?:{'|'.join(WEEKDAYS)})\b|(?<=\bon )(?:{'|'.join(day[:3] for day in WEEKDAYS)})(?=\W*+\Z)"
 )
+_PAST_TENSE = re.compile(r"(?i)\b(?:did|was|were|had|happened|said|told|went|recap|war|hatte|gemacht|hice|fait)\b")
+_FIXED_IN_PAST = re.compile(rf"\b(?:last|past|since|ago|yesterday)\b|\b{_YEAR}")
 _UNIT_DAYS = {"day": 1, "week": 7, "month": 30, "year": 365}
 
 
@@ -141,6 +144,18 @@ def has_ambiguous_weekday(query: str) -> bool:
     plain = query[:QUERY_CHARS_MAX].lower()
     match = _BARE_WEEKDAY.search(plain)
     return match is not None and not plain.endswith(("last ", "past "), 0, match.start())
+
+
+def has_past_tense(query: str) -> bool:
+    """Return whether a query has one of the commonest verbs in the past tense."""
+    return _PAST_TENSE.search(query, 0, QUERY_CHARS_MAX) is not None
+
+
+def may_be_coming(query: str) -> bool:
+    """Return whether a time that is read as the latest such one may as well be the next: "on Friday", "in January"."""
+    text, words = _normalize_query(query)
+    names_recurring_time = has_ambiguous_weekday(text) or "weekend" in words or not _MONTH_WORDS.isdisjoint(words)
+    return names_recurring_time and _FIXED_IN_PAST.search(text) is None
 
 
 def may_mention_time(query: str) -> bool:
@@ -268,9 +283,12 @@ def _parse_weekday(match: re.Match[str], today: date) -> _DayRange:
     return _DayRange(day, day)
 
 
-def _parse_weekend(_match: re.Match[str], today: date) -> _DayRange:
-    """The latest Saturday and Sunday whose Saturday is before today."""
-    saturday = today - timedelta(days=(today.weekday() - 6) % 7 + 1)
+def _parse_weekend(match: re.Match[str], today: date) -> _DayRange:
+    """The latest Saturday and Sunday whose Saturday is before today; "this" one is the one of this week."""
+    if match[0].startswith("this") and not has_past_tense(match.string):
+        saturday = today + timedelta(days=SATURDAY - today.weekday())
+    else:
+        saturday = today - timedelta(days=(today.weekday() - 6) % 7 + 1)
     return _DayRange(saturday, saturday + timedelta(days=1))
 
 

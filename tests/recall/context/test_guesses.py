@@ -98,10 +98,28 @@ def test_small_talk_and_periods_get_no_guesses(user, text):
 
 
 @pytest.mark.parametrize(
-    "text", ["What should I cook today?", "Where should I go on Saturday?", "Plan my day tomorrow"]
+    "text",
+    [
+        "What should I cook today?",
+        "Where should I go on Saturday?",
+        "Plan my day tomorrow",
+        "Any ideas for my lunch today?",
+        "Help me plan this weekend.",
+        "What did I plan for today?",
+        "What could I do in January?",
+        "Was steht heute an?",
+    ],
 )
 def test_a_plan_for_a_day_is_no_question_about_a_period(user, text):
     assert [item["excerpt"] for item in memory_items(user.context(text))] == FACTS
+
+
+@pytest.mark.node
+def test_an_appointment_is_guessed_first_for_a_question_about_today(user):
+    store_many(user, 300)
+    user.store_conversation("03-16", "Plumber: Friday")
+
+    assert "Plumber" in user.context("What do I have today?", max_tokens=100)["context"]
 
 
 def test_a_yes_that_answers_something_gets_guesses(user):

@@ -9,7 +9,9 @@ Of a very large scope, the 4 096 best messages are considered. Guesses that did 
 
 * with `long_term_top_k`, `similarity_threshold` or `turns`; `max_matches` limits the other memories and keeps the guesses;
 * for small talk, though slang such as "ttyl" is taken for a request;
-* for a question about a period, such as "What did we talk about yesterday?", unless `recall` is `full`.
+* for a question about the past, such as "What did we talk about yesterday?", unless `recall` is `full`.
+
+For "What do I have today?", the user's latest twelve messages that name a time come first.
 
 These messages, and the answers to them, are never guessed, but can be matches:
 
@@ -25,7 +27,7 @@ from typing import Final
 import numpy as np
 
 from engram.recall.context.selection.exchanges import find_short_question
-from engram.recall.index.session import IS_QUESTION, STARTS_EPISODE
+from engram.recall.index.session import IS_QUESTION, MENTIONS_TIME, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows, top_k_positions
 from engram.recall.ranking.relevance_score import compute_speaker_penalties
@@ -55,6 +57,8 @@ LONG_HISTORY_ROWS: Final = 1_500
 
 ROWS_MAX: Final = 4_096
 """Of a larger scope, only the rows with the best scores are considered."""
+
+APPOINTMENTS_MAX: Final = 12
 
 SPEAKER_TOKENS: Final = 3
 DATE_TOKENS: Final = 8
@@ -96,7 +100,9 @@ def add_neighbours(leads: Iterable[SelectedRow], timeline: Timeline, is_eligible
     return rows
 
 
-def rank_guesses(candidates: RankedCandidates, is_eligible: Booleans, tokens: int) -> Iterator[SelectedRow]:
+def rank_guesses(
+    candidates: RankedCandidates, is_eligible: Booleans, tokens: int, *, looks_ahead: bool
+) -> Iterator[SelectedRow]:
     """Yield enough guesses to fill `tokens`, the best first."""
     if tokens < LINE_TOKENS_MIN:
         return
@@ -106,12 +112,22 @@ def rank_guesses(candidates: RankedCandidates, is_eligible: Booleans, tokens: in
         rows = np.sort(rows[top_k_positions(candidates.scope.scores[rows], ROWS_MAX)])
     values = np.zeros(len(terms))
     values[rows] = _score_rows(candidates, rows, terms[rows])
+    if looks_ahead:
+        values[_find_appointments(candidates.timeline, rows)] += np.ptp(values)
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
     fits = candidates.fits.compute(best[:count]).tolist()
     for row, fit, repeat_count in zip(best[:count].tolist(), fits, repeat_counts[:count].tolist(), strict=True):
         characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
         yield SelectedRow(row, "guess", None, characters_max, fit, repeat_count=repeat_count)
+
+
+def _find_appointments(timeline: Timeline, rows: Numbers) -> Numbers:
+    """Return the user's latest rows that name a time: "the plumber comes on Friday" shares no word with "today"."""
+    frame = timeline.frame
+    dated = rows[timeline.by_user[rows] & (frame.flags[rows] & MENTIONS_TIME != 0)]
+    latest: Numbers = dated[np.argsort(frame.whens_ms[dated], kind="stable")[-APPOINTMENTS_MAX:]]
+    return latest
 
 
 def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:

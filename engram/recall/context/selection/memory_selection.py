@@ -146,9 +146,10 @@ class MemorySelector(NamedTuple):
         may_be_whole = is_eligible
         if self.question.period and not self.question.looks_ahead:
             may_be_whole = is_eligible & timeline.period_mask(self.question.period)
+        guesses = rank_guesses(candidates, is_eligible, self.guess_tokens, looks_ahead=self.question.looks_ahead)
         return selection._replace(
             long_answers=add_neighbours(rank_long_answers(candidates, may_be_whole), timeline, is_eligible),
-            guesses=add_neighbours(rank_guesses(candidates, is_eligible, self.guess_tokens), timeline, is_eligible),
+            guesses=add_neighbours(guesses, timeline, is_eligible),
         )
 
     def _select_matches(self, candidates: RankedCandidates) -> dict[int, SelectedRow]:

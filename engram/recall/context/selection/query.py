@@ -58,8 +58,8 @@ LONG_PERIOD_MS: Final = 14 * DAY_MS
 PERIOD_WORDS_MIN: Final = 4
 """A shorter message with a time, unless it is a question, answers one: "on friday please"."""
 
-_ASKS_ADVICE: Final = re.compile(r"\b(?:should|shall|can|could) (?:i|we)\b", re.IGNORECASE)
-"""With "today" or a weekday, only the verb tells a plan from a memory: "What should I cook today?"."""
+_ASKS_WHAT_HAPPENED: Final = re.compile(r"(?i)\bdid (?:i|we|you) \w++(?: about| you| me)? (?:on|in|over|today|this)\b")
+"""As in "What did I say today?". "What did I plan for today?" needs what was said earlier."""
 
 _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
@@ -86,14 +86,14 @@ class ContextQuery(NamedTuple):
     period_subject: str | None = None
     """With `period`: the rarest of its other words, if that may name a subject."""
     looks_ahead: bool = False
-    """With `period`: whether it asks about a plan for that time, and not about what was said then."""
+    """With `period`: whether it may ask for more than what was said then, such as a plan for that time."""
     is_mere_reply: bool = False
     """Whether it only agrees or chooses: "Yes, do it"."""
     offer: str = ""
     """With `is_mere_reply`: the assistant's question that it answers."""
 
     def takes_guesses(self, *, in_full: bool) -> bool:
-        """Return False for small talk, and unless `in_full` for a question about a period. An "ok" that answers is no small talk."""
+        """Return False for small talk, and unless `in_full` for a question about the past. An "ok" that answers is no small talk."""
         is_about_period = self.period and not (self.looks_ahead or in_full)
         return not (
             is_about_period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True)
@@ -217,10 +217,11 @@ def _find_queried_period(
 
 
 def _looks_ahead(text: str, period: Sequence[TimeSpan], now_ms: int) -> bool:
-    if all(span.start_ms > now_ms for span in period):
-        return True
-    may_be_ahead = any(span.end_ms > now_ms for span in period) or date_parsing.has_ambiguous_weekday(text)
-    return may_be_ahead and _ASKS_ADVICE.search(text) is not None
+    """In doubt it does: that only adds guesses."""
+    if any(span.end_ms > now_ms for span in period) or date_parsing.may_be_coming(text):
+        return _ASKS_WHAT_HAPPENED.search(text) is None
+    others = [each for each in _SENTENCE_END.split(text) if not date_parsing.may_mention_time(each)]
+    return any(compute_specificity(each) >= SUBJECTLESS_SPECIFICITY_MAX for each in others)  # it asks for more
 
 
 def _is_about_period(text: str, parsed: date_parsing.ParsedTimes, now_ms: int, *, is_query: bool) -> bool:
