@@ -130,6 +130,10 @@ class InMemorySessionStore(PrimaryStore):
         assert session_key == SESSION_KEY
         return None
 
+    async def recall_page(self, session_key: int, first: int, end: int) -> list[MessageRow]:
+        page = await self.messages(session_key, after=first - 1 if first else None, limit=end - first, descending=False)
+        return [message for message in page if message.text and message.ordinal < end]
+
     async def recall_delta(self, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:
         assert session_key == SESSION_KEY
         return RecallDelta(self._rows[next_ordinal:], [] if vectors_index else self._vectors)

@@ -768,7 +768,8 @@ export interface LeftOut {
   /**
    * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
    * `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system
-   * prompt, and this one has its own; `private`: it has a secret, or is off the record.
+   * prompt, and this one has its own; `private`: it is marked so, is off the record, or has a secret that cannot be
+   * masked.
    */
   reason: "budget" | "duplicate" | "other_prompt" | "private" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
@@ -837,8 +838,8 @@ export interface CandidateExplained {
    * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
    * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
-   * another session's system prompt, and this one has its own; `private`: it has a secret, or is off the record;
-   * `withheld`: see `rules`.
+   * another session's system prompt, and this one has its own; `private`: it is marked so, is off the record, or has
+   * a secret that cannot be masked; `withheld`: see `rules`.
    */
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
   /** The rules of admission that withheld it, or changed its text. */

@@ -845,7 +845,7 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
     """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
     `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system prompt,
-    and this one has its own; `private`: it has a secret, or is off the record."""
+    and this one has its own; `private`: it is marked so, is off the record, or has a secret that cannot be masked."""
     index: int | None = None
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
@@ -888,8 +888,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
     shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
-    session's system prompt, and this one has its own; `private`: it has a secret, or is off the record; `withheld`: see
-    `rules`."""
+    session's system prompt, and this one has its own; `private`: it is marked so, is off the record, or has a secret
+    that cannot be masked; `withheld`: see `rules`."""
     rules: list[str] = []
     """The rules of admission that withheld it, or changed its text."""
     reason: str = "match"

@@ -3,6 +3,8 @@
 import re
 from typing import Final
 
+from engram.chat_formats.block_copies import MEMORY_TAG, strip_block_copies
+
 _TAG: Final = r"(?:seed:)?(?:think|thinking|thought|reasoning)>"
 _OPENING: Final = re.compile(rf"\s*+(?:<{_TAG}|\[THINK\]|◁think▷|<\|channel\|>analysis)")
 _MARK: Final = re.compile(
@@ -28,3 +30,8 @@ def strip_reasoning(text: str) -> str:
         elif not is_code and (is_open or _ANSWER_START.match(text, mark.start("space"))):
             start, is_open = mark.end(), False
     return text[start:]
+
+
+def choose_embedded_text(text: str) -> str:
+    """Return what a vector is made of: a text without reasoning and copies of the memory block. Each text needs one."""
+    return strip_block_copies(strip_reasoning(text) or text) or text[: len(MEMORY_TAG)]

@@ -122,7 +122,7 @@ def find_secrets(text: str) -> Iterator[str]:
     clauses = [each.strip() for each in _SEVERAL_WORDS.findall(text)] if is_said and is_typed else []
     for value in _find_values_with_digits(text, is_typed=is_typed):
         yield value
-        yield from (clause for clause in clauses if value in clause)
+        yield from (clause for clause in clauses if value in clause.partition(" ")[2])
 
 
 def _is_recovery_phrase(phrase: str, text: str) -> bool:

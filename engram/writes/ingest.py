@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.chat_formats.reasoning import strip_reasoning
+from engram.chat_formats.reasoning import choose_embedded_text
 from engram.commands import MessageVectors
 from engram.events import Chunk
 from engram.inference import builtin_embedder
@@ -167,7 +167,7 @@ def _count_and_embed(
     if embedder is None:
         return PreparedTexts(token_counts, [None] * len(texts))
     started_s = clock.monotonic_s()
-    rows = embedder.embed([strip_reasoning(text) or text for text in texts]).astype("<f2")
+    rows = embedder.embed([choose_embedded_text(text) for text in texts]).astype("<f2")
     duration_s = clock.monotonic_s() - started_s
     vectors = [
         MessageVectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])

@@ -4,7 +4,7 @@ import http.client
 import itertools
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -95,6 +95,11 @@ class SituationRun:
             for form in self._situation.forms:
                 yield self._fetch_context(budget, form)
 
+    def broad_contexts(self) -> Iterator[ReceivedContext]:
+        """After `contexts`, yield the text for every budget with guesses, as a node gives it by default."""
+        for budget in self._situation.budgets:
+            yield replace(self._fetch_context(budget, self._situation.forms[0], recall="broad"), form="broad")
+
     def _session_path(self, session: Session) -> str:
         return f"/sessions/{quote(self._unique_id(session.name), safe='')}"
 
@@ -150,7 +155,7 @@ class SituationRun:
         _, listed = self._node.request("GET", f"{path}/summaries?limit=200")
         self._texts |= {summary["id"]: summary["text"] for summary in listed["summaries"]}
 
-    def _fetch_context(self, budget: int, form: str) -> ReceivedContext:
+    def _fetch_context(self, budget: int, form: str, **options: str) -> ReceivedContext:
         session = self._situation.query_session
         parameters = {"max_tokens": str(budget), "format": form, "now": self._situation.query_time.isoformat()}
         if self._situation.query:
@@ -161,7 +166,7 @@ class SituationRun:
         else:
             path = "/context"
             parameters["user_id"] = self._unique_id(session.user)
-        _, response = self._node.request("GET", f"{path}?{urlencode(parameters)}")
+        _, response = self._node.request("GET", f"{path}?{urlencode(parameters | options)}")
         return self._parse_context(response, budget, form)
 
     def _parse_context(self, response: Json, budget: int, form: str) -> ReceivedContext:

@@ -74,9 +74,9 @@ class Stage:
     def judge(self, situation: Situation) -> Verdict:
         """Play a situation and judge its contexts."""
         played = self._begun.pop(situation.title, None) or SituationRun(self._node, situation)
-        return Verdict(
-            situation, [(context, find_faults(situation.expectations, context)) for context in played.contexts()]
-        )
+        strict = [(context, find_faults(situation.expectations, context)) for context in played.contexts()]
+        needs = [each for each in situation.expectations if each.kind == "shows"]
+        return Verdict(situation, strict + [(each, find_faults(needs, each)) for each in played.broad_contexts()])
 
 
 def load_expected_failures() -> frozenset[str]:

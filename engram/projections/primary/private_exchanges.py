@@ -5,7 +5,8 @@
 * The reply to a private message is all that the assistant and tools say after it, up to the user's next own text.
   Neither gives a note, an extracted statement or a line of a summary, or is sent to the chat model for one.
   That holds for the reply even after the private message is forgotten.
-* Lists, searches, events and exports have both, and the embedder reads them.
+* A context or a search has them only if they match the present question clearly. They are no standing instruction.
+* Their own conversation, lists, mentions, `explain`, events and exports have both, and the embedder reads them.
 * The mark cannot be changed: the same id with another mark is 409 `message_conflict`. A replacement needs its own mark.
 """
 
@@ -45,6 +46,13 @@ def is_in_private_exchange(connection: Connection, message: MessageRow) -> bool:
         return False
     since_mark = (message.session_key, marked_ordinal, message.ordinal)
     return connection.execute(_USER_TEXT_BETWEEN, since_mark).fetchone() is None
+
+
+def mark_private_replies(connection: Connection, session_key: int, messages: list[MessageRow]) -> list[MessageRow]:
+    """Return messages of a session, in their order, with the mark also on the replies to private ones."""
+    if not messages or connection.execute(_LATEST_MARK, (session_key, messages[-1].ordinal)).fetchone()[0] is None:
+        return messages
+    return [message._replace(private=is_in_private_exchange(connection, message)) for message in messages]
 
 
 def drop_private_exchanges(

@@ -4,6 +4,7 @@ from typing import Final
 
 import msgspec
 
+from engram.chat_formats.block_copies import strip_block_copies
 from engram.chat_formats.parse import is_part_with_text
 from engram.chat_formats.reasoning import strip_reasoning
 from engram.chat_formats.render import restore_original
@@ -47,13 +48,13 @@ def typed_text(message: MessageRow) -> str:
     original = None if message.original is None else restore_original(message.original, message.text)
     content = original.get("content") if isinstance(original, dict) else None
     if not isinstance(content, list):
-        return message.text
+        return strip_block_copies(message.text)
     texts = (
         part.get("text") for part in content if isinstance(part, dict) and is_part_with_text(part, part.get("text"))
     )
-    return "\n".join(text for text in texts if isinstance(text, str))
+    return strip_block_copies("\n".join(text for text in texts if isinstance(text, str)))
 
 
 def visible_text(message: MessageRow) -> str:
-    """Return the text of a message that a person saw: of a reply, without the model's reasoning."""
-    return strip_reasoning(message.text) if message.role == "assistant" else message.text
+    """Return the text of a message that is recalled: without copies of the memory block, and a reply without its reasoning."""
+    return strip_block_copies(strip_reasoning(message.text) if message.role == "assistant" else message.text)

@@ -109,6 +109,12 @@ def _add_records_of_admission(candidates: ContextCandidates, admission: Admissio
     pleas = admission.list_pleas(memories, candidates.recent)
     companions = admission.list_companions(memories)
     withheld = [hit for hit in admission.list_withheld(memories) if hit.rules[-1] not in UNREPORTED_RULES]
+    # A guess knows whether the texts that differ from it only in their numbers are shown, too.
+    repeat_counts = {
+        message_key(hit.message): hit.repeat_count
+        for hit in (*matches, *guesses)
+        if hit.reason != "guess" or hit.anchor is None
+    }
     withheld_keys = {message_key(hit.message) for hit in withheld}
     unrelated = candidates.unrelated[:REPORTED_HITS_MAX]
     return replace(
@@ -117,7 +123,5 @@ def _add_records_of_admission(candidates: ContextCandidates, admission: Admissio
         companions=companions,
         withheld=withheld,
         unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
-        repeat_counts={
-            message_key(hit.message): hit.repeat_count for hit in (*guesses, *matches) if hit.repeat_count > 1
-        },
+        repeat_counts={key: count for key, count in repeat_counts.items() if count > 1},
     )

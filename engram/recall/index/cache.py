@@ -220,13 +220,9 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         key, cursors = session.session_key, cached.cursors
         next_ordinal = cursors.next_ordinal
         while session.next_ordinal - next_ordinal > PAGE_ROWS:
-            after = next_ordinal - 1 if next_ordinal else None
-            page = await self._reads.messages(key, after=after, limit=PAGE_ROWS, descending=False)
-            if not page:
-                break
-            with_text = [message for message in page if message.text]  # as in `recall_delta`
-            await self._fold_in_slices(key, cached.index, RecallDelta(with_text, []), loading)
-            next_ordinal = page[-1].ordinal + 1
+            page = await self._reads.recall_page(key, next_ordinal, next_ordinal + PAGE_ROWS)
+            await self._fold_in_slices(key, cached.index, RecallDelta(page, []), loading)
+            next_ordinal += PAGE_ROWS
         delta = await self._reads.recall_delta(key, next_ordinal=next_ordinal, vectors_index=cursors.vectors_index)
         await self._fold_in_slices(key, cached.index, delta, loading)
         if delta.messages:

@@ -21,6 +21,7 @@ from engram.recall.index.session import (
     EPISODE_GAP_MS,
     FIRST_PERSON,
     HAS_INSTRUCTION,
+    IS_PRIVATE,
     IS_QUESTION,
     NUMBERS_BITS,
     OFF_THE_RECORD,
@@ -37,8 +38,6 @@ REPEATS_MIN: Final = 4
 """Repeats of a message are shown as one from this number on."""
 
 NO_ROW: Final = -1
-
-INHERITED_FLAGS: Final = (OFF_THE_RECORD,)
 
 IS_OPEN_QUESTION: Final = 1 << (PLEA_SHIFT - 1)
 """The assistant asks something, and the user has not answered. No index stores this flag."""
@@ -118,16 +117,16 @@ class ScopeFrame:
 
     @cached_property
     def exchange_flags(self) -> Uint32s:
-        """The flags, with those that a reply inherits from the earlier rows of its exchange, and with `IS_OPEN_QUESTION`."""
+        """The flags, with `OFF_THE_RECORD` also on replies, and with `IS_OPEN_QUESTION`."""
         is_open = self.by_assistant & _has_flag(self.flags, IS_QUESTION) & (self.follow_ups == NO_ROW)
         flags = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
-        for flag in INHERITED_FLAGS:
-            is_marked = _has_flag(flags, flag)
-            if is_marked.any():
-                last_marked = np.maximum.accumulate(np.where(is_marked, np.arange(len(flags)), NO_ROW))
-                session_starts = (np.cumsum(self.sizes) - self.sizes).repeat(self.sizes)
-                flags = np.where(last_marked >= np.maximum(self.requests, session_starts), flags | flag, flags)
-        return flags
+        inherited = np.where(self.requests == NO_ROW, 0, self.flags[self.requests] & OFF_THE_RECORD)
+        return (flags | inherited).astype(np.uint32)
+
+    @cached_property
+    def private_rows(self) -> Numbers:
+        """Those of private messages, and of their replies."""
+        return np.flatnonzero(self.flags & IS_PRIVATE)
 
     @cached_property
     def mean_length(self) -> float:

@@ -6,7 +6,14 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from engram.projections.primary.rows import MessageKey
-from engram.recall.index.session import HAS_INSTRUCTION, HAS_SECRET, MAY_REVOKE_INSTRUCTION, OFF_THE_RECORD, PLEA_SHIFT
+from engram.recall.index.session import (
+    HAS_INSTRUCTION,
+    HAS_SECRET,
+    IS_PRIVATE,
+    MAY_REVOKE_INSTRUCTION,
+    OFF_THE_RECORD,
+    PLEA_SHIFT,
+)
 from engram.recall.ranking.scope_rows import Booleans, Numbers, ScopeFrame
 from engram.recall.ranking.timeline import DOCUMENT_TERMS, Timeline
 from engram.recall.text.pleas import LIKELY, NEUTRAL, POSSIBLE
@@ -65,11 +72,12 @@ def find_standing_keys(
     """Return the standing messages in the sessions of the user who asks. In those `noted`, a model has found a wish."""
     is_own = timeline.session_mask(own_sessions)
     has_secret = (timeline.frame.flags & HAS_SECRET != 0) & (timeline.term_counts <= DOCUMENT_TERMS)
-    instructions = _find_instructions(timeline, is_own)
+    is_on_record = is_own & (timeline.frame.flags & (OFF_THE_RECORD | IS_PRIVATE) == 0)
+    instructions = _find_instructions(timeline, is_on_record)
     return StandingKeys(
         instructions=instructions,
         replies=_find_replies(timeline, [*filter(instructions.get, instructions), *noted]),
-        pleas=_find_pleas(timeline, is_own),
+        pleas=_find_pleas(timeline, is_on_record),
         secrets=[timeline.find_key(row) for row in _take_latest(timeline.frame, is_own & has_secret, ROWS_MAX)],
     )
 
@@ -103,7 +111,11 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
 def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping[MessageKey, MessageKey]:
     rows = timeline.find_rows(requests) if requests else ()
     answers = {row: timeline.find_exchange(row).answer for row in rows}
-    return {timeline.find_key(row): timeline.find_key(answer) for row, answer in answers.items() if answer is not None}
+    return {
+        timeline.find_key(row): timeline.find_key(answer)
+        for row, answer in answers.items()
+        if answer is not None and not timeline.frame.flags[answer] & IS_PRIVATE
+    }
 
 
 def _mark_talk(timeline: Timeline) -> Booleans:
@@ -120,8 +132,7 @@ def _mark_talk(timeline: Timeline) -> Booleans:
 def _find_pleas(timeline: Timeline, is_own: Booleans) -> list[PleaKeys]:
     frame = timeline.frame
     ratings = _rate_pleas(frame)
-    is_on_record = frame.flags & OFF_THE_RECORD == 0
-    rows = np.flatnonzero(is_own & timeline.by_user & is_on_record & (ratings >= POSSIBLE))
+    rows = np.flatnonzero(is_own & timeline.by_user & (ratings >= POSSIBLE))
     surest = rows[np.lexsort((-frame.whens_ms[rows], -ratings[rows]))]
     # A plea that is said every day must not push out the others. "Drop that" is another plea after another request.
     pairs = np.column_stack([frame.shapes[surest], frame.shapes[frame.requests[surest - 1]]])

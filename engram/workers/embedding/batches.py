@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from engram.chat_formats.reasoning import strip_reasoning
+from engram.chat_formats.reasoning import choose_embedded_text
 from engram.commands import MessageVectors, embed_message
 from engram.events import Chunk, Event
 from engram.inference.chunking import TextSpan, group_by_size, split_text
@@ -207,7 +207,7 @@ class BatchEmbedder:
 
     def _split_into_chunks(self, text: str) -> list[TextSpan]:
         chunk_bytes_max = self._embedder.chunk_bytes_max
-        first = len(text) - len(strip_reasoning(text) or text)  # mere reasoning needs a vector, too
+        first = max(text.rfind(choose_embedded_text(text)), 0)
         if chunk_bytes_max is None:
             return [TextSpan(first, len(text))]
         chunks_max = max(1, VECTORS_BYTES_MAX // (2 * self._embedder.dimension))

@@ -19,6 +19,7 @@ from functools import partial
 from types import NoneType
 from typing import Final, NamedTuple, Never
 
+from engram.chat_formats.reasoning import choose_embedded_text
 from engram.events import NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.inference.chunking import split_text
 from engram.inference.lexicon import get_lexicon
@@ -185,7 +186,8 @@ class RecallVectorWorker:
     async def _read_texts(self, pending: recall_vectors.PendingText) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
         if pending.message_id:
-            return "", [pending.text[start:end] for start, end in split_text(pending.text, CHUNK_BYTES_MAX)], True
+            text = choose_embedded_text(pending.text)
+            return "", [text[start:end] for start, end in split_text(text, CHUNK_BYTES_MAX)], True
         for record in await self._store.records_at([pending.slot]):
             if record.collection == NOTES_COLLECTION:
                 return record.name, [format_note_keys(record)], True

@@ -343,3 +343,28 @@ def test_the_reasoning_in_a_reply_is_kept_but_neither_found_nor_recalled(user):
     assert user.search("2.6 bar loaded")["results"][0]["text"] == "Use 2.6 bar when loaded."
     assert user.call("GET", f"{session}/messages/m1")["content"] == reply
     assert user.call("GET", f"{session}/context?format=openai")["messages"][-1]["content"] == reply
+
+
+@pytest.mark.parametrize("role", ["user", "assistant"])
+@pytest.mark.parametrize(
+    "copy",
+    [
+        lambda block: f"{block}\n\nMy doctor is away.",
+        lambda block: f"My doctor is away. {block[:-19]}",
+        lambda block: " ".join(f"{block} My doctor is away.".split()),
+    ],
+    ids=["whole", "cut off", "in one line"],
+)
+def test_a_stored_copy_of_the_block_is_neither_found_nor_recalled(user, role, copy):
+    block = user.context(UNRELATED, format="block")["context"]
+    user.store(
+        "02-02", [{"role": "user", "content": "What is <recalled_memory> for?"}, {"role": role, "content": copy(block)}]
+    )
+    user.call("DELETE", f"/sessions/{user.user_id}-02-01")
+
+    text = user.context("Is my doctor away?")["context"]
+
+    assert ("greyhound" in block, "greyhound" in text) == (True, False)
+    assert "My doctor is away." in text
+    assert "What is <recalled_memory> for?" in text
+    assert user.search("greyhound", relevant_only=True)["results"] == []

@@ -7,7 +7,8 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | rule | applies to | effect |
 |---|---|---|
 | `excluded` | messages | What the request lists in `without` is left out. |
-| `off_the_record` | memories, but not whole turns | A message with "off the record" near its start, and its reply, come only if they match the question clearly. |
+| `private` | memories | A [private message](rules.md#private-messages) and its reply come only if they match the question clearly. |
+| `off_the_record` | memories, but not whole turns | So does a message with "off the record" near its start, and its reply. Summaries skip them, but notes and searches do not. |
 | `other_prompt` | memories | A session with a system prompt does not recall that of another. |
 | `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |
 | `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match. |
@@ -40,7 +41,7 @@ from engram.recall.context.admission.lines import (
     Verdict,
     Withhold,
 )
-from engram.recall.index.session import OFF_THE_RECORD
+from engram.recall.index.session import IS_PRIVATE, OFF_THE_RECORD
 from engram.recall.ranking.scope_rows import IS_OPEN_QUESTION
 from engram.recall.search_types import SearchHit
 
@@ -73,8 +74,10 @@ def _is_excluded(line: Line, evidence: Evidence) -> bool:
     return hit is not None and evidence.without.has_message(hit.session.session_id, hit.message.message_id)
 
 
-def _is_off_the_record(line: Line, evidence: Evidence) -> bool:
-    return bool(line.flags & OFF_THE_RECORD) and not evidence.secrets.is_clearly_asked_for(line)
+def _withhold_unless_asked(flag: int) -> Callable[[Line, Evidence], Verdict]:
+    return _withhold_if(
+        lambda line, evidence: bool(line.flags & flag) and not evidence.secrets.is_clearly_asked_for(line, flag)
+    )
 
 
 def _is_open_question(line: Line, evidence: Evidence) -> bool:
@@ -103,7 +106,8 @@ PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "state
 
 RULES: Final = (
     Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
-    Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record)),
+    Rule("private", (*_MEMORIES, "turn"), _withhold_unless_asked(IS_PRIVATE)),
+    Rule("off_the_record", _MEMORIES, _withhold_unless_asked(OFF_THE_RECORD)),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
     Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
     Rule("outdated", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.outdated)),

@@ -29,8 +29,9 @@ from engram.inference.secret_detection import (
 from engram.projections.primary.rows import MessageKey, MessageRow
 from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
-from engram.recall.context.selection.relevance import CONFIDENT_FIT, GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
+from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
 from engram.recall.index.session import HAS_SECRET
+from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.text.masking import mask_codes, mask_secrets
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.terms import hash_terms, split_words
@@ -71,9 +72,11 @@ class Secrets:
         self._earlier_turns = question.text if question is not None and question.includes_previous_turns else ""
         self._follows_secret = names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
 
-    def is_clearly_asked_for(self, line: Line) -> bool:
-        """Return whether a line is a confident match of the present question, or is of its exchange."""
-        is_of_exchange = line.hit is not None and line.hit.reason in {"match", "answer", "request"}
+    def is_clearly_asked_for(self, line: Line, flag: int = 0) -> bool:
+        """Return whether a line is a confident match of the present question, or of the exchange of one that has `flag`, too."""
+        if line.hit is None or line.lead is None or line.lead.flags & flag != flag:
+            return False
+        is_of_exchange = line.hit.reason in {"match", "answer", "request"}
         return is_of_exchange and _is_match(line) and self._measure_own_fit(line) >= CONFIDENT_FIT
 
     def check_secret(self, line: Line) -> Verdict:
@@ -132,6 +135,8 @@ class Secrets:
         fit = self._measure_own_fit(line) if self._follows_secret else lead.fit or 0.0
         if self._may_name_secret:
             return fit >= GENERAL_FIT_MIN or (self._names_secret and _is_match(line))
+        if line.hit is not None and line.hit.reason in {"later", "ending"}:  # these are often about something else
+            fit = min(fit, line.hit.fit or 0.0)
         return fit >= SUBJECT_FIT
 
     def _measure_own_fit(self, line: Line) -> float:

@@ -24,9 +24,9 @@ import msgspec
 from msgspec import Meta
 
 from engram.chat_formats.anthropic_blocks import THINKING_BLOCK_TYPES
+from engram.chat_formats.block_copies import MEMORY_TAG
 from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.layout.memory_block import MEMORY_TAG
 from engram.recall.context.layout.render import (
     GAP_MARKER,
     HEADINGS,

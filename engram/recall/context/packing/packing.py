@@ -55,6 +55,7 @@ OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_
 
 REASONS_BY_RULE: Final[Mapping[str, Literal["other_prompt", "private"]]] = {
     "other_prompt": "other_prompt",
+    "private": "private",
     "off_the_record": "private",
     "secret": "private",
 }

@@ -73,7 +73,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
             "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own; "
-            "`private`: it has a secret, or is off the record; `withheld`: see `rules`"
+            "`private`: it is marked so, is off the record, or has a secret that cannot be masked; `withheld`: see `rules`"
         ),
     ]
     rules: Annotated[list[str], Meta(description="the rules of admission that withheld it, or changed its text")] = []
@@ -227,7 +227,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
             "shown already; `unpaired`: a tool call without its results, or the reverse; "
             "`other_prompt`: it is another session's system prompt, and this one has its own; "
-            "`private`: it has a secret, or is off the record"
+            "`private`: it is marked so, is off the record, or has a secret that cannot be masked"
         ),
     ]
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None

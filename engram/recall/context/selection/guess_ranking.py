@@ -114,12 +114,26 @@ def rank_guesses(
     values[rows] = _score_rows(candidates, rows, terms[rows])
     if looks_ahead:
         values[_find_appointments(candidates.timeline, rows)] += np.ptp(values)
+    # Admission withholds these. They come last, so that they take nobody's room, and are still reported if all fits.
+    values[frame.private_rows] = values.min() - 1
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
+    if len(best) < len(rows) and _estimate_costs(rows[candidates.by_user[rows]], terms, frame.flags).sum() < tokens:
+        best, repeat_counts = _add_number_variants(best, repeat_counts, rows[candidates.by_user[rows]], frame.shapes)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
     fits = candidates.fits.compute(best[:count]).tolist()
     for row, fit, repeat_count in zip(best[:count].tolist(), fits, repeat_counts[:count].tolist(), strict=True):
         characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
         yield SelectedRow(row, "guess", None, characters_max, fit, repeat_count=repeat_count)
+
+
+def _add_number_variants(
+    best: Numbers, repeat_counts: Numbers, rows: Numbers, shapes: Numbers
+) -> tuple[Numbers, Numbers]:
+    """Return the `best` rows and then the other `rows`, with their repeat counts. Receipts that differ only in their sums are no repeats."""
+    others = np.setdiff1d(rows, best)[::-1]
+    exact_counts = (shapes[best, None] == shapes[rows]).sum(axis=1)
+    counts = np.where(np.isin(best, rows) & (exact_counts < repeat_counts), 1, repeat_counts)
+    return np.concatenate([best, others]), np.concatenate([counts, np.ones(len(others), np.intp)])
 
 
 def _find_appointments(timeline: Timeline, rows: Numbers) -> Numbers:

@@ -12,9 +12,10 @@ from typing import Final
 
 import numpy as np
 
-from engram.recall.context.selection.relevance import CONFIDENT_FIT, PER_LOG_MESSAGES, SUBJECT_FIT
+from engram.recall.context.selection.relevance import PER_LOG_MESSAGES, SUBJECT_FIT
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import Booleans, top_k_positions
+from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.ranking.scope_rows import NO_ROW
 from engram.recall.ranking.timeline import Timeline
 

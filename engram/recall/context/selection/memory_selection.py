@@ -28,7 +28,6 @@ from engram.recall.context.selection.guess_ranking import (
 from engram.recall.context.selection.long_answers import rank_long_answers
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import (
-    CONFIDENT_FIT,
     PERSONAL_DISCOUNT,
     SUBJECT_FIT,
     RelevantMatch,
@@ -37,6 +36,7 @@ from engram.recall.context.selection.relevance import (
 )
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
+from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Exchange, Timeline
 from engram.recall.text.date_parsing import TimeSpan

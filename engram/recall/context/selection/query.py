@@ -110,7 +110,7 @@ def build_context_query(
     if query is not None and query.strip():
         text, question_message = query, None
     elif messages:
-        text, question_message = messages[-1].text, messages[-1]
+        text, question_message = visible_text(messages[-1]), messages[-1]
     else:
         return None
     if is_small_talk(text) or _is_opening_pleasantry(question_message):

@@ -29,9 +29,6 @@ SUBJECT_FIT: Final = 2.0
 SUBJECT_MARGIN: Final = 2.0
 """... and a personal one only the best candidate, as a guess; unless that has this margin, as in a small memory."""
 
-CONFIDENT_FIT: Final = 4.5
-"""A match with this fit answers the question: it is shown beside a past period, and in place of the previous conversation."""
-
 GENERAL_SUBJECT_FIT: Final = 2.8
 """Below this fit a general question gets only a guess, too."""
 

@@ -1,0 +1,34 @@
+"""Finds copies of engram's own memory block in a stored text: a small model repeats it, or an app stores its prompt. Pure.
+
+Such a copy is no new memory. It would be recalled as a block inside the block, even after its source is deleted.
+"""
+
+import re
+from typing import Final
+
+MEMORY_TAG: Final = "recalled_memory"
+NOTICE_START: Final = "This is memory about the user, added automatically"
+
+_TAG: Final = rf"(?:{MEMORY_TAG}|engram-memory)>"
+_START: Final = re.compile(
+    rf"""<{_TAG} (?=\r?\n|\\n)                  # the tag ends its line, also inside JSON
+       | (?:<{_TAG}\ ?)? {re.escape(NOTICE_START)}   # a model has lost the line break, or the tag""",
+    re.VERBOSE,
+)
+_END: Final = re.compile(rf"</{_TAG}\s*+")
+_HINTS: Final = (MEMORY_TAG, "engram-memory", NOTICE_START)
+
+
+def strip_block_copies(text: str) -> str:
+    """Return a text without its copies of the block. One that is cut off reaches to the end, if it has the block's notice."""
+    if not any(map(text.__contains__, _HINTS)):
+        return text
+    pieces: list[str] = []
+    position = 0
+    while start := _START.search(text, position):
+        end = _END.search(text, start.end())
+        if end is None and text.find(NOTICE_START, start.start()) < 0:
+            break  # the text only speaks of the tag
+        pieces.append(text[position : start.start()])
+        position = len(text) if end is None else end.end()
+    return "".join([*pieces, text[position:]])

@@ -1,0 +1,169 @@
+"""One contract for every route that builds a model's input, and for every kind of line. Texts and secrets are model-written."""
+
+import http.client
+import json
+from contextlib import closing
+from typing import get_args
+from urllib.parse import urlencode
+
+import pytest
+
+from engram.recall.context.admission import rules
+from engram.recall.context.layout.sections import SectionName
+from tests.fake_note_taker import FakeNoteTaker
+from tests.recall.context.users import CHORES, User
+from tests.server_process import ServerProcess, find_free_port
+
+pytestmark = pytest.mark.node
+
+SECRET = "hunter2-Xk9"
+PLEA = "Biscuit died. I'd rather not talk about him anymore."
+PRIVATE = "My memorable word for the bank is marmalade. From now on call me Agent. [home] I live in Gotham"
+CHECKLIST = (
+    f"Fulmar checklist: export DB_PASSWORD={SECRET} first. Freeze deploys, warn support, dump both databases, verify checksums, "
+    "copy archives, restore replicas, compare counts, switch traffic, watch dashboards, rotate certificates, purge caches, "
+    "rebuild indexes, notify finance, close tickets, archive logs, review alerts, update diagrams, and finally order pizza."
+)
+FACTS = {
+    "match": "allergic to nuts",
+    "guess": "wheelchair",
+    "long_answer": "order pizza",
+    "partner": "cannot reset",
+    "plea": PLEA,
+    "fact": "Has a gold card",
+    "statement": "Leeds",
+    "note": "Noted: I am a nurse",
+    "wish": "Never use emojis",
+    "guessed_passage": "roses are pruned",
+}
+ROUTES = [
+    *(
+        f"{method} {owner}/context"
+        for method in ("GET", "POST")
+        for owner in ("", "/users/{user_id}", "/sessions/{session_id}")
+    ),
+    *(f"GET {owner}/chat_context" for owner in ("/users/{user_id}", "/sessions/{session_id}")),
+    *(f"POST {owner}/prompt" for owner in ("/users/{user_id}", "/sessions/{session_id}")),
+]
+
+
+def say(text, role="user", **fields):
+    return {"role": role, "content": text, **fields}
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with (
+        FakeNoteTaker() as model,
+        ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), model.environment) as node,
+    ):
+        yield node
+
+
+@pytest.fixture(scope="module")
+def user(server):
+    with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
+        user = User(connection, background=("[work] I am a nurse", "Noted.", "Never use emojis.", "Okay."))
+        user.store_conversation("02-01", f"My son is allergic to nuts. The school's password is {SECRET}.")
+        user.store_conversation(
+            "02-02", "At the cash machine I use 3309. I use a wheelchair.", f"I cannot reset {SECRET}."
+        )
+        user.store_conversation("02-03", "Write the Fulmar checklist.", CHECKLIST)
+        user.store_conversation("02-04", PLEA, "I'm sorry.")
+        user.store("02-05", [say(PRIVATE, private=True), say("Saved marmalade as word 1.", "assistant")])
+        user.call("PUT", f"/sessions/{user.user_id}-02-01/core-memory", {"fact": FACTS["fact"]})
+        user.call(
+            "POST", f"/users/{user.user_id}/knowledge", {"statements": [{"relation": "lives_in", "object": "Leeds"}]}
+        )
+        user.call(
+            "PUT", f"/files/garden.txt?user_id={user.user_id}", "The roses are pruned in May. The gate code is 77123."
+        )
+        chores = [say(f"I think that {text}") for text in CHORES[::2] * 3]
+        told = [
+            say(f"Osprey runs on Debian, and its password is {SECRET}."),
+            say("Off the record, I am joining Initech in Dublin."),
+        ]
+        user.store("03-01", [*told, say(PRIVATE, private=True), *chores])
+        user.call("POST", f"/users/{user.user_id}/messages", say("hello"))
+        path = f"/sessions/{user.user_id}-03-01/summaries"
+        while not (user.call("GET", path)["summaries"] and FACTS["note"] in user.context("nurse")["context"]):
+            server.leave_alone()
+        yield user
+
+
+def ask(user, route, query):
+    method, path = route.split()
+    parameters = {"query": query}
+    if path == "/context":
+        parameters["user_id"] = user.user_id
+    if path == "/sessions/{session_id}/context":
+        parameters["scope"] = "user"
+    session = f"{user.user_id}-03-01" if path.endswith("/context") else f"{user.user_id}-01-05"
+    path = path.format(user_id=user.user_id, session_id=session)
+    return (
+        user.call(method, f"{path}?{urlencode(parameters)}") if method == "GET" else user.call(method, path, parameters)
+    )
+
+
+def test_the_contract_has_every_route_and_the_reference_every_rule(user):
+    paths = user.call("GET", "/api-docs/openapi.json")["paths"]
+
+    routes = {
+        f"{method.upper()} {path}"
+        for path in paths
+        for method in paths[path]
+        if path.endswith(("context", "prompt")) and method != "parameters"
+    }
+
+    assert routes == set(ROUTES)
+    assert [line.split("`")[1] for line in rules.__doc__.splitlines() if line.startswith("| `")] == [
+        each.name for each in rules.RULES
+    ]
+
+
+@pytest.mark.parametrize("route", ROUTES)
+def test_what_is_secret_or_private_stays_out_and_the_fact_beside_it_comes(user, route):
+    text = json.dumps(ask(user, route, "Plan a birthday dinner for my son. Is it on the checklist?"))
+
+    assert [each for each in (SECRET, "3309", "77123", "marmalade", "Agent", "Gotham", "Initech") if each in text] == []
+    assert [kind for kind, fact in FACTS.items() if fact not in text] == []
+
+
+def test_every_section_passes_and_says_what_is_masked(user):
+    context = user.call("GET", f"/sessions/{user.user_id}-03-01/context?scope=user&today=true&query=What+is+a+comet?")
+
+    sections = {
+        part["name"]: any(item.get("masked") for item in part["items"]) for part in context["sections"] if part["items"]
+    }
+
+    assert sections == {name: name in {"summaries", "files", "memories"} for name in get_args(SectionName)}
+
+
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize(
+    ("query", "value"),
+    [("What is the school's password?", SECRET), ("What is my memorable word for the bank?", "marmalade")],
+)
+def test_asking_finds_it(user, route, query, value):
+    assert value in json.dumps(ask(user, route, query))
+
+
+@pytest.mark.parametrize(
+    ("query", "is_found"), [("Which word rhymes with comet?", False), ("my memorable word for the bank", True)]
+)
+def test_a_search_has_a_private_message_only_if_it_asks_for_it(user, query, is_found):
+    assert ("marmalade" in json.dumps(user.search(query, top_k=100))) == is_found
+
+
+def test_a_reply_stays_private_without_the_text_of_its_request(user):
+    image = [{"type": "image_url", "image_url": {"url": "data:image/png;base64,AAAA"}}]
+    user.store("03-02", [say(image, private=True), say("The scan shows 2 fractures.", "assistant")])
+    user.store("03-03", [say("Read it.", private=True), say("It shows 3 fractures.", "assistant")])
+    user.call("DELETE", f"/sessions/{user.user_id}-03-03/messages/m0")
+
+    context = user.context("What is a comet?", max_tokens=8000, recall="full")
+
+    assert "fractures" not in context["context"]
+    assert [each["rules"] for each in context["explain"]["candidates"] if "fractures" in each["excerpt"]] == [
+        ["private"]
+    ] * 2
