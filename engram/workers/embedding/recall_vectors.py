@@ -55,8 +55,8 @@ neither the CPU's caches nor a container's quota."""
 FREE_CORE_SLOWDOWN_MAX: Final = 1.5
 """A batch that took at most so many times its processor time had a free core: at its priority it gets little of a busy one."""
 
-PAUSE_S_MAX: Final = 20.0
-"""Less than the time after which the idle process ends."""
+PAUSE_S_MAX: Final = 2.0
+"""Short, because only the next batch shows that a core is free again."""
 
 _log = logging.getLogger(__name__)
 
