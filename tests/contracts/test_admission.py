@@ -84,7 +84,7 @@ def user(server):
             say("Off the record, I am joining Initech in Dublin."),
         ]
         user.store("03-01", [*told, say(PRIVATE, private=True), *chores])
-        user.call("POST", f"/users/{user.user_id}/messages", say("hello"))
+        user.call("POST", f"/users/{user.user_id}/messages", say("Welcome back.", "assistant"))
         path = f"/sessions/{user.user_id}-03-01/summaries"
         while not (user.call("GET", path)["summaries"] and FACTS["note"] in user.context("nurse")["context"]):
             server.leave_alone()
