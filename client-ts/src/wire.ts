@@ -842,8 +842,6 @@ export interface CandidateExplained {
    * a secret that cannot be masked; `withheld`: see `rules`.
    */
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
-  /** The rules of admission that withheld it, or changed its text. */
-  rules?: Array<string>;
   /**
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
@@ -868,6 +866,8 @@ export interface CandidateExplained {
   fit?: number | null;
   /** The reasons for its rank in the search. */
   search: HitExplained | null;
+  /** The rules of admission that withheld it, or changed its text. */
+  rules?: Array<string>;
 }
 
 /** A message of some session. */

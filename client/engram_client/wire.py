@@ -890,8 +890,6 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
     session's system prompt, and this one has its own; `private`: it is marked so, is off the record, or has a secret
     that cannot be masked; `withheld`: see `rules`."""
-    rules: list[str] = []
-    """The rules of admission that withheld it, or changed its text."""
     reason: str = "match"
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user
@@ -912,6 +910,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     anything, above 3 surely something; null if it was not among the best hits."""
     search: "HitExplained | None" = None
     """The reasons for its rank in the search."""
+    rules: list[str] = []
+    """The rules of admission that withheld it, or changed its text."""
 
 
 class MessageReference(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -68,7 +68,7 @@ _PLAIN_RETRACTION: Final = re.compile(
     """,
     re.VERBOSE,
 )
-_ONLY_NUMBER: Final = re.compile(r"(?:it'?s |it is |it was |i mean )?\W?\d[\d\s,.:]*k?\W*")
+_ONLY_NUMBER: Final = re.compile(r"(?:it'?s |it is |it was |i mean )?\W?\d[\d\s,.:]*+k?\W*")
 _CONTRAST: Final = re.compile(r", (?:not|nicht) (?P<denied>[^,]+)$")
 
 

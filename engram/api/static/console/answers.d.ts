@@ -14,7 +14,6 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
-  rules?: string[];
   reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
@@ -22,6 +21,7 @@ export interface CandidateExplained {
   score: number;
   fit?: number | null;
   search: HitExplained | null;
+  rules?: string[];
 }
 
 export interface ChangedDocument {

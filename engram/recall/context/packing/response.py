@@ -76,7 +76,6 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             "`private`: it is marked so, is off the record, or has a secret that cannot be masked; `withheld`: see `rules`"
         ),
     ]
-    rules: Annotated[list[str], Meta(description="the rules of admission that withheld it, or changed its text")] = []
     reason: Annotated[
         RecallReason,
         Meta(
@@ -101,6 +100,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         | None
     ) = None
     search: Annotated[HitExplained | None, Meta(description="the reasons for its rank in the search")]
+    rules: Annotated[list[str], Meta(description="the rules of admission that withheld it, or changed its text")] = []
 
 
 class ContextExplained(Struct, frozen=True, kw_only=True):
