@@ -751,7 +751,7 @@ export interface Item {
   user_id?: string | null;
   /** For a passage: the agent that has the file. */
   agent_id?: string | null;
-  /** True: a memory or passage that may be unrelated, and is shown because the budget had room. */
+  /** True: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`. */
   guess?: boolean;
   /** True: a secret or a code in it is shown as `[hidden]`. */
   masked?: boolean;

@@ -14,7 +14,8 @@ def has_guesses(context: Context) -> bool:
 
 
 def rank_memories(context: Context) -> list[Item]:
-    """Return the memories of a context that was requested with `explain`: the best first, and guesses last."""
+    """Return the memories of a context that was requested with `explain`: pleas and the best first, and guesses last."""
     candidates = context.explain.candidates if context.explain else ()
+    candidates = sorted(candidates, key=lambda each: each.reason != "plea")  # a caller keeps only the first
     ranks = {(each.session_id, each.id): rank for rank, each in enumerate(candidates)}
     return sorted(list_items(context, "memories"), key=lambda item: ranks.get((item.session_id, item.id), len(ranks)))

@@ -156,6 +156,8 @@ class EngramMemoryService(BaseMemoryService):
         is_message = item.role is not None
         if item.guess and item.left_out_tokens:  # the whole message may have a megabyte
             text += " […]"
+        elif item.masked:  # the stored message has the secret
+            text += " […]" if len(text) >= EXCERPT_CHARACTERS else ""
         elif is_message and (item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS):
             text = (await self._client.session(item.session_id).message(item.id)).content
         return MemoryEntry(

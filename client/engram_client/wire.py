@@ -828,7 +828,7 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     agent_id: str | None = None
     """For a passage: the agent that has the file."""
     guess: bool = False
-    """True: a memory or passage that may be unrelated, and is shown because the budget had room."""
+    """True: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`."""
     masked: bool = False
     """True: a secret or a code in it is shown as `[hidden]`."""
 

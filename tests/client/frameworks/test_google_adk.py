@@ -182,7 +182,19 @@ async def test_twenty_turns_with_compaction_leave_the_first_in_memory(
 
     assert FACT in requests[-1]
     assert FOREIGN not in requests[-1]
-    assert TURNS[6] not in requests[-1]
+    assert f"text={TURNS[6]!r}" not in requests[-1]  # it is compacted, and can only be a memory
+    assert f"text={TURNS[-1]!r}" in requests[-1]
+
+
+async def test_a_long_memory_stays_masked(service: EngramMemoryService, session_id: str) -> None:
+    text = "My son is allergic to nuts. The password is hunter2-Xk9. " + "He goes to bed at eight. " * 20
+    await service.add_memory(
+        app_name=APP, user_id=session_id, memories=[MemoryEntry(content=Content(role="user", parts=[Part(text=text)]))]
+    )
+
+    found = await service.search_memory(app_name=APP, user_id=session_id, query="Suggest a dessert for us.")
+
+    assert "allergic to nuts. The password is [hidden]." in str(found)
 
 
 async def test_a_long_text_is_stored_in_pieces_which_a_rewind_erases(

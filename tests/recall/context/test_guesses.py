@@ -90,6 +90,7 @@ def test_max_matches_limits_only_the_matches(user):
         "how are you?",
         "What did we talk about yesterday?",
         "What did I say today?",
+        "How often did I go running this week?",
         "Can we recap yesterday?",
     ],
 )

@@ -63,7 +63,9 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
     guess: Annotated[
         bool,
-        Meta(description="true: a memory or passage that may be unrelated, and is shown because the budget had room"),
+        Meta(
+            description="true: a memory or passage that may be unrelated, and is shown because the budget had room, or as a `plea`"
+        ),
     ] = False
     masked: Annotated[bool, Meta(description="true: a secret or a code in it is shown as `[hidden]`")] = False
 

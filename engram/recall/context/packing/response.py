@@ -28,7 +28,6 @@ from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.search_types import SearchHit
-from engram.recall.text.masking import MASK
 
 ContextFormat = Literal["text", "block", "openai", "anthropic"]
 
@@ -46,6 +45,8 @@ CandidateOutcome = Literal[
     "withheld",
 ]
 
+
+MASKING_RULES: Final = frozenset({"secret", "code"})
 
 EXCERPT_CHARACTERS: Final = 300
 """Length of the excerpt that `explain` shows of a piece: enough to recognize it."""
@@ -390,9 +391,9 @@ def _build_memory_item(hit: SearchHit) -> Item:
         hit.left_out_tokens,
         hit.score,
         hit.similarity,
-        is_guess=hit.reason == "guess",
+        is_guess=hit.reason in {"guess", "plea"},  # a program that erases what it finds must spare both
     )
-    return msgspec.structs.replace(item, masked=True) if hit.rules and MASK in hit.message.text else item
+    return item if MASKING_RULES.isdisjoint(hit.rules) else msgspec.structs.replace(item, masked=True)
 
 
 def _list_left_out(packed: PackedContext) -> list[LeftOut]:

@@ -58,7 +58,9 @@ LONG_PERIOD_MS: Final = 14 * DAY_MS
 PERIOD_WORDS_MIN: Final = 4
 """A shorter message with a time, unless it is a question, answers one: "on friday please"."""
 
-_ASKS_WHAT_HAPPENED: Final = re.compile(r"(?i)\bdid (?:i|we|you) \w++(?: about| you| me)? (?:on|in|over|today|this)\b")
+_ASKS_WHAT_HAPPENED: Final = re.compile(
+    r"(?i)\bdid (?:i|we|you)(?: (?!(?:for|to|i|we|is|was)\b)\w++){1,4}? (?:on|in|over|today|this)\b"
+)
 """As in "What did I say today?". "What did I plan for today?" needs what was said earlier."""
 
 _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
