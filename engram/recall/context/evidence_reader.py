@@ -24,7 +24,7 @@ async def read_evidence(
     selection = result.selection
     ended_sources = await _read_ended_sources(reads, inputs, [*selection.long_answers, *selection.guesses])
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
-    texts = {message_key(hit.message): hit.message.text for hit in selection._replace(unrelated=()).flatten()}
+    texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
     return Evidence(
         session_key=None if sources.session is None else sources.session.session_key,
         conversation=set(map(message_key, (*sources.task, *sources.recent))),

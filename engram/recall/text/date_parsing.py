@@ -146,7 +146,7 @@ def has_ambiguous_weekday(query: str) -> bool:
     return match is not None and not plain.endswith(("last ", "past "), 0, match.start())
 
 
-def has_past_tense(query: str) -> bool:
+def _has_past_tense(query: str) -> bool:
     """Return whether a query has one of the commonest verbs in the past tense."""
     return _PAST_TENSE.search(query, 0, QUERY_CHARS_MAX) is not None
 
@@ -285,7 +285,7 @@ def _parse_weekday(match: re.Match[str], today: date) -> _DayRange:
 
 def _parse_weekend(match: re.Match[str], today: date) -> _DayRange:
     """The latest Saturday and Sunday whose Saturday is before today; "this" one is the one of this week."""
-    if match[0].startswith("this") and not has_past_tense(match.string):
+    if match[0].startswith("this") and not _has_past_tense(match.string):
         saturday = today + timedelta(days=SATURDAY - today.weekday())
     else:
         saturday = today - timedelta(days=(today.weekday() - 6) % 7 + 1)

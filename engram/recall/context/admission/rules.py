@@ -112,7 +112,7 @@ RULES: Final = (
     Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
     Rule("outdated", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.outdated)),
     Rule("delicate", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.delicate)),
-    Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line))),
+    Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line.key, line.text))),
     Rule("ended_wish", _MATCHES, lambda line, evidence: evidence.wishes.check_match(line)),
     Rule("guessed_wish", (*_GUESSES, "partner"), lambda line, evidence: evidence.wishes.check_guess(line)),
     Rule(

@@ -109,7 +109,7 @@ class Admission:
         conversation = self._evidence.conversation
         return {
             key: self._admit_companions([hit for hit in hits if message_key(hit.message) not in conversation], memories)
-            for key, hits in list(self._companions.items())
+            for key, hits in self._companions.items()
             if key in memories
         }
 
@@ -119,7 +119,7 @@ class Admission:
 
     def _is_listed(self, hits: Sequence[SearchHit]) -> bool:
         """Return whether the standing instructions have all of these messages."""
-        return all(self._evidence.wishes.in_force.get(message_key(hit.message)) == hit.message.text for hit in hits)
+        return all(self._evidence.wishes.is_listed(message_key(hit.message), hit.message.text) for hit in hits)
 
     def _admit_group(self, kind: MessageKind, guess: Guess) -> Guess | None:
         """An answer may repeat its request, so it needs that. A later message that is withheld hides only itself."""

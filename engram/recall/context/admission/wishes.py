@@ -21,9 +21,9 @@ class Wishes(NamedTuple):
     ended_characters: Mapping[MessageKey, int]
     """How much of a message gives or ends a noted one that no longer holds."""
 
-    def is_listed(self, line: Line) -> bool:
-        """Return whether the section has the whole line."""
-        return line.key is not None and self.in_force.get(line.key) == line.text
+    def is_listed(self, key: MessageKey | None, text: str) -> bool:
+        """Return whether the section has the whole text of a message."""
+        return key is not None and self.in_force.get(key) == text
 
     def check_match(self, line: Line) -> Verdict:
         """Cut an instruction that has ended out of a message."""

@@ -121,28 +121,41 @@ class BudgetAllocation:
         self.memories[message_key(message)] = message
         self.included_texts.add(message.text.strip())
 
-    def add_group(self, hits: Sequence[SearchHit], tokens_max: int, pleas: Sequence[SearchHit] = ()) -> list[SearchHit]:
-        """Add the `hits` that are not included yet, their companions and `pleas`: all or none. Return the added `hits`."""
+    def add_group(self, hits: Sequence[SearchHit], tokens_max: int) -> list[SearchHit]:
+        """Add the `hits` that are not included yet, and their companions: all or none. Return the added `hits`."""
         new = {message_key(hit.message): hit for hit in hits if not self.includes(hit.message)}
         # The same short reply means something else after another question.
         replies = [hit for hit in hits[1:] if (hit.message.session_key, hit.message.ordinal - 1) in new]
         needed = [
-            *pleas,
             *(hit for hit in replies if is_bare_yes_or_no(hit.message.text)),
             *(each for key in new for each in self.candidates.companions.get(key, ())),
         ]
         companions = self._select_missing(needed, new.keys()) if needed else {}
-        messages = [hit.message for hit in (*new.values(), *companions.values())]
-        if sum([message.tokens for message in messages]) > tokens_max:
+        if not self._add_all_or_none([*new.values(), *companions.values()], tokens_max):
             return []
+        self.companions |= companions
+        return list(new.values())
+
+    def add_plea(self, hits: Sequence[SearchHit], tokens_max: int) -> None:
+        """Add those messages of a plea that are not shown yet: all or none."""
+        spent = self.spent
+        missing = self._select_missing(hits, ())
+        if self._add_all_or_none(missing.values(), tokens_max):
+            self.companions |= missing
+            self.plea_tokens += self.spent - spent
+
+    def _add_all_or_none(self, hits: Collection[SearchHit], tokens_max: int) -> bool:
+        """Add the hits as memories if all fit, and return whether they do."""
+        messages = [hit.message for hit in hits]
+        if sum([message.tokens for message in messages]) > tokens_max:
+            return False
         # An upper bound: memories that continue one another cost less.
         costs = [self.memory_cost(message) for message in messages]
         if sum(costs) > tokens_max:
-            return []
+            return False
         for message in messages:
             self.add_memory(message, costs[0] if len(messages) == 1 else self.memory_cost(message))
-        self.companions |= companions
-        return list(new.values())
+        return True
 
     def _select_missing(self, hits: Sequence[SearchHit], added: Collection[MessageKey]) -> dict[MessageKey, SearchHit]:
         """Return those that are not shown yet. Their texts do not tell: each question needs its own "No."."""

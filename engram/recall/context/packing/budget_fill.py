@@ -269,11 +269,9 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
 
 def _add_pleas(allocation: BudgetAllocation, spent_max: int, conversation: Collection[MessageKey] = ()) -> None:
     """Add the pleas that fit, except for their messages in the `conversation`, which is added later."""
-    spent = allocation.spent
     for plea in allocation.candidates.pleas:
         outside = [hit for hit in plea if message_key(hit.message) not in conversation]
-        allocation.add_group((), spent_max - allocation.spent, outside)
-    allocation.plea_tokens += allocation.spent - spent
+        allocation.add_plea(outside, spent_max - allocation.spent)
 
 
 def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:

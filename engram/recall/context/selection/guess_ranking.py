@@ -117,8 +117,9 @@ def rank_guesses(
     # Admission withholds these. They come last, so that they take nobody's room, and are still reported if all fits.
     values[frame.private_rows] = values.min() - 1
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
-    if len(best) < len(rows) and _estimate_costs(rows[candidates.by_user[rows]], terms, frame.flags).sum() < tokens:
-        best, repeat_counts = _add_number_variants(best, repeat_counts, rows[candidates.by_user[rows]], frame.shapes)
+    user_rows = rows[candidates.by_user[rows]]
+    if len(best) < len(rows) and _estimate_costs(user_rows, terms, frame.flags).sum() < tokens:
+        best, repeat_counts = _add_number_variants(best, repeat_counts, user_rows, frame.shapes)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
     fits = candidates.fits.compute(best[:count]).tolist()
     for row, fit, repeat_count in zip(best[:count].tolist(), fits, repeat_counts[:count].tolist(), strict=True):
@@ -131,7 +132,8 @@ def _add_number_variants(
 ) -> tuple[Numbers, Numbers]:
     """Return the `best` rows and then the other `rows`, with their repeat counts. Receipts that differ only in their sums are no repeats."""
     others = np.setdiff1d(rows, best)[::-1]
-    exact_counts = (shapes[best, None] == shapes[rows]).sum(axis=1)
+    sorted_shapes = np.sort(shapes[rows])
+    exact_counts = sorted_shapes.searchsorted(shapes[best], "right") - sorted_shapes.searchsorted(shapes[best], "left")
     counts = np.where(np.isin(best, rows) & (exact_counts < repeat_counts), 1, repeat_counts)
     return np.concatenate([best, others]), np.concatenate([counts, np.ones(len(others), np.intp)])
 

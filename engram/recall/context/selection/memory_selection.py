@@ -132,9 +132,7 @@ class MemorySelector(NamedTuple):
         )
         if self.has_long_answers:
             selection = self._add_guesses(selection, candidates)
-        proposed = [
-            each for each in selection._replace(unrelated=()).flatten() if each.row not in candidates.conversation
-        ]
+        proposed = [each for each in selection.list_proposed() if each.row not in candidates.conversation]
         whole = {each.row for each in selection.long_answers if each.anchor is None}  # a passage would take their place
         return selection._replace(
             partners=[each for each in select_partners(proposed, timeline) if each.row not in whole]
