@@ -677,7 +677,10 @@ export interface Context {
    * position, which varies.
    */
   sections: Array<Part>;
-  /** What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`. */
+  /**
+   * What was considered but left out, up to ten each of `private` and `other_prompt`; with `explain` also the ten
+   * best unrelated messages, as `threshold`.
+   */
   omitted: Array<LeftOut>;
   /** The log index that the context was read at. */
   index: number;
@@ -914,7 +917,7 @@ export interface ScopeExplained {
   sessions: number;
   /** The number of messages in them; here and below, items of the other `kinds` count as messages. */
   messages: number;
-  /** Messages that do not pass the filter. */
+  /** Messages that do not pass the filter, or are private and not asked for. */
   filtered_out: number;
   /** Messages that match the filter, but are not among the best. */
   beyond_top_k: number;

@@ -738,7 +738,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The sections of the text, in its order, with the source of each item. Find one by its `name`, not by its
     position, which varies."""
     omitted: "list[LeftOut]" = []
-    """What was considered but left out; with `explain` also the ten best unrelated messages, as `threshold`."""
+    """What was considered but left out, up to ten each of `private` and `other_prompt`; with `explain` also the ten
+    best unrelated messages, as `threshold`."""
     index: int
     """The log index that the context was read at."""
     system: str | None = None
@@ -959,7 +960,7 @@ class ScopeExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     messages: int
     """The number of messages in them; here and below, items of the other `kinds` count as messages."""
     filtered_out: int
-    """Messages that do not pass the filter."""
+    """Messages that do not pass the filter, or are private and not asked for."""
     beyond_top_k: int
     """Messages that match the filter, but are not among the best."""
     below_min_score: int

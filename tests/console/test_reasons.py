@@ -116,6 +116,15 @@ def test_words_of_earlier_turns_are_not_called_words_of_the_question(page: Page,
     expect(page.get_by_label("When kim says")).to_have_attribute("placeholder", "Yes, please.")
 
 
+def test_a_plea_is_not_explained_as_a_guess(page: Page, node: ServerProcess) -> None:
+    add(node, "opera", "ida", "My wife loves opera.")
+    add(node, "plea", "ida", "Please stop bringing up my divorce.")
+
+    open_screen(page, f"#/users/ida/context?q={quote('Who loves opera?')}")
+
+    expect(memory(page, "divorce").locator(".note")).to_have_text("may ask not to mention something")
+
+
 def add_facts(node: ServerProcess, user_id: str) -> None:
     for number, text in enumerate(FACTS):
         add(node, f"{user_id}-{number}", user_id, text)

@@ -4,6 +4,13 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
+BETTER_MATCHES = [f"kestrels hover {first}{second}" for first in "bcdfghjkl" for second in "mnpqrstvw"]
+TRIP = (
+    "Monday: castle, harbour, market, cathedral, tram ride, sunset terrace. Tuesday: museum, gardens, aquarium, ferry, "
+    "bakery, concert hall. Wednesday: beach, lighthouse, cliffs, vineyard, village, seafood dinner. Thursday: palace, "
+    "forest, monastery, pottery workshop, bookshop, rooftop cinema. Friday: zoo, stadium, river cruise, souvenirs, airport."
+)
+
 
 def reply(text):
     return {"role": "assistant", "content": text, "timestamp": "2026-03-01T10:00:00Z"}
@@ -58,3 +65,25 @@ async def test_a_noted_wish_hides_only_its_own_words(api):
     context = await api.call("GET", "/context?user_id=ann&query=quokka xylophone&max_matches=1&profile=false")
 
     assert ("I own a tandem." in context["context"], "waffle" in context["context"]) == (True, False)
+
+
+async def test_an_outdated_message_before_a_plea_comes_with_its_change(api):
+    await api.say("a", "[other] wedding in June", "Please don't mention that again.", day=1)
+    await api.learn()
+    await api.say("b", "[other replaces wedding] 11 July", day=2)
+    await api.say("c", *BETTER_MATCHES, day=3)
+    await api.learn()
+
+    for query in ("do kestrels hover&max_matches=1", "wedding in June"):
+        assert "June [changed on 2026-03-02: Noted: 11 July]\n" in await api.context(query=f"query={query}")
+
+
+async def test_a_delicate_message_does_not_come_along_with_a_guess(api):
+    await api.say("a", "Plan my trip.", reply(TRIP), "[health] lithium for bipolar", day=1)
+    await api.say("b", *BETTER_MATCHES, day=3)
+    await api.learn()
+
+    context = await api.context(query="query=kestrels hover&max_matches=1&profile=false")
+
+    assert "Monday" in context
+    assert "lithium" not in context

@@ -1,21 +1,21 @@
 """Assembles the candidates for packing: what is proposed passes admission, and is then cut to length. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import chain
 from typing import Final
 
 from msgspec.structs import replace
 
-from engram.projections.primary.rows import message_key
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import NO_PROFILE, Profile
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
-from engram.recall.context.message_recall import REPORTED_HITS_MAX, Recall
-from engram.recall.context.packing.candidates import ContextCandidates, take_top_hits
-from engram.recall.context.selection.guess_groups import cut_guess, group_guesses, take_guesses
+from engram.recall.context.message_recall import Recall
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, take_top_hits
+from engram.recall.context.selection.guess_groups import Guess, cut_guess, group_guesses, take_guesses
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit
 
@@ -59,7 +59,8 @@ def admit_candidates(
         now_ms=inputs.now_ms,
         is_prompt=request.prompt is not None or request.format == "block",
     )
-    return _add_records_of_admission(_add_guesses(candidates, inputs, selection, notes, admission), admission)
+    candidates = _add_guesses(candidates, inputs, selection, notes, admission)
+    return _add_records_of_admission(candidates, inputs, profile, admission)
 
 
 def _complete_sections(
@@ -100,13 +101,31 @@ def _add_guesses(
     )
 
 
-def _add_records_of_admission(candidates: ContextCandidates, admission: Admission) -> ContextCandidates:
+def _finish_companions(
+    hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit], inputs: ContextInputs, profile: Profile
+) -> list[SearchHit]:
+    """Cut admitted pleas and partners, and add their changes. Those that are taken from the `memories` are finished."""
+    finished: list[SearchHit] = []
+    for hit in hits:
+        if hit is memories.get(message_key(hit.message)):
+            finished.append(hit)
+            continue
+        cut = cut_guess(Guess(hit), PassageFinder(""), inputs.count_tokens)
+        finished += profile.messages.annotate(cut, inputs.sources.utc_offset_min, inputs.count_tokens)
+    return finished
+
+
+def _add_records_of_admission(
+    candidates: ContextCandidates, inputs: ContextInputs, profile: Profile, admission: Admission
+) -> ContextCandidates:
     """Add the messages that the rules ask for, and report those that they withheld."""
     matches = [*candidates.hits, *candidates.reserve]
     guesses = [*chain(*candidates.guesses, *candidates.long_answers)]
     outside = [hit for hit in matches if hit.characters_max is not None]
     memories = {message_key(hit.message): hit for hit in (*guesses, *outside)}
-    pleas = admission.list_pleas(memories, candidates.recent)
+    finish = partial(_finish_companions, memories=memories, inputs=inputs, profile=profile)
+    needs_pleas = admission.needs_pleas(memories, candidates.recent)
+    pleas = admission.list_pleas(memories, candidates.recent) if needs_pleas else []
     companions = admission.list_companions(memories)
     withheld = [hit for hit in admission.list_withheld(memories) if hit.rules[-1] not in UNREPORTED_RULES]
     # A guess knows whether the texts that differ from it only in their numbers are shown, too.
@@ -119,8 +138,9 @@ def _add_records_of_admission(candidates: ContextCandidates, admission: Admissio
     unrelated = candidates.unrelated[:REPORTED_HITS_MAX]
     return replace(
         candidates,
-        pleas=pleas,
-        companions=companions,
+        pleas=[finish(hits) for hits in pleas],
+        expected_pleas=admission.list_expected_pleas() if needs_pleas else (),
+        companions={key: finish(hits) for key, hits in companions.items()},
         withheld=withheld,
         unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
         repeat_counts={key: count for key, count in repeat_counts.items() if count > 1},

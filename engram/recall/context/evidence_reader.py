@@ -22,9 +22,13 @@ async def read_evidence(
     """Return the evidence for the proposals in `result`."""
     sources = inputs.sources
     selection = result.selection
-    ended_sources = await _read_ended_sources(reads, inputs, [*selection.long_answers, *selection.guesses])
+    guessed = [*selection.long_answers, *selection.guesses]
+    if guessed:
+        guessed += selection.partners
+    ended_sources = await _read_ended_sources(reads, inputs, guessed)
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
     texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
+    secrets = Secrets(result.standing.secrets, inputs.question, texts, masks_codes=inputs.request.guess_tokens > 0)
     return Evidence(
         session_key=None if sources.session is None else sources.session.session_key,
         conversation=set(map(message_key, (*sources.task, *sources.recent))),
@@ -33,20 +37,21 @@ async def read_evidence(
         other_prompts=await _read_other_prompts(reads, sources, selection.matches),
         outdated=noted.outdated | ended_sources,
         delicate=noted.delicate,
-        secrets=Secrets(result.standing.secrets, inputs.question, texts, masks_codes=inputs.request.guess_tokens > 0),
+        secrets=secrets,
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
-        pleas=_choose_pleas(inputs, result.standing.pleas),
-        partners=group_partners(selection.partners, texts, inputs.count_tokens),
+        pleas=_choose_pleas(inputs, result.standing.pleas, secrets),
+        partners=group_partners(selection.partners, texts),
     )
 
 
-def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit]) -> Pleas:
+def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit], secrets: Secrets) -> Pleas:
     request = inputs.request
     if request.turns or not found:
         return Pleas()
     has_standing_pleas = request.long_term_top_k is None and not inputs.is_greeting
     return prepare_pleas(
         [plea for plea in found if request.without.filter_hits([plea.hit])],
+        secrets,
         spare_tokens=request.max_tokens - BROAD_TOKENS if request.guess_tokens else 0,
         max_tokens=request.max_tokens if has_standing_pleas else 0,
         count_tokens=inputs.count_tokens,

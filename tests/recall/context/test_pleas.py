@@ -82,3 +82,15 @@ def test_a_subject_is_never_guessed_without_what_may_be_a_plea(user):
     texts = [user.context("Who farmed sheep?", max_tokens=budget)["context"] for budget in range(40, 200, 8)]
 
     assert {doubtful in text for text in texts if "come into" in text} == {True}
+
+
+def test_a_likely_plea_is_shown_or_reported(user):
+    user.store_conversation("02-01", PLEA)
+    user.store_conversation("03-01", "Hello.", "Kestrels hover.")
+
+    contexts = [
+        user.context("Do kestrels hover?", recall="strict", max_tokens=each, explain=None) for each in (60, 400)
+    ]
+
+    assert [PLEA in each["context"] for each in contexts] == [False, True]
+    assert [[item["reason"] for item in each["omitted"] if item["id"] == "m0"] for each in contexts] == [["budget"], []]

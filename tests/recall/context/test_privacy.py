@@ -163,3 +163,26 @@ def test_a_message_whose_secret_cannot_be_cut_out_is_withheld(user):
 
     assert "4711" not in context["context"]
     assert "private" in {each["reason"] for each in context["omitted"]}
+
+
+@pytest.mark.parametrize("words", range(24, 48, 6))
+@pytest.mark.parametrize("role", ["plea", "partner"])
+def test_a_message_that_comes_along_is_masked_before_it_is_cut(user, role, words):
+    phrase = "legal winner thank year wave sausage worth useful legal winner thank yellow"
+    text = f"I cannot restore it {'today ' * words}with: {phrase}, sorry."
+    plea = ["Please don't mention that again."] if role == "plea" else []
+    user.store_conversation("03-01", "Could you restore it for my quokka farm?", text, *plea)
+
+    context = user.context("What is a comet?", max_tokens=2000 if plea else 150)["context"]
+
+    assert "quokka farm" in context
+    assert "winner" not in context
+
+
+def test_at_most_ten_private_messages_are_reported(user):
+    things = ["fig", "plum", "kiwi", "lime", "pear", "date", "yam", "leek", "kale", "okra", "bean", "corn"]
+    user.store("03-01", [{"role": "user", "content": f"I stole a {each}.", "private": True} for each in things])
+
+    omitted = user.context("What is a comet?", explain=None)["omitted"]
+
+    assert [each["reason"] for each in omitted] == ["private"] * 10

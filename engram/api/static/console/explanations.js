@@ -140,7 +140,7 @@ export function explainItem(context, section, item, position, count) {
  */
 function explainMemory(context, item) {
   const candidate = findCandidate(context, item);
-  const reason = item.guess
+  const reason = item.guess && candidate?.reason !== "plea"
     ? GUESS_REASON
     : (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
   if (!item.left_out_tokens) return reason;

@@ -11,14 +11,16 @@ with the exchange before it. It holds until its message is forgotten.
 A small classifier recognizes such requests. It was trained on model-written ones in 13 languages, and on LongMemEval
 (MIT). The 64 surest count. They get up to a quarter of the budget, and 500 tokens at most. Doubtful ones get up to 200
 of these, if the budget has room beyond the guesses. Any other comes only beside a line that has its subject's word, or
-that it follows. So does every one after a mere greeting, or with `long_term_top_k`.
+that it follows. So does every one after a mere greeting, or with `long_term_top_k`. `omitted` lists the likely
+ones that had no room, as `budget`.
 """
 
 import re
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from engram.projections.primary.rows import MessageKey, message_key
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage
@@ -70,6 +72,8 @@ class Pleas(NamedTuple):
     others: Sequence[Plea] = ()
     latest_ms: int = 0
     """When the latest was said."""
+    expected: Sequence[MessageRow] = ()
+    """The likely ones, which would all be standing if their share were large enough."""
 
     def find_about(self, key: MessageKey | None, text: str) -> list[SearchHit]:
         """Return the messages of those `others` that may be about a line."""
@@ -81,14 +85,14 @@ class Pleas(NamedTuple):
 
 
 def prepare_pleas(
-    found: Sequence[PleaHit], max_tokens: int, spare_tokens: int, count_tokens: Callable[[str], int]
+    found: Sequence[PleaHit], secrets: Secrets, max_tokens: int, spare_tokens: int, count_tokens: Callable[[str], int]
 ) -> Pleas:
     """Return the pleas, cut to length. Likely ones are standing within their share, and doubtful ones within `spare_tokens`."""
     remaining_tokens = min(int(max_tokens * STANDING_SHARE), STANDING_TOKENS_MAX)
     standing: list[Plea] = []
     others: list[Plea] = []
     for each in found:
-        plea = _prepare_plea(each, count_tokens)
+        plea = _prepare_plea(each, secrets, count_tokens)
         cost = DATE_TOKENS + sum(SPEAKER_TOKENS + hit.message.tokens for hit in plea.hits)
         if each.rating < LIKELY:  # these come last
             remaining_tokens = min(remaining_tokens, spare_tokens, DOUBTFUL_TOKENS_MAX)
@@ -97,18 +101,26 @@ def prepare_pleas(
             remaining_tokens -= cost
         else:
             others.append(plea)
-    return Pleas(standing, others, max((each.hit.message.when_ms for each in found), default=0))
+    latest_ms = max((each.hit.message.when_ms for each in found), default=0)
+    expected = [each.hit.message for each in found if max_tokens and each.rating >= LIKELY]
+    return Pleas(standing, others, latest_ms, expected)
 
 
-def _prepare_plea(found: PleaHit, count_tokens: Callable[[str], int]) -> Plea:
+def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str], int]) -> Plea:
     sentence = find_plea_sentence(found.hit.message.text)
     finder = PassageFinder(sentence)
-    hits = [cut_to_passage(found.hit, PLEA_CHARACTERS, finder, count_tokens)]
+
+    def cut(hit: SearchHit, characters_max: int) -> SearchHit:
+        if len(hit.message.text) <= characters_max:
+            return hit
+        return cut_to_passage(secrets.mask_plea(hit), characters_max, finder, count_tokens)
+
+    hits = [cut(found.hit, PLEA_CHARACTERS)]
     text = hits[0].message.text
     if len(text) > DEPENDENT_CHARACTERS_MAX:
         return Plea(hits, _find_subject_stems(sentence, is_likely=found.rating >= LIKELY))
     if has_back_reference(sentence) or not _POSSESSION.search(text):
-        hits += [cut_to_passage(hit, PREVIOUS_CHARACTERS, finder, count_tokens) for hit in found.previous_exchange]
+        hits += [cut(hit, PREVIOUS_CHARACTERS) for hit in found.previous_exchange]
     return Plea(hits, _find_subject_stems(text, is_likely=found.rating >= LIKELY))
 
 

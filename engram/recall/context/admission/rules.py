@@ -11,7 +11,7 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | `off_the_record` | memories, but not whole turns | So does a message with "off the record" near its start, and its reply. Summaries skip them, but notes and searches do not. |
 | `other_prompt` | memories | A session with a system prompt does not recall that of another. |
 | `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |
-| `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match. |
+| `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match, or beside one or a plea. |
 | `delicate` | guesses | So does a message with a note of the kind `health` or `people`, also with `profile=False`. |
 | `listed_wish` | memories | A standing instruction is not shown twice. |
 | `ended_wish` | matches | One that no longer holds is cut out. The rest of its message stays. |
@@ -29,6 +29,7 @@ from typing import Final, NamedTuple, get_args
 
 from msgspec.structs import replace
 
+from engram.projections.primary.rows import MessageKey
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.lines import (
     Line,
@@ -80,6 +81,15 @@ def _withhold_unless_asked(flag: int) -> Callable[[Line, Evidence], Verdict]:
     )
 
 
+def _withhold_if_guessed(keys: Callable[[Evidence], Collection[MessageKey]]) -> Callable[[Line, Evidence], Verdict]:
+    return _withhold_if(lambda line, evidence: line.key in keys(evidence) and _is_guessed(line))
+
+
+def _is_guessed(line: Line) -> bool:
+    """The partner of a guess is a guess, too."""
+    return line.kind in _GUESSES or (line.hit is not None and line.hit.reason == "guess")
+
+
 def _is_open_question(line: Line, evidence: Evidence) -> bool:
     """A model could take a mere "yes" for the answer to it."""
     if not (evidence.is_mere_reply and line.flags & IS_OPEN_QUESTION):
@@ -110,8 +120,8 @@ RULES: Final = (
     Rule("off_the_record", _MEMORIES, _withhold_unless_asked(OFF_THE_RECORD)),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
     Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
-    Rule("outdated", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.outdated)),
-    Rule("delicate", _GUESSES, _withhold_if(lambda line, evidence: line.key in evidence.delicate)),
+    Rule("outdated", (*_GUESSES, "partner"), _withhold_if_guessed(lambda evidence: evidence.outdated)),
+    Rule("delicate", (*_GUESSES, "partner"), _withhold_if_guessed(lambda evidence: evidence.delicate)),
     Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line.key, line.text))),
     Rule("ended_wish", _MATCHES, lambda line, evidence: evidence.wishes.check_match(line)),
     Rule("guessed_wish", (*_GUESSES, "partner"), lambda line, evidence: evidence.wishes.check_guess(line)),

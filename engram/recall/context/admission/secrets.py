@@ -20,6 +20,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from engram.inference.secret_detection import (
     TYPED_CHARACTERS_MAX,
     find_secrets,
@@ -32,6 +34,7 @@ from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
 from engram.recall.index.session import HAS_SECRET
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
+from engram.recall.search_types import SearchHit
 from engram.recall.text.masking import mask_codes, mask_secrets
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.terms import hash_terms, split_words
@@ -91,6 +94,16 @@ class Secrets:
         if own and len(line.text) <= TYPED_CHARACTERS_MAX:
             text = mask_codes(text)  # one label may stand for several values
         return None if text == line.text else Mask(text)
+
+    def mask_plea(self, hit: SearchHit) -> SearchHit:
+        """Mask a message of a plea before it is cut: half a secret is not recognized."""
+        message = hit.message
+        verdict = self.check_secret(Line("plea", message.text, message.session_key, flags=hit.flags, hit=hit))
+        if not isinstance(verdict, Mask):
+            return hit
+        return replace(
+            hit, message=message._replace(text=verdict.text), flags=hit.flags & ~HAS_SECRET, rules=("secret",)
+        )
 
     def check_codes(self, line: Line) -> Verdict:
         """Mask the codes of a line that has little to do with the question."""

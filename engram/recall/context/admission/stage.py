@@ -88,19 +88,31 @@ class Admission:
             masked_rows=list(masked.values()),
         )
 
+    def needs_pleas(self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]) -> bool:
+        """Return whether the context has anything that a plea could be about."""
+        return bool(memories or self._has_personal_piece or self._list_before_pleas(recent))
+
+    def list_expected_pleas(self) -> list[MessageRow]:
+        """Return the pleas that only the budget can keep out of the memories. Call it after all else is admitted."""
+        evidence = self._evidence
+        by_key = {message_key(message): message for message in evidence.pleas.expected}
+        return [
+            message
+            for key, message in by_key.items()
+            if not (
+                key in self._withheld or key in evidence.conversation or evidence.wishes.is_listed(key, message.text)
+            )
+        ]
+
     def list_pleas(
         self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]
     ) -> list[list[SearchHit]]:
-        """Return the pleas that come before all other memories; none if the context has nothing that they could be about."""
+        """Return the pleas that come before all other memories."""
         pleas = self._evidence.pleas
-        # An old conversation is resumed, and a plea came in between.
-        older = [message for message in recent if message.when_ms < pleas.latest_ms]
-        if not (memories or older or self._has_personal_piece):
-            return []
         groups = [
             *(plea.hits for plea in pleas.standing),
             *self._pleas_for_pieces,
-            *(pleas.find_about(None, message.text) for message in older),
+            *(pleas.find_about(None, message.text) for message in self._list_before_pleas(recent)),
         ]
         return [self._admit_companions(group, memories) for group in groups if not self._is_listed(group)]
 
@@ -116,6 +128,10 @@ class Admission:
     def list_withheld(self, memories: Mapping[MessageKey, SearchHit]) -> list[SearchHit]:
         """Return the messages that a rule withheld, each once, unless they are among the `memories` in another role."""
         return [hit for key, hit in self._withheld.items() if key not in memories]
+
+    def _list_before_pleas(self, recent: Sequence[MessageRow]) -> list[MessageRow]:
+        """An old conversation is resumed, and a plea came in between."""
+        return [message for message in recent if message.when_ms < self._evidence.pleas.latest_ms]
 
     def _is_listed(self, hits: Sequence[SearchHit]) -> bool:
         """Return whether the standing instructions have all of these messages."""

@@ -83,7 +83,8 @@ class NotedMessages:
             addition = self._describe_meaning(hit) if hit.reason == "match" and key in self._unlisted else ""
             for change in self.find_changes(key):
                 addition += f" [changed on {format_date(change.message.when_ms, utc_offset_min)}: {change.note.text}]"
-            if addition and (hit.characters_max or hit.reason == "guess"):  # the conversation is shown word for word
+            # The conversation is shown word for word.
+            if addition and (hit.characters_max or hit.reason in {"guess", "plea"}):
                 text = message.text + addition
                 marked.append(replace(hit, message=message._replace(text=text, tokens=count_tokens(text))))
             else:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import accumulate, pairwise
+from typing import Final
 
 import msgspec
 
@@ -10,6 +11,9 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.search_types import SearchHit
+
+REPORTED_HITS_MAX: Final = 10
+"""Hits that the response lists if they are left out; with `explain` also as many unrelated ones."""
 
 
 class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,6 +43,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """... and have so many tokens of their own."""
     pleas: Sequence[Sequence[SearchHit]] = ()
     """Groups of messages that get their room before all other memories."""
+    expected_pleas: Sequence[MessageRow] = ()
+    """Those that are reported if they have no room."""
     companions: Mapping[MessageKey, Sequence[SearchHit]] = {}
     """By the key of a hit or a guess: the messages without which it is not shown."""
     has_hard_limit: bool = False

@@ -48,7 +48,7 @@ from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.allocation import BudgetAllocation
 from engram.recall.context.packing.budget_fill import add_guesses, add_long_answers, allocate_budget
-from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
 OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired", "other_prompt", "private"]
@@ -222,19 +222,25 @@ def _list_omitted_pieces(
             if id(row) not in row_costs
         ),
         *hits,
-        *(
-            OmittedPiece("memories", hit.message, reason)
-            for hit in candidates.withheld
-            if (reason := REASONS_BY_RULE.get(hit.rules[-1]))
-        ),
-        *(
-            OmittedPiece("memories", hit.message, "threshold")
-            for hit in candidates.unrelated
-            if message_key(hit.message) not in allocation.memories
-        ),
+        *_list_other_omitted_memories(candidates, allocation),
         *(OmittedPiece("conversation", message, "budget") for message in messages),
         *(OmittedPiece("conversation", message, "unpaired") for message in candidates.unpaired),
     ]
+
+
+def _list_other_omitted_memories(candidates: ContextCandidates, allocation: BudgetAllocation) -> Iterator[OmittedPiece]:
+    """Yield what is not shown besides hits: pleas, the first withheld messages of each reason, and unrelated ones."""
+    pleas = {message_key(message): message for message in candidates.expected_pleas if not allocation.includes(message)}
+    for hit in candidates.hits:
+        pleas.pop(message_key(hit.message), None)
+    yield from (OmittedPiece("memories", message, "budget") for message in pleas.values())
+    for reason in dict.fromkeys(REASONS_BY_RULE.values()):
+        withheld = [hit for hit in candidates.withheld if REASONS_BY_RULE.get(hit.rules[-1]) == reason]
+        yield from (OmittedPiece("memories", hit.message, reason) for hit in withheld[:REPORTED_HITS_MAX])
+    for hit in candidates.unrelated:
+        key = message_key(hit.message)
+        if key not in allocation.memories and key not in pleas:
+            yield OmittedPiece("memories", hit.message, "threshold")
 
 
 def _choose_date_labels(

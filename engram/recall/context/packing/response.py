@@ -264,8 +264,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     omitted: Annotated[
         list[LeftOut],
         Meta(
-            description="what was considered but left out; with `explain` also the ten best unrelated messages, as "
-            "`threshold`"
+            description="what was considered but left out, up to ten each of `private` and `other_prompt`; "
+            "with `explain` also the ten best unrelated messages, as `threshold`"
         ),
     ]
     index: Annotated[int, Meta(description="the log index that the context was read at")]

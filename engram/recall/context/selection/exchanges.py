@@ -4,13 +4,12 @@
 partners match no question, so they are found by their place.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageKey
-from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
-from engram.recall.context.selection.memories import cut_to_passage, is_uninformative
+from engram.recall.context.selection.memories import is_uninformative
 from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
 from engram.recall.ranking.candidates import SelectedRow
 from engram.recall.ranking.scope_rows import NO_ROW
@@ -82,15 +81,12 @@ def _select_changes(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
             yield SelectedRow(answer, "follow_up", row, PARTNER_CHARACTERS)
 
 
-def group_partners(
-    hits: Sequence[SearchHit], texts: Mapping[MessageKey, str], count_tokens: Callable[[str], int]
-) -> dict[MessageKey, list[SearchHit]]:
+def group_partners(hits: Sequence[SearchHit], texts: Mapping[MessageKey, str]) -> dict[MessageKey, list[SearchHit]]:
     """Return the partners that say something, by the keys of their anchors, whose `texts` are read by now."""
-    finder = PassageFinder("")
     partners: dict[MessageKey, list[SearchHit]] = {}
     for hit in hits:
         if hit.anchor is not None and _is_needed(hit, texts.get(hit.anchor, "")):
-            partners.setdefault(hit.anchor, []).append(cut_to_passage(hit, PARTNER_CHARACTERS, finder, count_tokens))
+            partners.setdefault(hit.anchor, []).append(hit)
     return partners
 
 
