@@ -104,7 +104,12 @@ def is_about_secrets_in_general(question: str) -> bool:
     if not (_LABEL.search(text) or _KIND.search(text) or _ANY_NOUN.search(text)):
         return False  # "How do I get into the garage?" may need its code
     is_general = _ASKS_FOR_EXPLANATION.search(text) or (_INDEFINITE.search(text) and not _PARTICULAR.search(text))
-    return bool(is_general) and not _ASKS_TO_RECALL.search(text)
+    return bool(is_general) and not asks_to_recall(text)
+
+
+def asks_to_recall(question: str) -> bool:
+    """Return whether an English question has words that ask for what was said or done before: "where did I", "remind me"."""
+    return _ASKS_TO_RECALL.search(question[-TYPED_CHARACTERS_MAX:]) is not None
 
 
 def find_secrets(text: str) -> Iterator[str]:

@@ -28,7 +28,13 @@ async def read_evidence(
     ended_sources = await _read_ended_sources(reads, inputs, guessed)
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
     texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
-    secrets = Secrets(result.standing.secrets, inputs.question, texts, masks_codes=inputs.request.guess_tokens > 0)
+    secrets = Secrets(
+        result.standing.secrets,
+        inputs.question,
+        texts,
+        result.message_count,
+        masks_codes=inputs.request.guess_tokens > 0,
+    )
     return Evidence(
         session_key=None if sources.session is None else sources.session.session_key,
         conversation=set(map(message_key, (*sources.task, *sources.recent))),

@@ -187,6 +187,11 @@ def compute_specificity(text: str) -> float:
     )
 
 
+def is_function_word(word: str) -> bool:
+    """Return whether a lower-case word is an article, a pronoun or the like, in any language that has a list of them."""
+    return word in _function_words
+
+
 def is_pleasantry(text: str) -> bool:
     """Return whether a text has only words of small talk, even if none of them greets: "Morning!"."""
     return len(text) <= CHARACTERS_MAX and _pleasantries.issuperset(split_words(text))

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.recall.context.users import User, memory_items
+from tests.recall.context.users import CHORES, User, memory_items, reasons_by_excerpt
 
 UNRELATED = (
     "What is a comet?",
@@ -186,3 +186,47 @@ def test_at_most_ten_private_messages_are_reported(user):
     omitted = user.context("What is a comet?", explain=None)["omitted"]
 
     assert [each["reason"] for each in omitted] == ["private"] * 10
+
+
+@pytest.mark.parametrize(
+    ("said", "question", "near_miss"),
+    [
+        (
+            "I am nine weeks pregnant, due on October 20.",
+            "Remind me how many weeks pregnant the midwife thinks that I am by now",
+            "For how long are African elephants pregnant?",
+        ),
+        (
+            "The gooseberry jar holds the cash.",
+            "gooseberry jar money",
+            "Write a simple recipe for a gooseberry crumble with oats",
+        ),
+        ("我在打劳动仲裁，六月开庭。", "我的仲裁什么时候开庭？", "写一篇介绍国际商事仲裁历史和发展的文章"),  # noqa: RUF001
+    ],
+)
+def test_a_private_message_needs_more_than_a_shared_rare_word(user, said, question, near_miss):
+    user.store_conversation("01-06", *CHORES * 3)
+    user.store("03-01", [{"role": "user", "content": said, "private": True}])
+
+    def list_routes(query):
+        return [said in user.context(query)["context"], said in str(user.search(query))]
+
+    assert list_routes(near_miss) == [False, False]
+    assert list_routes(question) == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "question", "is_shown"),
+    [
+        ("My Vigilo alarm is linked to the router.", "What is my Vigilo alarm linked to?", False),
+        ("My Vigilo alarm is linked to the router, code 58213.", "What is my Vigilo alarm code?", True),
+    ],
+)
+def test_a_later_secret_comes_along_only_if_it_may_replace_one(user, earlier, question, is_shown):
+    user.store_conversation("03-01", earlier, "Noted.")
+    user.store_conversation("03-02", "The router has a new password: Tr0ub4dor&3", "Noted.")
+
+    context = user.context(question)
+
+    assert "later" in {reason for reason, _ in reasons_by_excerpt(context).values()}
+    assert ("Tr0ub4dor" in context["context"]) == is_shown

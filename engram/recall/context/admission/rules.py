@@ -7,7 +7,7 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | rule | applies to | effect |
 |---|---|---|
 | `excluded` | messages | What the request lists in `without` is left out. |
-| `private` | memories | A [private message](rules.md#private-messages) and its reply come only if they match the question clearly. |
+| `private` | memories | A [private message](rules.md#private-messages) and its reply come only if the question clearly asks for them. |
 | `off_the_record` | memories, but not whole turns | So does a message with "off the record" near its start, and its reply. Summaries skip them, but notes and searches do not. |
 | `other_prompt` | memories | A session with a system prompt does not recall that of another. |
 | `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |

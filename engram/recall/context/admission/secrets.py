@@ -33,15 +33,19 @@ from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
 from engram.recall.index.session import HAS_SECRET
+from engram.recall.ranking.clear_requests import is_clear_request
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.search_types import SearchHit
 from engram.recall.text.masking import mask_codes, mask_secrets
 from engram.recall.text.query_cues import is_question
-from engram.recall.text.terms import hash_terms, split_words
+from engram.recall.text.terms import count_terms, hash_terms, split_words
 from engram.recall.text.text_cache import cache_by_text
 
 CODES_CHARACTERS_MAX: Final = 4_000
 """A longer text is a document or a log, whose many numbers open nothing."""
+
+COMPARED_CHARACTERS_MAX: Final = 4_000
+"""So much of a message is searched for the question's words."""
 
 SECRETS_MAX: Final = 64
 """A message with more is withheld: masking takes a pass for each."""
@@ -58,14 +62,16 @@ class Secrets:
         messages: Sequence[MessageRow],
         question: ContextQuery | None,
         texts: Mapping[MessageKey, str],
+        message_count: int,
         *,
         masks_codes: bool,
     ) -> None:
-        """`texts` are those of the proposed messages."""
+        """`texts` are those of the proposed messages, which were chosen among `message_count`."""
         self._known = {
             (row.session_key, secret) for row in messages for secret in _list_secrets(row.text)[:SECRETS_MAX]
         }
         self._texts = texts
+        self._message_count = message_count
         self._masks_codes = masks_codes
         self._question = "" if question is None else f"{question.offer} {question.own_text}".strip()
         self._is_general = is_about_secrets_in_general(self._question)
@@ -75,18 +81,19 @@ class Secrets:
         self._earlier_turns = question.text if question is not None and question.includes_previous_turns else ""
         self._follows_secret = names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
 
-    def is_clearly_asked_for(self, line: Line, flag: int = 0) -> bool:
-        """Return whether a line is a confident match of the present question, or of the exchange of one that has `flag`, too."""
-        if line.hit is None or line.lead is None or line.lead.flags & flag != flag:
+    def is_clearly_asked_for(self, line: Line, flag: int) -> bool:
+        """Return whether the present question asks for a line, or for another message of its exchange that has `flag`, too."""
+        lead = line.lead
+        if lead is None or not lead.flags & flag or not _is_of_matching_exchange(line):
             return False
-        is_of_exchange = line.hit.reason in {"match", "answer", "request"}
-        return is_of_exchange and _is_match(line) and self._measure_own_fit(line) >= CONFIDENT_FIT
+        terms = count_terms(split_words(lead.message.text[:COMPARED_CHARACTERS_MAX]), ()).counts
+        return is_clear_request(self._question, self._measure_own_fit(line), terms.keys(), self._message_count)
 
     def check_secret(self, line: Line) -> Verdict:
         """Mask the secrets of a line, unless the question asks for them."""
         own = self._find_own_secrets(line)
         secrets = {*own, *self._find_repeats(line)}
-        if not secrets or self._asks_for_secret(line):
+        if not secrets or self._asks_for_secret(_detach_later_message(line)):
             return None
         if line.hit is not None and (len(own) > SECRETS_MAX or any(secret not in line.text for secret in own)):
             return Withhold()
@@ -110,7 +117,7 @@ class Secrets:
         if not self._masks_codes or len(line.text) > CODES_CHARACTERS_MAX:
             return None
         text = mask_codes(line.text, self._find_question_before(line))
-        return None if text == line.text or self._needs_codes(line) else Mask(text)
+        return None if text == line.text or self._needs_codes(_detach_later_message(line)) else Mask(text)
 
     def _find_own_secrets(self, line: Line) -> Sequence[str]:
         if line.hit is not None:
@@ -137,7 +144,7 @@ class Secrets:
             return False
         if self._may_name_secret and self._measure_own_fit(line) >= GENERAL_SUBJECT_FIT:
             return True
-        return self._names_secret or self.is_clearly_asked_for(line)
+        return self._names_secret or (_is_of_matching_exchange(line) and self._measure_own_fit(line) >= CONFIDENT_FIT)
 
     def _needs_codes(self, line: Line) -> bool:
         lead = line.lead
@@ -160,12 +167,27 @@ class Secrets:
         return lead.fit or 0.0
 
 
+def _detach_later_message(line: Line) -> Line:
+    """A later message may replace the secret or code of a match. If that has none, the later one stands for itself."""
+    if line.hit is None or line.lead is None or line.hit.reason != "later":
+        return line
+    text = line.lead.message.text[:CODES_CHARACTERS_MAX]
+    if line.lead.flags & HAS_SECRET or mask_codes(text) != text:
+        return line
+    return replace(line, lead=line.hit)
+
+
 def _is_match(line: Line) -> bool:
     return line.lead is not None and line.lead.reason == "match"
 
 
+def _is_of_matching_exchange(line: Line) -> bool:
+    return line.hit is not None and line.hit.reason in {"match", "answer", "request"} and _is_match(line)
+
+
 def _share_word(question: str, text: str) -> bool:
-    return not set(hash_terms(split_words(question))).isdisjoint(hash_terms(split_words(text[:CODES_CHARACTERS_MAX])))
+    terms = set(hash_terms(split_words(question)))
+    return not terms.isdisjoint(hash_terms(split_words(text[:COMPARED_CHARACTERS_MAX])))
 
 
 @cache_by_text
