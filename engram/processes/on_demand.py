@@ -35,8 +35,8 @@ class OnDemandProcess:
         self._rng = rng
         self._idle_s = idle_s
         self._needed = asyncio.Event()
-        self._idle_timeout = asyncio.timeout(None)
-        """Idle timeout: expires after `idle_s` without a request."""
+        self._idle_timeout: asyncio.Timeout | None = None
+        """While the process starts or runs: expires after `idle_s` without a request."""
         self._channel: RpcChannel | None = None
 
     async def call(self, method: RpcMethod[RequestT, ResponseT], request: RequestT) -> ResponseT | None:
@@ -46,10 +46,10 @@ class OnDemandProcess:
             EngramError: The handler raised this error.
         """
         self._needed.set()
+        if self._idle_timeout is not None and not self._idle_timeout.expired():
+            self._idle_timeout.reschedule(asyncio.get_running_loop().time() + self._idle_s)
         if self._channel is None:
             return None
-        if not self._idle_timeout.expired():
-            self._idle_timeout.reschedule(asyncio.get_running_loop().time() + self._idle_s)
         with suppress(TimedOutError):
             return await self._channel.call(method, request)
         return None
@@ -58,10 +58,13 @@ class OnDemandProcess:
         """Keep the process running while it is needed, until cancelled."""
         while True:
             await self._needed.wait()
-            with suppress(TimeoutError):
+            try:
                 async with asyncio.timeout(self._idle_s) as self._idle_timeout:
                     await supervise(self._name, self._target, self._hold_channel, clock=self._clock, rng=self._rng)
-            self._needed.clear()
+            except TimeoutError:
+                self._needed.clear()
+            finally:
+                self._idle_timeout = None
 
     async def _hold_channel(self, sockets: Sequence[socket.socket], _: int) -> None:
         [sock] = sockets

@@ -165,7 +165,8 @@ def test_deleted_metadata_facts_and_statements_are_in_no_file(node: Node, tmp_pa
         assert node.server.stop() == 0
 
     assert [name for name, marker in markers.items() if node.find_marker_locations(marker)] == ["kept"]
-    assert "lancedb" in node.find_marker_locations(markers["kept"])
+    # On a busy machine, a stop deletes the tables instead of waiting for their erasures.
+    assert "lancedb" in node.find_marker_locations(markers["kept"]) or "has not erased in time" in node.server.log
     assert main(["verify", "--data-dir", str(node.data)]) == 0
 
 

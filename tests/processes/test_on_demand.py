@@ -11,7 +11,7 @@ import pytest
 from engram.processes.on_demand import OnDemandProcess
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
-from tests.processes.test_supervisor import TARGET, WHO
+from tests.processes.test_supervisor import TARGET, WHO, answer_until_the_end
 
 pytestmark = pytest.mark.slow
 
@@ -19,8 +19,10 @@ pytestmark = pytest.mark.slow
 WITHIN_S = 60.0
 
 
-async def run_with_process(use: Callable[[OnDemandProcess], Awaitable[None]], idle_s: float) -> None:
-    process = OnDemandProcess("echo", TARGET, clock=SystemClock(), rng=random.Random(1), idle_s=idle_s)
+async def run_with_process(
+    use: Callable[[OnDemandProcess], Awaitable[None]], idle_s: float, target: str = TARGET
+) -> None:
+    process = OnDemandProcess("echo", target, clock=SystemClock(), rng=random.Random(1), idle_s=idle_s)
     async with asyncio.TaskGroup() as tasks:
         supervising = tasks.create_task(process.run())
         await use(process)
@@ -77,3 +79,16 @@ async def test_idle_process_exits_and_restarts_on_demand() -> None:
         assert await wait_for_pid(process) != first
 
     await run_with_process(use, idle_s=3)
+
+
+async def start_slowly(sockets) -> None:
+    """What runs in the process."""
+    await asyncio.sleep(2)
+    await answer_until_the_end(sockets)
+
+
+async def test_a_process_that_is_needed_is_not_idle_while_it_starts() -> None:
+    async def use(process: OnDemandProcess) -> None:
+        assert await wait_for_pid(process) != os.getpid()
+
+    await run_with_process(use, idle_s=1.5, target=f"{__name__}:start_slowly")
