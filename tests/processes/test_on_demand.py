@@ -10,7 +10,7 @@ import pytest
 
 from engram.processes.on_demand import OnDemandProcess
 from engram.util.clock import SystemClock
-from tests.cluster.waiting import wait_until
+from tests.cluster.waiting import pause, wait_until
 from tests.processes.test_supervisor import TARGET, WHO, answer_until_the_end
 
 pytestmark = pytest.mark.slow
@@ -83,7 +83,7 @@ async def test_idle_process_exits_and_restarts_on_demand() -> None:
 
 async def start_slowly(sockets) -> None:
     """What runs in the process."""
-    await asyncio.sleep(2)
+    await pause(2)
     await answer_until_the_end(sockets)
 
 
