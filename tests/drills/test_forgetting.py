@@ -165,8 +165,12 @@ def test_deleted_metadata_facts_and_statements_are_in_no_file(node: Node, tmp_pa
         assert node.server.stop() == 0
 
     assert [name for name, marker in markers.items() if node.find_marker_locations(marker)] == ["kept"]
-    # On a busy machine, a stop deletes the tables instead of waiting for their erasures.
-    assert "lancedb" in node.find_marker_locations(markers["kept"]) or "has not erased in time" in node.server.log
+    # On a busy machine a stop deletes the tables, and the next start refills them.
+    if "has not erased in time" in node.server.log:
+        node.server.start()
+        node.wait_for_long_term(markers["kept"], is_present=True)
+        assert node.server.stop() == 0
+    assert "lancedb" in node.find_marker_locations(markers["kept"])
     assert main(["verify", "--data-dir", str(node.data)]) == 0
 
 
