@@ -18,33 +18,22 @@ The rules of [messages for a model](rules.md#messages-for-a-model) apply, and th
   without reasoning and ids.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Final
 
-import msgspec
-
-from engram.chat_formats.render import Dialect, Message
+from engram.chat_formats.render import Message
 from engram.errors import InvalidError
 from engram.projections.primary.rows import message_key
 from engram.recall.context.layout.memory_block import build_memory_block
 from engram.recall.context.layout.render import join_sections
-from engram.recall.context.packing import chat_messages
+from engram.recall.context.packing.cache_markers import add_marker, choose_marked_positions
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.packing.prompt import PromptRequest
-
-PLACEHOLDER_LAST_TURN: Final = "(no new message)"
-"""APIs refuse a prompt that ends with the assistant's turn."""
-
-PLACEHOLDER_ANSWER: Final = "(no answer)"
-"""Strict chat templates refuse a user's turn after a tool's result."""
+from engram.recall.context.packing.prompt_turns import build_prompt_turns
 
 EARLY_BLOCK_TOKENS_MIN: Final = 256
 """A shorter block saves too little in a cache to be moved away from the question."""
-
-_MARKERS: Final = {"cache_control": {"type": "ephemeral"}, "prompt_cache_breakpoint": {"mode": "explicit"}}
-_TEXT_TYPES: Final[Mapping[Dialect, str]] = {"openai": "text", "responses": "input_text", "anthropic": "text"}
 
 
 def build_prompt_arguments(candidates: ContextCandidates, packed: PackedContext, prompt: PromptRequest) -> Message:
@@ -58,20 +47,13 @@ def build_prompt_arguments(candidates: ContextCandidates, packed: PackedContext,
         is_early = question.ordinal not in ordinals or _is_whole_memory(candidates, packed)
         ordinal = ordinals[0] if is_early else question.ordinal
         notes[ordinal], block = join_sections([block, notes.get(ordinal, "")]), ""
-    if dialect == "anthropic":
-        turns = msgspec.to_builtins(chat_messages.build_anthropic_messages(conversation, notes, packed.left_out_tokens))
-    else:
-        turns = chat_messages.iter_api_messages(conversation, notes, packed.left_out_tokens, dialect)
-        turns = msgspec.to_builtins(chat_messages.to_openai_turns(turns)) if dialect == "openai" else turns
-    messages = _alternate(map(_drop_markers, turns), dialect)
-    if block or not messages or messages[-1].get("role") == "assistant":
-        messages = _alternate([*messages, {"role": "user", "content": block or PLACEHOLDER_LAST_TURN}], dialect)
+    messages = build_prompt_turns(conversation, notes, packed.left_out_tokens, block, dialect)
     system = join_sections(message.text for message in opening)
     head = [{"role": "system", "content": system}] if system else []
     if prompt.cache_markers:
-        head = [_mark(message, dialect) for message in head]
-        for position in _choose_marked_positions(messages, dialect):
-            messages[position] = _mark(messages[position], dialect)
+        head = [add_marker(message, dialect) for message in head]
+        for position in choose_marked_positions(messages, dialect):
+            messages[position] = add_marker(messages[position], dialect)
     if dialect == "anthropic":
         return {**({"system": head[0]["content"]} if head else {}), "messages": messages}
     options = {"prompt_cache_options": {"mode": "explicit"}} if prompt.cache_markers else {}
@@ -88,50 +70,3 @@ def _is_whole_memory(candidates: ContextCandidates, packed: PackedContext) -> bo
         and all(each.reason != "budget" for each in packed.omitted)
         and all(section.name != "files" for section in packed.sections)
     )
-
-
-def _alternate(messages: Iterable[Message], dialect: Dialect) -> list[Message]:
-    """Return the messages so that the user begins, and no role follows itself. A model's items of the Responses API stay apart."""
-    turns: list[Message] = []
-    for message in messages:
-        role, last_role = message.get("role"), turns[-1].get("role") if turns else None
-        if not turns and role != "user":
-            turns.append({"role": "user", "content": chat_messages.PLACEHOLDER_FIRST_TURN})
-        elif role == "user" and last_role in {"tool", "function"}:
-            turns.append({"role": "assistant", "content": PLACEHOLDER_ANSWER})
-        elif role == last_role and (role == "user" or (role == "assistant" and dialect == "openai")):
-            contents = [each["content"] for each in (turns[-1], message) if each["content"]]
-            turns[-1] |= {**message, "content": chat_messages.join_contents(contents, _TEXT_TYPES[dialect]) or None}
-            continue
-        turns.append(message)
-    return turns
-
-
-def _choose_marked_positions(messages: Sequence[Message], dialect: Dialect) -> Sequence[int]:
-    """Return the last two places up to which a later request begins like this one: one is read, the other written.
-
-    They are before each of the user's turns, and at the end while tools run. OpenAI takes no marker in a model's own message.
-    """
-    turns = [at for at, each in enumerate(messages) if each.get("role") == "user" and not _has_results(each)]
-    ends = [position - 1 for position in turns[1:]] if dialect == "anthropic" else turns[:-1]
-    return [*ends, *([len(messages) - 1] if turns[-1] < len(messages) - 1 else [])][-2:]
-
-
-def _has_results(message: Message) -> bool:
-    return isinstance(message["content"], list) and message["content"][0].get("type") == "tool_result"
-
-
-def _mark(message: Message, dialect: Dialect) -> Message:
-    """Return a message with a cache marker at its end, if it can have one."""
-    field = "output" if message.get("type") == "function_call_output" else "content"
-    name, content = "cache_control" if dialect == "anthropic" else "prompt_cache_breakpoint", message.get(field)
-    if not (content and isinstance(content, str | list)) or message.get("role") == "function":
-        return message
-    *parts, last = [{"type": _TEXT_TYPES[dialect], "text": content}] if isinstance(content, str) else content
-    return {**message, field: [*parts, {**last, name: _MARKERS[name]}]}
-
-
-def _drop_markers(value: Message) -> Message:
-    """Return a message or a part without the markers that it was stored with: they add up, and a request may have four."""
-    parts = {"content": list(map(_drop_markers, value["content"]))} if isinstance(value.get("content"), list) else {}
-    return {key: each for key, each in value.items() if key not in _MARKERS} | parts
