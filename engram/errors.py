@@ -107,8 +107,9 @@ class TooLargeError(RequestError):
 
     code = "too_large"
 
-    def __init__(self, subject: str, *, size_bytes: int, limit_bytes: int) -> None:
-        super().__init__(f"{subject} has {size_bytes} bytes; the limit is {limit_bytes} bytes")
+    def __init__(self, subject: str, *, size_bytes: int, limit_bytes: int, advice: str = "") -> None:
+        cause = f"{subject} has {size_bytes} bytes; the limit is {limit_bytes} bytes"
+        super().__init__(f"{cause}. {advice}" if advice else cause)
         self.size_bytes = size_bytes
         self.limit_bytes = limit_bytes
 

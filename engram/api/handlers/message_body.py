@@ -19,7 +19,7 @@ from engram.chat_formats.parse import parse_message
 from engram.commands import MessageDraft
 from engram.errors import InvalidError, TooLargeError
 from engram.events import MetadataValue, Role
-from engram.limits import BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX, check_text
+from engram.limits import BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX, ORIGINAL_BYTES_MAX, check_text
 
 IdGenerator = Callable[[], str]
 
@@ -195,10 +195,25 @@ def _parse_chat_message(message: Mapping[str, Any], field_prefix: str, new_id: I
         raise InvalidError(str(describe_mismatch(own_fields, _OwnFields, field_prefix[:-1] or "the body"))) from None
     if parsed.text:
         check_text(f"{field_prefix}content", parsed.text, MESSAGE_BYTES_MAX)
+    _check_original_size(message, parsed.original or "", field_prefix)
     data = message.get("data")
     return _build_draft(fields, parsed.role, parsed.text, field_prefix, new_id)._replace(
         data=None if data is None else msgspec.json.encode(data).decode(), original=parsed.original
     )
+
+
+def _check_original_size(message: Mapping[str, Any], original: str, field_prefix: str) -> None:
+    size_bytes = len(original.encode())
+    if size_bytes <= ORIGINAL_BYTES_MAX:
+        return
+    if message.get("type") == "image_generation_call":
+        advice = (
+            "Its result is a generated picture: add the item with result set to null, so that the API finds a stored "
+            "picture by its id, or have the tool make a smaller one with output_format 'webp' or 'jpeg'"
+        )
+    else:
+        advice = "Pictures and files count with their Base64: make them smaller, or pass a URL or a file id"
+    raise TooLargeError(f"{field_prefix}original", size_bytes=size_bytes, limit_bytes=ORIGINAL_BYTES_MAX, advice=advice)
 
 
 def _parse_plain_message(
