@@ -805,6 +805,20 @@ export interface Turn {
   reasoning?: string | null;
   /** The model's reasoning, for servers that expect it back under this name. */
   reasoning_details?: Array<Record<string, unknown>> | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
+  reasoning_items?: Array<Record<string, unknown>> | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
+  thinking?: string | null;
+  /** The model's reasoning, for servers that expect it back under this name. */
+  thinking_blocks?: Array<Record<string, unknown>> | null;
+  /** Pictures, as Ollama or LiteLLM has them. */
+  images?: Array<unknown> | null;
+  /** For Ollama: the tool whose result this is. */
+  tool_name?: string | null;
+  /** What LiteLLM needs back. */
+  provider_specific_fields?: Record<string, unknown> | null;
+  /** What Gemini needs back. */
+  extra_content?: Record<string, unknown> | null;
 }
 
 /** How a context came about. */

@@ -20,6 +20,13 @@ class Turn(dict[str, Any]):
     reasoning_content: str | None
     reasoning: str | None
     reasoning_details: list[dict[str, Any]] | None
+    reasoning_items: list[dict[str, Any]] | None
+    thinking: str | None
+    thinking_blocks: list[dict[str, Any]] | None
+    images: list[Any] | None
+    tool_name: str | None
+    provider_specific_fields: dict[str, Any] | None
+    extra_content: dict[str, Any] | None
 
     def __getattr__(self, name: str) -> Any:
         if name in Turn.__annotations__:

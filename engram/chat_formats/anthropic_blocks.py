@@ -9,11 +9,12 @@ import msgspec
 Block = dict[str, Any]
 
 _ANTHROPIC_ONLY_TYPES: Final = re.compile(
-    "image|document|search_result|thinking|redacted_thinking|tool_use|server_tool_use|(.+_)?tool_result|container_upload"
+    "image|document|search_result|thinking|redacted_thinking|(.+_)?tool_(use|result)|container_upload"
+    "|compaction|fallback|mcp_tool_listing|tool_addition|tool_removal"
 )
 """Types of blocks that OpenAI's Chat Completions, and servers that speak it, do not have; `text` is common to both."""
 
-_ANTHROPIC_ONLY_FIELDS: Final = frozenset({"cache_control", "citations"})
+ANTHROPIC_ONLY_FIELDS: Final = frozenset({"cache_control", "citations"})
 """Fields that a part of text has with Anthropic only."""
 
 THINKING_BLOCK_TYPES: Final = frozenset({"thinking", "redacted_thinking"})
@@ -22,27 +23,76 @@ THINKING_BLOCK_TYPES: Final = frozenset({"thinking", "redacted_thinking"})
 _RESPONSES_PART_TYPES: Final = frozenset({"input_text", "output_text", "input_image", "input_file"})
 """Types of parts in OpenAI's Responses."""
 
+_CHAT_FIELDS: Final = ("tool_calls", "tool_call_id", "function_call", "thinking_blocks", "images")
+_CHAT_PART_TYPES: Final = frozenset({"image_url", "file", "input_audio", "document_url"})
+"""Fields and types of parts that only Chat Completions and its relatives have."""
+
+_THINKING_FIELDS: Final = ("thinking", "thinking_blocks")
+"""Where Ollama and LiteLLM have a model's thinking."""
+
+_IMAGE_TYPES: Final = {"iVBORw0KGg": "png", "/9j/": "jpeg", "R0lGOD": "gif", "UklGR": "webp"}
+"""By the start of a picture's Base64: Ollama's messages name no type."""
+
+_SDK_ONLY_FIELDS: Final = frozenset({"parsed", "parsed_arguments", "parsed_output", "created_by"})
+_API_NAMES: Final = {"from_": "from", "async_": "async"}
+"""Python's SDKs rename fields that are keywords, and a reply may have been stored with those names."""
+
 
 def is_responses_item(message: Mapping[str, Any]) -> bool:
     """Return whether a message is an item of OpenAI's Responses."""
-    return "role" not in message or not _part_types(message).isdisjoint(_RESPONSES_PART_TYPES)
+    if "role" not in message or message.get("type") == "additional_tools":
+        return True
+    part_types = _part_types(message)
+    if message.get("type") == "message" and "refusal" in part_types:
+        return True
+    return not part_types.isdisjoint(_RESPONSES_PART_TYPES)
 
 
 def has_anthropic_content(message: Mapping[str, Any]) -> bool:
-    """Return whether a message has content that only Anthropic's API takes."""
+    """Return whether a message is in Anthropic's format, and has content that only that API takes.
+
+    Gateways allow some of Anthropic's parts in a message of Chat Completions, so one such part does not decide.
+    """
+    part_types = _part_types(message)
+    if not part_types or is_responses_item(message):
+        return False
+    if not part_types.isdisjoint(("tool_use", "tool_result")):
+        return True
+    if any(map(message.get, _CHAT_FIELDS)) or not part_types.isdisjoint(_CHAT_PART_TYPES):
+        return False
+    if "stop_reason" in message and part_types != {"text"}:  # Claude's reply, perhaps with a new type of block
+        return True
+    return any(map(_is_anthropic_part, message["content"]))
+
+
+def _is_anthropic_part(part: Mapping[str, Any]) -> bool:
+    if _is_mistral_thinking(part):
+        return False
+    return bool(_ANTHROPIC_ONLY_TYPES.fullmatch(part.get("type", "text")) or part.keys() & ANTHROPIC_ONLY_FIELDS)
+
+
+def _is_mistral_thinking(part: Mapping[str, Any]) -> bool:
+    return isinstance(part.get("thinking"), list)  # Claude's is a text
+
+
+def has_unbound_thinking(message: Mapping[str, Any]) -> bool:
+    """Return whether a message has Ollama's or Mistral's thinking, which is valid after any prompt."""
+    return "thinking" in message or any(map(_is_mistral_thinking, list_parts(message)))
+
+
+def list_parts(message: Mapping[str, Any]) -> list[Block]:
+    """Return the parts of a message's content; none if that is a text."""
     content = message.get("content")
-    parts = content if isinstance(content, list) else ()
-    return not is_responses_item(message) and any(
-        _ANTHROPIC_ONLY_TYPES.fullmatch(part.get("type", "text")) or not _ANTHROPIC_ONLY_FIELDS.isdisjoint(part)
-        for part in parts
-    )
+    return content if isinstance(content, list) else []
 
 
 def strip_thinking(message: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a message without Claude's thinking: without its blocks, or the `reasoning_details` in which gateways pass it on."""
-    stripped = dict(message)
-    if isinstance(content := message.get("content"), list):
-        stripped["content"] = [part for part in content if part.get("type") not in THINKING_BLOCK_TYPES]
+    """Return a message without the thinking that counts only in its turn: Claude's, Mistral's and Ollama's."""
+    stripped = {key: value for key, value in message.items() if key not in _THINKING_FIELDS}
+    if parts := list_parts(message):
+        stripped["content"] = [part for part in parts if part.get("type") not in THINKING_BLOCK_TYPES]
+        if message.get("tool_calls") and not stripped["content"]:
+            stripped["content"] = None
     if any(str(each.get("format")).startswith("anthropic-claude") for each in message.get("reasoning_details") or ()):
         del stripped["reasoning_details"]
     return stripped
@@ -51,15 +101,26 @@ def strip_thinking(message: Mapping[str, Any]) -> dict[str, Any]:
 def to_anthropic_blocks(message: Mapping[str, Any]) -> Sequence[Block]:
     """Convert the content of a message of any dialect to Anthropic's blocks. Content without an equivalent is dropped."""
     if has_anthropic_content(message):
-        return [{"type": "text", **_without_nulls(part)} for part in message["content"]]
+        return [{"type": "text", **to_request_fields(part)} for part in message["content"]]
     if "role" not in message:
         return list(_convert_responses_item(message))
+    content = message.get("content") or message.get("refusal")
+    if message.get("images") and message["role"] != "assistant":  # no API takes a picture in a model's turn
+        content = [*_convert_content(content), *map(_to_image_part, message["images"])]
     call_id = message.get("tool_call_id") or (
         message["role"] == "function" and _legacy_function_call_id(message.get("name"))
     )
     if call_id:
-        return [_build_tool_result_block(call_id, message.get("content"))]
-    return [*_convert_content(message.get("content") or message.get("refusal")), *_convert_tool_calls(message)]
+        return [_build_tool_result_block(call_id, content)]
+    return [*_convert_content(content), *_convert_tool_calls(message)]
+
+
+def _to_image_part(image: str | Block) -> Block:
+    """Return one of a message's `images` as a part. It has no URL if the picture is a path on the app's machine."""
+    if isinstance(image, dict):
+        return {"type": "image_url", "image_url": image.get("image_url")}
+    urls = (f"data:image/{kind};base64,{image}" for start, kind in _IMAGE_TYPES.items() if image.startswith(start))
+    return {"type": "image_url", "image_url": next(urls, None)}
 
 
 def parse_call_arguments(text: object) -> Mapping[str, Any]:
@@ -71,14 +132,17 @@ def parse_call_arguments(text: object) -> Mapping[str, Any]:
     return value if isinstance(value, dict) else {"input": value}
 
 
-def _without_nulls(part: Mapping[str, Any]) -> Block:
-    """Drop the fields that an SDK serializes as null: a request may omit them, but not all of them accept null."""
-    return {key: value for key, value in part.items() if value is not None}
+def to_request_fields(value: Mapping[str, Any]) -> Block:
+    """Return a block or an item of a reply without what a request may refuse: nulls, and what an SDK has added."""
+    return {
+        _API_NAMES.get(key, key): each
+        for key, each in value.items()
+        if each is not None and key not in _SDK_ONLY_FIELDS
+    }
 
 
 def _part_types(message: Mapping[str, Any]) -> set[str]:
-    content = message.get("content")
-    return {part.get("type", "text") for part in content} if isinstance(content, list) else set()
+    return {part.get("type", "text") for part in list_parts(message)}
 
 
 def _convert_tool_calls(message: Mapping[str, Any]) -> Iterator[Block]:
@@ -142,6 +206,10 @@ def _convert_part(part: Mapping[str, Any]) -> Block | None:
         case "file" | "input_file":
             file = part.get("file") or part
             return _build_media_block("document", file.get("file_data") or file.get("file_url"))
+        case "document_url":
+            return _build_media_block("document", part.get("document_url"))
+        case "image" | "document" | "search_result":
+            return to_request_fields(part)
         case _:
             return None
 

@@ -5,6 +5,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from engram.chat_formats.sanitize import TOOL_OUTPUT_TYPES
+
 _BASIC_FIELDS: Final = frozenset({"role", "name", "content"})
 
 _MEDIA_TYPES: Final = frozenset(
@@ -13,6 +15,7 @@ _MEDIA_TYPES: Final = frozenset(
         "image_url",
         "input_image",
         "document",
+        "document_url",
         "file",
         "input_file",
         "input_audio",
@@ -21,6 +24,12 @@ _MEDIA_TYPES: Final = frozenset(
     }
 )
 """Types of parts that are pictures, files or sounds, or name one."""
+
+_PICTURE_FIELDS: Final[Mapping[object, str]] = {"image_generation_call": "result", "computer_call_output": "output"}
+"""Where items of the Responses API have a picture, by their type."""
+
+_UNSEARCHED_TYPES: Final = frozenset({"compaction", "reasoning_text"})
+"""Types of parts whose words are not in the text of their message."""
 
 _TEXT_SOURCE_TYPES: Final = frozenset({"text", "content"})
 """Types of a document's source that are text."""
@@ -44,8 +53,12 @@ def extract_attachments(messages: Sequence[Mapping[str, Any]], text: str) -> Att
             key: value for key, value in message.items() if key not in _BASIC_FIELDS and value not in (None, text)
         }
         content = message.get("content")
+        if message.get("type") in TOOL_OUTPUT_TYPES and isinstance(message.get("output"), list):
+            content = extra_fields.pop("output")
         parts = content if isinstance(content, list) else []
-        media += _count_media(parts)
+        media += _count_media(parts) + len(extra_fields.pop("images", None) or ())
+        if picture_field := _PICTURE_FIELDS.get(message.get("type")):
+            media += bool(extra_fields.pop(picture_field, None))
         rest = _strip_text_and_media(parts)
         if extra_fields or rest:
             fields.append({**extra_fields, "content": rest} if rest else extra_fields)
@@ -71,6 +84,8 @@ def _strip_text_and_media(parts: Sequence[Mapping[str, Any]]) -> Sequence[Mappin
 
 
 def _strip_part_text(part: Mapping[str, Any]) -> Mapping[str, Any]:
+    if part.get("type") in _UNSEARCHED_TYPES:
+        return part
     is_text = part.get("type") == "document"  # whose source is text: `_is_media` has the others
     rest = {
         key: value

@@ -32,6 +32,7 @@ ROLE_BY_ITEM_TYPE: Final[Mapping[str, Role]] = {
     "mcp_approval_request": "assistant",
     "mcp_approval_response": "user",
     "compaction": "assistant",
+    "tool_search_output": "tool",
 }
 """Roles for the item types of OpenAI's Responses API that have none, except calls and their outputs."""
 
@@ -42,7 +43,16 @@ _HIDDEN_PART_TYPES: Final = frozenset({"thinking", "redacted_thinking", "reasoni
 _SHELL_STREAMS: Final = ("stdout", "stderr")
 """Output streams of a shell command. Its result is not a content part, and has no type."""
 
-_NON_TEXT_PAYLOAD_FIELDS: Final = ("tool_calls", "tool_call_id", "function_call", "audio", "stop_reason")
+_NON_TEXT_PAYLOAD_FIELDS: Final = (
+    "tool_calls",
+    "tool_call_id",
+    "function_call",
+    "audio",
+    "stop_reason",
+    "images",
+    "tool_name",
+    "thinking",
+)
 """Fields that make a message valid without a text."""
 
 
@@ -96,15 +106,31 @@ def role_for_item_type(kind: object) -> Role | None:
 def _parse_role(message: Mapping[str, Any], field_path: str) -> Role:
     if message.get("role") is None:
         role = role_for_item_type(message.get("type"))
-        if role is None:
+        if role is not None:
+            return role
+        if message.get("type") in (None, "message"):
             raise InvalidError(f"{field_path}role is missing")
-        return role
+        raise InvalidError(
+            f"{field_path}role is missing, and type is {_describe_value(message['type'])}, "
+            "which is no item that a prompt can give back"
+        )
+    if _is_tool_list(message):
+        if message["role"] != "developer":
+            raise InvalidError(
+                f"{field_path}role is {_describe_value(message['role'])}; "
+                "the Responses API takes additional_tools back only with 'developer'"
+            )
+        return "assistant"  # as a system message it would become a part of the app's prompt, which is only text
     role = ROLES.get(message["role"]) if isinstance(message["role"], str) else None
     if role is None:
         raise InvalidError(
             f"{field_path}role is {_describe_value(message['role'])}; it takes {' or '.join(map(repr, ROLES))}"
         )
     return role
+
+
+def _is_tool_list(message: Mapping[str, Any]) -> bool:
+    return message.get("type") == "additional_tools" and "content" not in message
 
 
 def _fallback_text(message: Mapping[str, Any], field_path: str) -> str:
@@ -196,6 +222,7 @@ def _has_non_text_payload(message: Mapping[str, Any]) -> bool:
     content = message.get("content")
     return (
         message.get("role") in {None, "function"}
+        or _is_tool_list(message)
         or (message.get("role") == "assistant" and "content" in message and not isinstance(content, list))
         or any(message.get(key) for key in _NON_TEXT_PAYLOAD_FIELDS)
         or (isinstance(content, list) and any(part.get("type", "text") not in _TEXT_PART_TYPES for part in content))

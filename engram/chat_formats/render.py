@@ -1,12 +1,19 @@
 """Renders a stored message as it was sent, or in the format of OpenAI's or Anthropic's API."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, Final, Literal, Protocol
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block, has_anthropic_content, is_responses_item, to_anthropic_blocks
+from engram.chat_formats.anthropic_blocks import (
+    ANTHROPIC_ONLY_FIELDS,
+    Block,
+    has_anthropic_content,
+    is_responses_item,
+    list_parts,
+    to_anthropic_blocks,
+)
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.responses_items import convert_chat_message, to_request_item
 from engram.chat_formats.sanitize import sanitize_message
@@ -17,13 +24,16 @@ Dialect = Literal["openai", "responses", "anthropic"]
 
 Message = dict[str, Any]
 
-REASONING_FIELDS: Final = ("reasoning_content", "reasoning", "reasoning_details")
+REASONING_FIELDS: Final = ("reasoning_content", "reasoning", "reasoning_details", "reasoning_items")
 """Names of the reasoning field in OpenAI-compatible servers. Some reject a tool call that is sent back without it."""
 
 _OPENAI_REQUEST_FIELDS: Final = frozenset(
     {"role", "content", "refusal", "audio", "function_call", "tool_calls", "tool_call_id", *REASONING_FIELDS}
+    | {"thinking", "images", "tool_name"}  # Ollama
+    | {"thinking_blocks", "provider_specific_fields"}  # LiteLLM
+    | {"extra_content"}  # Gemini
 )
-"""Fields that a request to OpenAI's Chat Completions, or to a compatible server, accepts."""
+"""Fields that a request to OpenAI's Chat Completions, or to a compatible server, accepts. Others may be the app's own."""
 
 
 class StoredMessage(Protocol):
@@ -90,7 +100,11 @@ def render_for_dialect(row: StoredMessage, dialect: Dialect) -> Sequence[Message
     if dialect == "responses":
         if is_responses_item(sent) or ("phase" in sent and sent.get("content") and row.role == "assistant"):
             return [to_request_item(sent)]
-        return [item for message in render_for_dialect(row, "openai") for item in convert_chat_message(message)]
+        if sent.get("images"):
+            messages: Iterable[Message] = _blocks_to_openai_messages(row.role, to_anthropic_blocks(sent))
+        else:
+            messages = render_for_dialect(row, "openai")
+        return [item for message in messages for item in convert_chat_message(message)]
     if is_responses_item(sent) or has_anthropic_content(sent):
         return list(_blocks_to_openai_messages(row.role, to_anthropic_blocks(sent)))
     return [_to_openai_request_message(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
@@ -99,8 +113,14 @@ def render_for_dialect(row: StoredMessage, dialect: Dialect) -> Sequence[Message
 def _to_openai_request_message(sent: Message) -> Message:
     """Reduce a message from a response to the fields that a request accepts."""
     message = {key: value for key, value in sent.items() if key in _OPENAI_REQUEST_FIELDS or key == "name"}
-    if message.get("tool_calls") == []:  # some SDKs and servers send this for no calls, but the API rejects it
-        del message["tool_calls"]
+    if fields := message.get("provider_specific_fields"):  # LiteLLM fills it with nulls, and a copy of the thinking
+        message["provider_specific_fields"] = {
+            key: value for key, value in fields.items() if value is not None and key != "thinking_blocks"
+        }
+    # Some SDKs and servers send an empty list for no calls, but the API rejects it.
+    message = {key: value for key, value in message.items() if value not in ([], {})}
+    if parts := list_parts(message):
+        message["content"] = [{key: part[key] for key in part if key not in ANTHROPIC_ONLY_FIELDS} for part in parts]
     if message.get("tool_calls"):
         message["tool_calls"] = list(map(_drop_stream_fields, message["tool_calls"]))
     if isinstance(message.get("audio"), dict):

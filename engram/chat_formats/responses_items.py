@@ -1,23 +1,29 @@
 """Converts messages to the input items of OpenAI's Responses API. Pure."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import to_anthropic_blocks
+from engram.chat_formats.anthropic_blocks import to_anthropic_blocks, to_request_fields
 
 Item = dict[str, Any]
+
+_REQUIRED_NULLS: Final[Mapping[object, Item]] = {
+    "image_generation_call": {"result": None},
+    "code_interpreter_call": {"code": None, "outputs": None},
+}
+"""Fields that a request must have even if they are null. Nulls are not stored."""
 
 
 def to_request_item(item: Mapping[str, Any]) -> Item:
     """Return an item of that API as its requests take it: without nulls, and without what its SDK adds."""
-    fields = _drop_sdk_fields(item)
+    fields = to_request_fields(item)
     if "role" not in fields:
-        return fields
+        return _REQUIRED_NULLS.get(fields.get("type"), {}) | fields
     fields.pop("name", None)
     if isinstance(parts := fields.get("content"), list):
-        fields["content"] = list(map(_drop_sdk_fields, parts))
+        fields["content"] = list(map(to_request_fields, parts))
         if fields["role"] == "assistant" and "id" not in fields:  # output parts are valid only with the message's id
             text = "\n".join(block["text"] for block in to_anthropic_blocks(item) if block["type"] == "text")
             return {"role": "assistant", "content": text} | ({"phase": item["phase"]} if "phase" in fields else {})
@@ -50,7 +56,3 @@ def _convert_part(part: Mapping[str, Any]) -> Iterator[Item]:
         yield {"type": "input_image", "image_url": image.get("url"), "detail": image.get("detail") or "auto"}
     elif kind == "file" and part.get("file"):
         yield {"type": "input_file", **part["file"]}
-
-
-def _drop_sdk_fields(value: Mapping[str, Any]) -> Item:
-    return {key: each for key, each in value.items() if each is not None and key not in {"parsed", "parsed_arguments"}}

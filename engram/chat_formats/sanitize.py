@@ -40,6 +40,14 @@ class _MessageSchema(Struct):
     reasoning_content: str | None = None
     reasoning: str | None = None
     reasoning_details: list[dict[str, Any]] | None = None
+    reasoning_items: list[dict[str, Any]] | None = None
+    thinking: str | None = None
+    thinking_blocks: list[dict[str, Any]] | None = None
+    provider_specific_fields: dict[str, Any] | None = None
+    extra_content: dict[str, Any] | None = None
+    images: list[str | dict[str, Any]] | None = None
+    tool_name: str | None = None
+    approval_request_id: str | None = None
     audio: dict[str, Any] | None = None
     function_call: _FunctionSchema | None = None
     tool_calls: list[dict[str, Any]] | None = None
@@ -102,7 +110,7 @@ class _MediaPartSchema(Struct):
     source: _SourceSchema
 
 
-_TOOL_OUTPUT_TYPES: Final = frozenset({"function_call_output", "custom_tool_call_output"})
+TOOL_OUTPUT_TYPES: Final = frozenset({"function_call_output", "custom_tool_call_output"})
 """Items whose output has parts as a message has them; that of a shell has others."""
 
 _MEDIA_TYPES: Final = ("image", "document")
@@ -130,7 +138,7 @@ def sanitize_message(message: object) -> Message:
         return {}
     if not _matches_schema(message, _MessageSchema):
         message = {key: value for key, value in message.items() if _matches_schema({key: value}, _MessageSchema)}
-    part_fields = ("content", "output") if message.get("type") in _TOOL_OUTPUT_TYPES else ("content",)
+    part_fields = ("content", "output") if message.get("type") in TOOL_OUTPUT_TYPES else ("content",)
     parts = {key: _sanitize_parts(message[key]) for key in part_fields if isinstance(message.get(key), list)}
     calls = message.get("tool_calls")
     if calls:

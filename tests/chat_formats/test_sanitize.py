@@ -53,6 +53,14 @@ KEYS = st.sampled_from(
         "file",
         "file_data",
         "tool_use_id",
+        "images",
+        "thinking",
+        "tool_name",
+        "provider_specific_fields",
+        "stop_reason",
+        "caller",
+        "async",
+        "approval_request_id",
     ]
 )
 WORDS = st.sampled_from(
@@ -75,6 +83,11 @@ WORDS = st.sampled_from(
         "function_call",
         "function_call_output",
         "thinking",
+        "server_tool_use",
+        "mcp_tool_result",
+        "pause_turn",
+        "program",
+        "additional_tools",
     ]
 )
 json_values = st.recursive(
@@ -125,6 +138,7 @@ def run_all_readers(original: object, text: str) -> None:
 
 @given(json_values | corrupted(), st.sampled_from(["", "hi"]))
 @example({"role": "user", "content": [{"type": "search_result", "source": "https://example.org", "content": []}]}, "")
+@example({"role": "assistant", "content": [{"type": "tool_use"}, {"type": "server_tool_use", "id": []}]}, "")
 def test_readers_accept_any_stored_json(original: object, text: str) -> None:
     run_all_readers(original, text)
 

@@ -3,10 +3,12 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from engram.chat_formats.provider_tools import find_paused_dialect
+from engram.chat_formats.render import restore_sanitized
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
+from engram.recall.context.packing.call_ids import read_call_and_result_ids
 from engram.recall.context.packing.candidates import find_exchange_end
-from engram.recall.context.packing.tool_calls import read_call_and_result_ids
 from engram.recall.index.session import EPISODE_GAP_MS
 
 TASK_MESSAGES_MAX = 4
@@ -135,8 +137,12 @@ def find_open_turn(task: Sequence[MessageRow], recent: Sequence[MessageRow]) -> 
 
 
 def is_answer(message: MessageRow) -> bool:
-    """Return whether a message is an assistant's text without calls."""
-    return message.role == "assistant" and bool(message.text) and not read_call_and_result_ids(message)[0]
+    """Return whether a message is an assistant's text that ends its turn: it has no calls, and is not paused."""
+    if message.role != "assistant" or not message.text:
+        return False
+    if "role" not in restore_sanitized(message):  # the text is the output of a tool that the provider has run
+        return False
+    return not (read_call_and_result_ids(message)[0] or find_paused_dialect(message))
 
 
 def find_last_user_messages(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:

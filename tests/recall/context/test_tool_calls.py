@@ -12,15 +12,14 @@ from hypothesis import strategies as st
 from engram.chat_formats.parse import parse_message
 from engram.chat_formats.render import Dialect
 from engram.projections.primary.rows import MessageRow
+from engram.recall.context.packing.call_pairing import NO_RESULT, pair_calls_with_results
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
 from engram.recall.context.packing.packing import PackedContext, pack_context
 from engram.recall.context.packing.tool_calls import (
     ARGUMENTS_LEFT_OUT,
-    NO_RESULT,
     PARTS_LEFT_OUT,
     PICTURE_TOKENS,
-    pair_calls_with_results,
     prepare_for_chat_api,
     render_calls_as_text,
 )

@@ -1464,6 +1464,13 @@ export interface Turn {
   reasoning_content?: string | null;
   reasoning?: string | null;
   reasoning_details?: Record<string, unknown>[] | null;
+  reasoning_items?: Record<string, unknown>[] | null;
+  thinking?: string | null;
+  thinking_blocks?: Record<string, unknown>[] | null;
+  images?: unknown[] | null;
+  tool_name?: string | null;
+  provider_specific_fields?: Record<string, unknown> | null;
+  extra_content?: Record<string, unknown> | null;
 }
 
 export interface UsageStepView {

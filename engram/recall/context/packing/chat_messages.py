@@ -4,11 +4,14 @@
 
 * In a context with `format=openai`, what is recalled is a first `system` message; with `anthropic` it is the field `system`. The session's
   opening system messages follow, and those of other sessions are then not recalled.
-* Claude's thinking stays only in the last four steps of the turn under way, and only if all before it is unchanged.
+* Claude's thinking stays only in the last four steps of the turn under way, and only if all before it is unchanged. So does that of
+  Mistral and Ollama, which a prompt keeps for the whole turn.
 * The turn under way and the exchange before it are whole if they fit. If the newest call cannot fit with its results, these become plain
   text.
 * A tool call is followed by its results, even if they were added later. If only some calls of a message have one, the others get a result
-  that says so; if none has, they are omitted as `unpaired`. Output that names no call becomes a user's line, `tool: 14 degrees`.
+  that says so; if none has, they are omitted as `unpaired`. Output that names no call answers the first open call of the reply before it, one of
+  its own tool if there is one, and both get an id. Without such a call it becomes a user's line, `tool: 14 degrees`.
+* A reply that Claude has paused stands last. Once the user speaks, its calls that have no result are left out.
 * `tokens` counts the text and the JSON beside it, an image or file as 1 000, and four characters of a signature as one. Fields that the API
   does not accept are dropped. Images, files or arguments of over a quarter of the budget can become `[… left out …]`.
 * Reasoning in tags such as `<think>` stays in the conversation, but searches, memories, summaries and notes use only the answer.
@@ -23,7 +26,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from engram.chat_formats.anthropic_blocks import THINKING_BLOCK_TYPES
+from engram.chat_formats.anthropic_blocks import THINKING_BLOCK_TYPES, list_parts
 from engram.chat_formats.block_copies import MEMORY_TAG
 from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
@@ -34,6 +37,7 @@ from engram.recall.context.layout.render import (
     format_turn_prefix,
     indent_continuation_lines,
 )
+from engram.recall.context.packing.originals import read_blocks
 from engram.recall.context.packing.tool_calls import to_api_messages
 
 PLACEHOLDER_FIRST_TURN = "(earlier messages are not shown)"
@@ -50,6 +54,13 @@ _context_markup = re.compile(
     re.MULTILINE,
 )
 """Matches lines that look like engram's own headings and prefixes."""
+
+_prompt_markup = re.compile(
+    rf"^[^\S\n]*+(?:(?:tool|system): |(?i:<[\s/]*+{MEMORY_TAG})|{re.escape(GAP_MARKER)})", re.MULTILINE
+)
+"""The same for a prompt. Its headings count only inside the block, so a user's own are harmless."""
+
+_TOOL_CHANGE_TYPES: Final = frozenset({"tool_addition", "tool_removal"})
 
 NO_NOTES: Final[Mapping[int, str]] = {}
 NO_LEFT_OUT_TOKENS: Final[Mapping[int, int]] = {}
@@ -77,6 +88,13 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reasoning_content: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
     reasoning: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
     reasoning_details: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
+    reasoning_items: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
+    thinking: Annotated[str, Meta(description=_REASONING_DESCRIPTION)] | None = None
+    thinking_blocks: Annotated[list[dict[str, Any]], Meta(description=_REASONING_DESCRIPTION)] | None = None
+    images: Annotated[list[Any], Meta(description="pictures, as Ollama or LiteLLM has them")] | None = None
+    tool_name: Annotated[str, Meta(description="for Ollama: the tool whose result this is")] | None = None
+    provider_specific_fields: Annotated[dict[str, Any], Meta(description="what LiteLLM needs back")] | None = None
+    extra_content: Annotated[dict[str, Any], Meta(description="what Gemini needs back")] | None = None
 
 
 def build_openai_messages(
@@ -106,7 +124,7 @@ def _build_openai_turns(message: MessageRow, names: Collection[str], left_out_to
     if message.role == "tool":
         return [Turn(role="user", content=format_turn_prefix(message) + message.text)]
     has_name = message.name is None or _openai_name.fullmatch(message.name) is not None
-    content = _format_message_text(message, () if has_name else names)
+    content = _format_message_text(message, () if has_name else names, _context_markup)
     return [Turn(role=message.role, content=content, name=message.name if has_name else None)]
 
 
@@ -145,11 +163,16 @@ def build_anthropic_messages(
     their role; consecutive messages of one role are joined by a blank line. A final assistant turn loses its trailing white space, which
     that API rejects.
     """
-    messages = iter_api_messages(conversation, notes, left_out_tokens, "anthropic")
+    turns = to_anthropic_turns(iter_api_messages(conversation, notes, left_out_tokens, "anthropic", _context_markup))
+    if turns and turns[0].role == "assistant":
+        return [Turn(role="user", content=PLACEHOLDER_FIRST_TURN), *turns]
+    return turns
+
+
+def to_anthropic_turns(messages: Iterable[Message]) -> list[Turn]:
+    """Return messages of Anthropic's API so that no role follows itself, and no two calls have one id."""
     contents = _merge_same_role_turns(_merge_same_role_turns((each["role"], each["content"]) for each in messages))
     turns = [Turn(role=role, content=content) for role, content in _make_call_ids_unique(contents)]
-    if turns and turns[0].role == "assistant":
-        turns.insert(0, Turn(role="user", content=PLACEHOLDER_FIRST_TURN))
     if turns and turns[-1].role == "assistant":
         turns[-1] = Turn(role="assistant", content=_strip_trailing_whitespace(turns[-1].content))
     return turns
@@ -181,7 +204,7 @@ def _make_call_ids_unique(contents: Iterable[tuple[str, Content]]) -> Iterator[t
             continue
         blocks = [_replace_block_id(block, "tool_use_id", ids) for block in content]
         ids = {
-            block["id"]: _claim_unique_id(str(block["id"]), used_ids)
+            str(block.get("id")): _claim_unique_id(str(block.get("id")), used_ids)
             for block in blocks
             if block.get("type") == "tool_use"
         }
@@ -189,7 +212,8 @@ def _make_call_ids_unique(contents: Iterable[tuple[str, Content]]) -> Iterator[t
 
 
 def _replace_block_id(block: Block, field: str, ids: Mapping[object, str]) -> Block:
-    return {**block, field: ids[block[field]]} if field in block and block[field] in ids else block
+    call_id = str(block.get(field))  # a stored block may have any JSON there
+    return {**block, field: ids[call_id]} if field in block and call_id in ids else block
 
 
 def _claim_unique_id(call_id: str, used_ids: set[str]) -> str:
@@ -203,22 +227,49 @@ def _claim_unique_id(call_id: str, used_ids: set[str]) -> str:
 
 
 def iter_api_messages(
-    conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int], dialect: Dialect
+    conversation: Sequence[MessageRow],
+    notes: Mapping[int, str],
+    left_out_tokens: Mapping[int, int],
+    dialect: Dialect,
+    markup: re.Pattern[str] = _prompt_markup,
 ) -> Iterator[Message]:
     """Yield the messages in an API's format, with their notes. A system message, and output without a call, come as the user's."""
     names = _participant_names(conversation)
     for message in conversation:
-        if message.original is not None and message.role != "system":
+        if message.original is not None and (message.role != "system" or _changes_tools(message, dialect)):
             forms = list(to_api_messages(message, dialect, left_out_tokens.get(message.ordinal, 0)))
+            if message.role == "user" and _prompt_markup.search(message.text):
+                forms = [_quote_markup(form, message) for form in forms]
         elif message.role in {"tool", "system"}:
             forms = [{"role": "user", "content": format_turn_prefix(message) + message.text}]
         else:
             name = {"name": message.name} if dialect == "openai" and not names else {}
-            forms = [{"role": message.role, "content": _format_message_text(message, names), **name}]
+            forms = [{"role": message.role, "content": _format_message_text(message, names, markup), **name}]
         if message.ordinal in notes:  # results stay next to their calls
             results = sum(form.get("type") == "function_call_output" for form in forms) if message.role == "user" else 0
             forms.insert(results, {"role": "user", "content": notes[message.ordinal]})
         yield from forms
+
+
+def _changes_tools(message: MessageRow, dialect: Dialect) -> bool:
+    """Return whether a system message adds or removes tools of Claude, which no line in a user's turn can do."""
+    return dialect == "anthropic" and any(block["type"] in _TOOL_CHANGE_TYPES for block in read_blocks(message))
+
+
+def _quote_markup(form: Message, message: MessageRow) -> Message:
+    """Return a user's message of an API with the speaker before each text that looks like engram's own lines."""
+
+    def quote(holder: Message, field: str) -> Message:
+        text = holder.get(field)
+        if not isinstance(text, str):
+            return holder
+        return {**holder, field: _format_message_text(message._replace(text=text), (), _prompt_markup)}
+
+    if form.get("role") != "user":
+        return form
+    if parts := list_parts(form):
+        return {**form, "content": [quote(part, "text") for part in parts]}
+    return quote(form, "content")
 
 
 def to_openai_turns(messages: Iterable[Message]) -> list[Turn]:
@@ -234,9 +285,9 @@ def _participant_names(conversation: Sequence[MessageRow]) -> Collection[str]:
     return names if len(names) > 1 else ()
 
 
-def _format_message_text(message: MessageRow, names: Collection[str]) -> str:
+def _format_message_text(message: MessageRow, names: Collection[str], markup: re.Pattern[str]) -> str:
     """Return a message's text, with the speaker before it in a group, or if the text looks like engram's own lines."""
-    looks_like_markup = message.role == "user" and _context_markup.search(message.text) is not None
+    looks_like_markup = message.role == "user" and markup.search(message.text) is not None
     return (
         format_turn_prefix(message) + indent_continuation_lines(message.text)
         if looks_like_markup or message.name in names

@@ -5,10 +5,14 @@ from typing import Final
 
 import msgspec
 
+from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing import chat_messages
 from engram.recall.context.packing.cache_markers import TEXT_TYPES, drop_markers
+
+PLACEHOLDER_FIRST_TURN: Final = "(the assistant speaks first)"
+"""APIs and chat templates want the user to begin. A conversation that is cut begins with a note that says so."""
 
 PLACEHOLDER_LAST_TURN: Final = "(no new message)"
 """APIs refuse a prompt that ends with the assistant's turn."""
@@ -24,13 +28,18 @@ def build_prompt_turns(
     last_note: str,
     dialect: Dialect,
 ) -> list[Message]:
-    """Return the turns. The user says each of the `notes` before the message of its ordinal, and `last_note` at the end."""
+    """Return the turns. The user says each of the `notes` before the message of its ordinal, and `last_note` at the end.
+
+    Nothing may follow a paused reply, so then `last_note` comes first.
+    """
+    turns = chat_messages.iter_api_messages(conversation, notes, left_out_tokens, dialect)
     if dialect == "anthropic":
-        turns = msgspec.to_builtins(chat_messages.build_anthropic_messages(conversation, notes, left_out_tokens))
-    else:
-        turns = chat_messages.iter_api_messages(conversation, notes, left_out_tokens, dialect)
-        turns = msgspec.to_builtins(chat_messages.to_openai_turns(turns)) if dialect == "openai" else turns
+        turns = msgspec.to_builtins(chat_messages.to_anthropic_turns(turns))
+    elif dialect == "openai":
+        turns = msgspec.to_builtins(chat_messages.to_openai_turns(turns))
     messages = _alternate(map(drop_markers, turns), dialect)
+    if messages and find_paused_dialect(conversation[-1]) == dialect:
+        return _alternate([{"role": "user", "content": last_note}, *messages], dialect) if last_note else messages
     if last_note or not messages or messages[-1].get("role") == "assistant":
         return _alternate([*messages, {"role": "user", "content": last_note or PLACEHOLDER_LAST_TURN}], dialect)
     return messages
@@ -42,12 +51,26 @@ def _alternate(messages: Iterable[Message], dialect: Dialect) -> list[Message]:
     for message in messages:
         role, last_role = message.get("role"), turns[-1].get("role") if turns else None
         if not turns and role != "user":
-            turns.append({"role": "user", "content": chat_messages.PLACEHOLDER_FIRST_TURN})
+            turns.append({"role": "user", "content": PLACEHOLDER_FIRST_TURN})
         elif role == "user" and last_role in {"tool", "function"}:
             turns.append({"role": "assistant", "content": PLACEHOLDER_ANSWER})
-        elif role == last_role and (role == "user" or (role == "assistant" and dialect == "openai")):
-            contents = [each["content"] for each in (turns[-1], message) if each["content"]]
-            turns[-1] |= {**message, "content": chat_messages.join_contents(contents, TEXT_TYPES[dialect]) or None}
+        elif role == last_role and _can_be_continued(turns[-1], dialect):
+            turns[-1] = _join_messages(turns[-1], message, dialect)
             continue
         turns.append(message)
     return turns
+
+
+def _can_be_continued(message: Message, dialect: Dialect) -> bool:
+    if message.get("role") == "assistant":
+        # LiteLLM rebuilds the blocks of each reply from its own fields, and then joins the replies itself.
+        return dialect == "openai" and message.keys().isdisjoint(("provider_specific_fields", "thinking_blocks"))
+    return message.get("role") == "user"
+
+
+def _join_messages(first: Message, second: Message, dialect: Dialect) -> Message:
+    contents = [each["content"] for each in (first, second) if each["content"]]
+    joined = {**first, **second, "content": chat_messages.join_contents(contents, TEXT_TYPES[dialect]) or None}
+    if "images" in first and "images" in second:
+        joined["images"] = [*first["images"], *second["images"]]
+    return joined

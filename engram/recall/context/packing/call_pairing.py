@@ -1,0 +1,230 @@
+"""Puts the results of the app's tools right after their calls, and leaves out what lacks its other half. Pure."""
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+import msgspec
+
+from engram.chat_formats.anthropic_blocks import Block
+from engram.chat_formats.attachments import extract_attachments
+from engram.chat_formats.provider_tools import find_paused_dialect
+from engram.chat_formats.render import Dialect, Message, restore_sanitized
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.packing.call_ids import add_missing_call_ids, read_block_ids, read_item_ids
+from engram.recall.context.packing.originals import read_blocks, read_item, replace_original
+
+NO_RESULT: Final = "[no result: this call was interrupted, and may or may not have run]"
+
+_ITEM_ID: Final = re.compile(r"[a-z]{2,4}_[\w-]+")
+"""The form of the ids that the Responses API gives to items. It refuses others."""
+
+_PROVIDER_ID: Final = re.compile(r"[a-z]+_[\w-]+")
+"""The same for items that need their id. No app makes these, so any prefix will do."""
+
+_OPTIONAL_ID_TYPES: Final = frozenset({"compaction", "additional_tools", "tool_search_call", "tool_search_output"})
+"""Items that are valid without an id, besides messages and the calls of the app's tools."""
+
+_PROVIDER_OUTPUT_TYPES: Final = frozenset({"program_output", "tool_search_output", "shell_call_output"})
+"""Results that can be items of a response. The id of another result may be the app's own, which the API would refuse."""
+
+
+class PairedMessages(NamedTuple):
+    """The messages that an API accepts, and the groups that it accepts only together."""
+
+    messages: Sequence[MessageRow]
+    groups: Sequence[frozenset[int]]
+    """Ordinals of a message that calls tools, and of those with the results."""
+    unpaired: Sequence[MessageRow]
+    """Calls without a result, results without their call, and empty messages."""
+
+
+class _Step(NamedTuple):
+    """A message, or the items of one response of the Responses API; the calls in it that have no result yet, and the results."""
+
+    messages: list[MessageRow]
+    pending_call_ids: set[str]
+    results: list[MessageRow]
+    is_response: bool = False
+
+
+_Items = Mapping[int, Message]
+"""What `read_item` returns for each message, by its ordinal."""
+
+
+def pair_calls_with_results(
+    messages: Sequence[MessageRow],
+    count_tokens: Callable[[str], int],
+    dialect: Dialect = "openai",
+    left_out_ordinals: Collection[int] = (),
+) -> PairedMessages:
+    """Return `messages` without what an API would refuse, with results immediately after their calls.
+
+    If a result cannot be shown, the user's own text in the same message is kept.
+    """
+    kept = add_missing_call_ids([message for message in messages if message.ordinal not in left_out_ordinals])
+    items = {message.ordinal: read_item(message, dialect) for message in kept}
+    after_user = {later.ordinal for earlier, later in pairwise(messages) if earlier.role == "user"}
+    accepted: list[MessageRow] = []
+    groups: list[frozenset[int]] = []
+    for step in _match_results_to_calls(kept, items, count_tokens):
+        if not step.is_response:
+            shown = _complete_message(step, count_tokens)
+        elif _is_whole_response(step, items, after_user):
+            shown = list(_restore_item_ids(step, items))
+        else:
+            shown = _salvage_items(step, items)
+        accepted += shown
+        if len(shown) > 1:
+            groups.append(frozenset(message.ordinal for message in shown))
+    accepted_ordinals = {message.ordinal for message in accepted}
+    return PairedMessages(accepted, groups, [each for each in messages if each.ordinal not in accepted_ordinals])
+
+
+def _match_results_to_calls(
+    messages: Sequence[MessageRow], items: _Items, count_tokens: Callable[[str], int]
+) -> Sequence[_Step]:
+    """Return the messages that can be shown, with the results of their calls."""
+    steps: list[_Step] = []
+    callers_by_id: dict[str, _Step] = {}
+    background_ids = _find_background_calls(messages, items)
+    follows_item = False
+    for each in messages:
+        item = items[each.ordinal]
+        blocks = [] if item else read_blocks(each)
+        calls, results = read_item_ids(each, item) if item else read_block_ids(blocks)
+        is_item = bool(item) and each.role == "assistant"
+        if item.get("call_id") in background_ids or (item.get("type") == "tool_search_output" and not results):
+            calls.clear()  # these stay where they are
+            results.clear()
+            is_item = True
+        caller = callers_by_id.get(min(results)) if results else None
+        # An API rejects a tool result without a call id: it is sent as text.
+        message = each._replace(original=None) if each.role == "tool" and not (results or is_item) else each
+        if not (item and message.original) and _is_empty_message(message, blocks):
+            continue
+        if not results:
+            if not (is_item and follows_item):
+                steps.append(_Step([], set(), [], is_item))
+            steps[-1].messages.append(message)
+            steps[-1].pending_call_ids.update(calls)
+            callers_by_id.update(dict.fromkeys(calls, steps[-1]))
+        elif caller is not None and results <= caller.pending_call_ids:
+            caller.results.append(message)
+            caller.pending_call_ids.difference_update(results)
+        elif has_user_text(message):
+            steps.append(_Step([strip_tool_results(message, count_tokens)], set(), []))
+        follows_item = is_item
+    return steps
+
+
+def runs_in_background(item: Message) -> bool:
+    """Return whether an item is a call that other steps may follow before its result: a program, or an asynchronous tool."""
+    return item.get("type") == "program" or bool(item.get("async") or item.get("async_"))
+
+
+def _find_background_calls(messages: Sequence[MessageRow], items: _Items) -> set[str]:
+    """Return the ids of such calls, except of programs that the user has interrupted."""
+    call_ids: set[str] = set()
+    running_ids: set[object] = set()
+    for message in messages:
+        item = items[message.ordinal]
+        if runs_in_background(item) and item.get("call_id"):
+            call_ids.add(item["call_id"])
+        if item.get("type") == "program":
+            running_ids.add(item.get("call_id"))
+        elif item.get("type") == "program_output":
+            running_ids.discard(item.get("call_id"))
+        elif running_ids and has_user_text(message):
+            call_ids.difference_update(running_ids)
+    return call_ids
+
+
+def _complete_message(step: _Step, count_tokens: Callable[[str], int]) -> list[MessageRow]:
+    """Return a message with its results. If only some calls have one, the last result says that the others have none."""
+    [message] = step.messages
+    if not step.pending_call_ids:
+        return [message, *step.results]
+    if not step.results:
+        return [message._replace(original=None)] if message.text else []
+    *results, last = step.results
+    call_ids = sorted(step.pending_call_ids)
+    missing = [{"type": "tool_result", "tool_use_id": call_id, "content": NO_RESULT} for call_id in call_ids]
+    original = msgspec.json.encode({"role": "user", "content": [*read_blocks(last), *missing]}).decode()
+    text = "\n".join([last.text, *[NO_RESULT] * len(call_ids)]).lstrip()
+    return [message, *results, last._replace(original=original, text=text, tokens=count_tokens(text))]
+
+
+def _is_whole_response(step: _Step, items: _Items, after_user: Collection[int]) -> bool:
+    """Return whether no item of a response is missing, and no result."""
+    first = step.messages[0].ordinal
+    last = step.messages[-1].ordinal
+    if step.pending_call_ids or last - first + 1 != len(step.messages) or items[last].get("type") == "reasoning":
+        return False
+    if items[first].get("type") == "reasoning" or first - 1 in items:
+        return True
+    # A gap after the question is most likely a regenerated answer. Rely on that only where doubt would lose an item.
+    return first in after_user and any(_needs_id(items[message.ordinal]) for message in step.messages)
+
+
+def _needs_id(item: Message) -> bool:
+    if "role" in item or item.get("type") in _OPTIONAL_ID_TYPES:
+        return False
+    return "call_id" not in item or item.get("type") in {"program", "program_output"}
+
+
+def _restore_item_ids(step: _Step, items: _Items) -> Iterator[MessageRow]:
+    """Yield the items of a whole response and its results, with the ids that the API gave them."""
+    for message in (*step.messages, *step.results):
+        item = items[message.ordinal]
+        if _has_id_of_call(item):
+            yield replace_original(message, {**item, "id": message.message_id})
+        elif message.role != "assistant" and item.get("type") not in _PROVIDER_OUTPUT_TYPES:
+            yield message
+        elif (_PROVIDER_ID if _needs_id(item) else _ITEM_ID).fullmatch(message.message_id):
+            yield replace_original(message, {**item, "id": message.message_id})
+        elif _is_valid_without_id(message, item):
+            yield message
+
+
+def _salvage_items(step: _Step, items: _Items) -> list[MessageRow]:
+    """Return what a broken response can show without ids. For an item with its id, the API would miss the rest."""
+    shown = []
+    for message in (*step.messages, *step.results):
+        item = items[message.ordinal]
+        if _has_id_of_call(item):
+            shown.append(replace_original(message, {**item, "id": message.message_id}))
+        elif not item or (_is_valid_without_id(message, item) and item.get("call_id") not in step.pending_call_ids):
+            shown.append(message)
+    return shown
+
+
+def _has_id_of_call(item: Message) -> bool:
+    return item.get("type") == "local_shell_call_output" and "call_id" not in item
+
+
+def _is_valid_without_id(message: MessageRow, item: Message) -> bool:
+    if "role" in item and "content" in item:
+        return bool(message.text)
+    return not _needs_id(item)
+
+
+def strip_tool_results(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
+    """Return a user message without the tool results in it, whose calls are not shown."""
+    blocks = read_blocks(message)
+    if not read_block_ids(blocks)[1]:
+        return message
+    text = "\n".join(block["text"] for block in blocks if block["type"] == "text")
+    return message._replace(text=text, original=None, tokens=count_tokens(text))
+
+
+def _is_empty_message(message: MessageRow, blocks: Sequence[Block]) -> bool:
+    """Return whether a message has nothing that an API accepts: it is an empty answer, or has only the client's own data."""
+    if message.text or message.original is None:
+        return not message.text
+    is_blank = all(block["type"] == "text" and not block["text"].strip() for block in blocks)
+    if not is_blank or find_paused_dialect(message) == "openai":
+        return False
+    return not extract_attachments([restore_sanitized(message)], "").media

@@ -1,0 +1,28 @@
+"""Reads and replaces the form in which a stored message was sent. Pure."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engram.chat_formats.anthropic_blocks import Block, is_responses_item, to_anthropic_blocks
+from engram.chat_formats.parse import replace_text_with_placeholder
+from engram.chat_formats.render import Dialect, Message, restore_sanitized
+from engram.projections.primary.rows import MessageRow
+
+
+def read_blocks(message: MessageRow) -> Sequence[Block]:
+    """Return the content blocks of a message; none for a plain text."""
+    return [] if message.original is None else to_anthropic_blocks(restore_sanitized(message))
+
+
+def read_item(message: MessageRow, dialect: Dialect) -> Message:
+    """Return a message that was sent as an item of the Responses API, if it goes back to that API; else nothing."""
+    sent = restore_sanitized(message) if dialect == "responses" and message.original is not None else {}
+    return sent if is_responses_item(sent) else {}
+
+
+def replace_original(message: MessageRow, api_message: Message) -> MessageRow:
+    """Return a message as if it had been sent as `api_message`."""
+    return message._replace(
+        original=msgspec.json.encode(replace_text_with_placeholder(api_message, message.text)).decode()
+    )
