@@ -87,7 +87,12 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         dev = _install_and_freeze(python, [*tools, *client["dependencies"], *adapters["mcp"]])
         bench = _install_and_freeze(python, groups["bench"])
         frameworks = _install_and_freeze(
-            python, [*groups["examples"], *(each for requirements in adapters.values() for each in requirements)]
+            python,
+            [
+                *groups["examples"],
+                *groups["model-clients"],
+                *(each for requirements in adapters.values() for each in requirements),
+            ],
         )
     framework_names = {_canonical_name(pin) for pin in frameworks}
     frameworks += [pin for pin in _resolve_alone(strands) if _canonical_name(pin) not in framework_names]

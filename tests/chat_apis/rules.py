@@ -231,6 +231,9 @@ def _check_block(block: Message, where: str) -> None:
         _check(False, f"{where}.{kind}.{field}: Extra inputs are not permitted")  # noqa: FBT003
     if kind == "text":
         _check(bool(block["text"].strip()), "messages: text content blocks must contain non-whitespace text")
+    if kind == "tool_result" and isinstance(block.get("content"), list):
+        is_unmarked = all("cache_control" not in part for part in block["content"])
+        _check(is_unmarked, f"{where}: a cache marker belongs on a `tool_result`, not inside its content")
     if kind == "tool_use":
         _check(isinstance(block["input"], dict), f"{where}.tool_use.input: Input should be a valid dictionary")
         _check(bool(re.fullmatch(r"[a-zA-Z0-9_-]+", block["id"])), f"{where}.tool_use.id: String should match pattern")

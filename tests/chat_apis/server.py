@@ -171,7 +171,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         path = self.path.partition("?")[0]
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        handler = next((handler for end, handler in ROUTES.items() if path.endswith(end)), None)
+        handler = next((handler for end, handler in self.server.routes.items() if path.endswith(end)), None)
         if handler is None:
             self._send(404, {"error": {"message": f"no such route: {path}"}})
             return
@@ -204,8 +204,9 @@ class _Handler(BaseHTTPRequestHandler):
 class ModelServer:
     """The fake server, on its own port. `environ` points the SDKs at it."""
 
-    def __init__(self) -> None:
+    def __init__(self, routes: Mapping[str, Callable[[Json], Json]] = ROUTES) -> None:
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
+        self._server.routes = routes
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.05,))
         self.url = f"http://127.0.0.1:{self._server.server_port}"
         self.environ: Mapping[str, str] = {
