@@ -66,6 +66,8 @@ export interface PromptOptions extends Omit<ContextOptions, "format"> {
   system?: string;
   /** Marks what to cache; if left out, only for `anthropic`. OpenAI's models from GPT-5.6 on need it, and older ones may refuse it. */
   cache_markers?: boolean;
+  /** Whose message has what is recalled. With `system`, a small model does not take it for the user's words, but less can be cached. */
+  memory_role?: "user" | "system";
 }
 
 /** The model's API: OpenAI's Chat Completions, OpenAI's Responses, or Anthropic's Messages. */
@@ -142,6 +144,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
 export const PROMPT_OPTIONS: readonly string[] = [
   "system",
   "cache_markers",
+  "memory_role",
   ...CONTEXT_OPTIONS.filter((name) => name !== "format"),
 ];
 

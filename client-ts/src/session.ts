@@ -382,7 +382,7 @@ export class Session {
   }
 
   /**
-   * Return the arguments of the call to a model that answers the message last added with `add`: one system message, the latest turns,
+   * Return the arguments of the call to a model that answers the message last added with `add`: one system message, the running chat,
    * and in the user's last turn what is recalled. Their beginning stays the same for several turns, so that the provider can cache it.
    *
    *     await openai.chat.completions.create({ model, ...await chat.prompt() });

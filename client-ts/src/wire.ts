@@ -863,11 +863,11 @@ export interface CandidateExplained {
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
    * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
    * user said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
-   * `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget
-   * had room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see
-   * `outcome`.
+   * `previous_conversation`: it is the end of the user's previous one; `carried`: it matched the request that the
+   * question may follow up on; `guess`: it may be unrelated, but the budget had room; `plea`: it may ask not to
+   * bring up a subject, or is what such a request refers to; `private`: see `outcome`.
    */
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
+  reason?: "answer" | "carried" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   /** The message that brings it along. */
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
@@ -1005,6 +1005,11 @@ export interface SessionContextBody {
   system?: string | null;
   /** Of a prompt: marks what to cache; by default only for `anthropic`. */
   cache_markers?: boolean | null;
+  /**
+   * Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+   * a small model does not take it for the user's, but less can be cached.
+   */
+  memory_role?: "system" | "user" | null;
   /** Whose sessions memories come from; with `user` also facts and standing instructions. */
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the section `summaries`, which grows with the session. */
@@ -1013,7 +1018,10 @@ export interface SessionContextBody {
   same_agent?: boolean | null;
 }
 
-/** The parameters of a prompt. `today` is true by default, and `max_matches` as for `chat_context`. */
+/**
+ * The parameters of a prompt. `today` is true by default. Without `max_matches`, matches beyond 20 get only the
+ * room of guesses.
+ */
 export interface PromptBody {
   /** In cl100k_base tokens; default 8000. */
   max_tokens?: number | null;
@@ -1062,6 +1070,11 @@ export interface PromptBody {
   system?: string | null;
   /** Of a prompt: marks what to cache; by default only for `anthropic`. */
   cache_markers?: boolean | null;
+  /**
+   * Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+   * a small model does not take it for the user's, but less can be cached.
+   */
+  memory_role?: "system" | "user" | null;
 }
 
 /** The parameters of `GET /context`, and a few more. */
@@ -1115,6 +1128,11 @@ export interface ContextBody {
   system?: string | null;
   /** Of a prompt: marks what to cache; by default only for `anthropic`. */
   cache_markers?: boolean | null;
+  /**
+   * Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+   * a small model does not take it for the user's, but less can be cached.
+   */
+  memory_role?: "system" | "user" | null;
   /** Only sessions of this agent. */
   agent_id?: string | null;
   /** Only sessions of this user. */

@@ -895,9 +895,9 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
     `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user
     said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
-    `previous_conversation`: it is the end of the user's previous one; `guess`: it may be unrelated, but the budget had
-    room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see
-    `outcome`."""
+    `previous_conversation`: it is the end of the user's previous one; `carried`: it matched the request that the
+    question may follow up on; `guess`: it may be unrelated, but the budget had room; `plea`: it may ask not to bring up
+    a subject, or is what such a request refers to; `private`: see `outcome`."""
     anchor: "MessageReference | None" = None
     """The message that brings it along."""
     tokens: int
@@ -1022,6 +1022,9 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the app's words, if not stored."""
     cache_markers: bool | None = None
     """Of a prompt: marks what to cache; by default only for `anthropic`."""
+    memory_role: str | None = None
+    """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+    a small model does not take it for the user's, but less can be cached."""
     scope: Scope | None = None
     """Whose sessions memories come from; with `user` also facts and standing instructions."""
     summaries: bool | None = None
@@ -1031,7 +1034,7 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """The parameters of a prompt. `today` is true by default, and `max_matches` as for `chat_context`."""
+    """The parameters of a prompt. `today` is true by default. Without `max_matches`, matches beyond 20 get only the room of guesses."""
 
     max_tokens: int | None = None
     """In cl100k_base tokens; default 8000."""
@@ -1070,6 +1073,9 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the app's words, if not stored."""
     cache_markers: bool | None = None
     """Of a prompt: marks what to cache; by default only for `anthropic`."""
+    memory_role: str | None = None
+    """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+    a small model does not take it for the user's, but less can be cached."""
 
 
 class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1114,6 +1120,9 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: the app's words, if not stored."""
     cache_markers: bool | None = None
     """Of a prompt: marks what to cache; by default only for `anthropic`."""
+    memory_role: str | None = None
+    """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
+    a small model does not take it for the user's, but less can be cached."""
     agent_id: str | None = None
     """Only sessions of this agent."""
     user_id: str | None = None

@@ -100,6 +100,8 @@ class HandlerServices:
     streams: OpenStreams = field(default_factory=OpenStreams)
     recall_mode: RecallMode = "broad"
     """Of a context whose request names none."""
+    window_count: int | None = None
+    """`SHORT_TERM_COUNT` if the operator has set it: only then does it limit a prompt."""
     floor_index: int = 0
     """The commit index when the node started. Until it is applied, reads would lack acknowledged writes."""
     wait_s: float = REQUEST_WAIT_S

@@ -8,15 +8,17 @@ from typing import Final
 
 MEMORY_TAG: Final = "recalled_memory"
 NOTICE_START: Final = "This is memory about the user, added automatically"
+FILES_NOTICE_START: Final = "These are passages of the app's own files, added automatically"
 
 _TAG: Final = rf"(?:{MEMORY_TAG}|engram-memory)>"
+_NOTICE: Final = re.compile(f"{re.escape(NOTICE_START)}|{re.escape(FILES_NOTICE_START)}")
 _START: Final = re.compile(
     rf"""<{_TAG} (?=\r?\n|\\n)                  # the tag ends its line, also inside JSON
-       | (?:<{_TAG}\ ?)? {re.escape(NOTICE_START)}   # a model has lost the line break, or the tag""",
+       | (?:<{_TAG}\ ?)? (?:{_NOTICE.pattern})   # a model has lost the line break, or the tag""",
     re.VERBOSE,
 )
 _END: Final = re.compile(rf"</{_TAG}\s*+")
-_HINTS: Final = (MEMORY_TAG, "engram-memory", NOTICE_START)
+_HINTS: Final = (MEMORY_TAG, "engram-memory", NOTICE_START, FILES_NOTICE_START)
 
 
 def strip_block_copies(text: str) -> str:
@@ -27,7 +29,7 @@ def strip_block_copies(text: str) -> str:
     position = 0
     while start := _START.search(text, position):
         end = _END.search(text, start.end())
-        if end is None and text.find(NOTICE_START, start.start()) < 0:
+        if end is None and not _NOTICE.search(text, start.start()):
             break  # the text only speaks of the tag
         pieces.append(text[position : start.start()])
         position = len(text) if end is None else end.end()

@@ -214,7 +214,7 @@ def open_configured_redis(config: Config) -> RedisStore | None:
     """
     if config.redis_url is None:
         return None
-    # A prompt reads twice the conversation of a context, as of its question.
+    # A prompt reads twice the conversation of a context here, as of its question, and older messages in the files.
     window = 2 * (config.short_term_count + LOOK_BACK_MESSAGES) + REPLY_MESSAGES
     return open_redis(config.redis_url, node_id=config.node_id, window=window)
 

@@ -8,6 +8,7 @@
   (`scope_pruning`). `documents` searches JSON documents with the same index and ranking code.
 * `caches` has the size limit and the rule for deletions that all caches share. A new cache is listed in `Searcher.caches`.
 * `context` builds a prompt context from a search and the session's own state.
+* `prompt` puts a chat and such a context into the arguments of a provider's call.
 * `mentions` lists everything that names a subject, so that it can be erased.
 * `as_of` runs the same searches and contexts at an earlier log index, and `diff` compares two log indexes.
 

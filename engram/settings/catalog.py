@@ -340,7 +340,8 @@ SHORT_TERM_COUNT = Setting(
     parsers.integer_parser(1, 100_000),
     group=Group.MEMORY,
     description="How many of the latest messages form the conversation section of a context. In the turn under way, and in the "
-    "exchange before it, all tool calls, results and answers count as one.",
+    "exchange before it, all tool calls, results and answers count as one. A prompt has as many as fit its budget; only if "
+    "this is set, it has so many to twice as many.",
 )
 RECALL_MODE = Setting[RecallModeChoice](
     "ENGRAM_RECALL_MODE",

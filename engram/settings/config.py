@@ -178,6 +178,7 @@ class Config:
     learning: LearningSettings | None
     """None: there is no model."""
     short_term_count: int
+    is_short_term_count_set: bool
     snapshot_log_threshold: int
     fronts: int | None
     """Number of frontend processes, which serve HTTP beside the main process. None: chosen for the machine."""
@@ -279,6 +280,7 @@ class Config:
             summaries=_read_summary_settings(reader),
             learning=_read_learning_settings(reader),
             recall_cache_bytes_max=reader.get(settings.RECALL_CACHE_MB) * MEBIBYTE,
+            is_short_term_count_set=reader.is_set(settings.SHORT_TERM_COUNT),
             operator_key=auth.read_configured_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
             metrics_key=auth.read_configured_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
             issuer=auth.read_issuer_settings(reader),
@@ -301,6 +303,11 @@ class Config:
     def uses_recall_model(self) -> bool:
         """Whether contexts are ranked by the recall model's vectors, where the log has them."""
         return self.recall_model != "off"
+
+    @property
+    def window_count(self) -> int | None:
+        """`SHORT_TERM_COUNT` if it is set. Its default does not limit a prompt."""
+        return self.short_term_count if self.is_short_term_count_set else None
 
     def remember_models(self, *, is_new_folder: bool) -> Self:
         """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""

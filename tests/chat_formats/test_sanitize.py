@@ -12,12 +12,17 @@ from engram.chat_formats.parse import parse_message
 from engram.chat_formats.render import Dialect
 from engram.chat_formats.sanitize import sanitize_message
 from engram.errors import InvalidError
+from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
+from engram.recall.context.inputs import ContextSources
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.chat_messages import build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing.prompt import PromptRequest, pack_prompt
-from engram.recall.context.packing.prompt_arguments import build_prompt_arguments
 from engram.recall.context.packing.tool_calls import prepare_for_chat_api, render_calls_as_text
+from engram.recall.context.request import PromptRequest
+from engram.recall.prompt.arguments import build_arguments
+from engram.recall.prompt.chat import History, OpenTurn, build_conversation, prepare_chat
+from engram.recall.prompt.memory import MemoryPacker
+from engram.recall.prompt.packing import PromptPacker
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 
@@ -110,8 +115,14 @@ def corrupted(draw: st.DrawFn) -> Any:
         at = at[key]
 
 
-def with_question(candidates: ContextCandidates) -> ContextCandidates:
-    return msgspec.structs.replace(candidates, recent=[message(-1, "Why?"), *candidates.recent], is_prompt=True)
+def build_prompt(row: MessageRow, dialect: Dialect) -> object:
+    """With the message as the question, and as a reply."""
+    prompt = PromptRequest(dialect, cache_markers=True)
+    turn = OpenTurn(row, [row._replace(ordinal=1)])
+    sources = ContextSources((), 0, None, (), (), None)
+    chat = prepare_chat(History([message(-1, "Why?"), row]), sources, turn, prompt, 8000, TOKENS)
+    memory = MemoryPacker(build_conversation((), None), 8000, TOKENS)
+    return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt)
 
 
 def run_all_readers(original: object, text: str) -> None:
@@ -129,10 +140,7 @@ def run_all_readers(original: object, text: str) -> None:
                 msgspec.json.encode([build_openai_messages("", rows), build_anthropic_messages(rows)])
                 build_openai_messages("", rows, left_out_tokens={0: 5})
         for dialect in get_args(Dialect):
-            prompt = PromptRequest(dialect, None, cache_markers=True, question=row, replies=[row._replace(ordinal=1)])
-            msgspec.json.encode(
-                build_prompt_arguments(*pack_prompt(with_question(candidates), prompt, 8000, TOKENS), prompt)
-            )
+            msgspec.json.encode(build_prompt(row, dialect))
     has_same_calls_and_media(stored_json, '{"role":"user","content":[]}')
 
 

@@ -8,37 +8,12 @@ from typing import Any
 import httpx2
 import pytest
 
-from engram_client import ConflictError, Engram, InvalidError, NotFoundError, Prompt, User
+from engram_client import ConflictError, Engram, InvalidError, NotFoundError, User
 from tests.chat_apis.rules import check_thinking, drop_cache_markers, sign_prefix
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
+from tests.client.prompts import CLOSING, FORMATS, OPENING, RULES, THINGS, add_history, is_extension, list_messages
 from tests.server_process import ServerProcess
-
-FORMATS = ("openai", "responses", "anthropic")
-RULES = "You are the shop's assistant. Never give prices."
-OPENING, CLOSING = "<recalled_memory>", "</recalled_memory>"
-THINGS = [
-    "boat",
-    "sister",
-    "kitchen",
-    "garden",
-    "bicycle",
-    "landlord",
-    "dentist",
-    "piano",
-    "passport",
-    "printer",
-    "cellar",
-    "neighbour",
-    "uncle",
-    "guitar",
-]
-DOINGS = (
-    "needs a visit before the winter", "cost me more than I had planned", "came up at dinner with my colleagues",
-    "is on my list for the holidays", "was mentioned in a letter from the bank", "made me late for the train",
-    "appears in an old photograph from Porto", "reminds me of my first job", "kept me awake for two nights",
-    "was the subject of a long phone call", "turned up in a dream", "is the reason why I moved here",
-)  # fmt: skip
 
 
 @pytest.fixture(scope="module")
@@ -50,21 +25,6 @@ def sdks() -> Iterator[Sdks]:
 @pytest.fixture
 def user(engram: Engram, session_id: str) -> User:
     return engram.user(session_id)
-
-
-def add_history(user: User, things: list[str] = THINGS) -> None:
-    """By default, more than a prompt shows."""
-    messages = [("user", f"My {thing} {doing}.") for thing in things for doing in DOINGS]
-    user.session(f"{user.user_id}-earlier").add_all(messages)
-
-
-def list_messages(prompt: Prompt) -> list[Any]:
-    return drop_cache_markers(prompt.get("input") or prompt["messages"])
-
-
-def is_extension(earlier: Prompt, later: Prompt) -> bool:
-    before = list_messages(earlier)
-    return list_messages(later)[: len(before)] == before and earlier.get("system") == later.get("system")
 
 
 def think(request: Any, block: dict[str, Any]) -> dict[str, Any]:
@@ -236,38 +196,11 @@ def test_a_regenerated_answer_has_what_was_added_since_the_question(user: User) 
     assert count_thinking(user.prompt("anthropic")) == 1
 
 
-@pytest.mark.parametrize("words", [3, 300])
-def test_the_window_moves_in_steps_and_always_has_the_last_exchanges(user: User, words: int) -> None:
-    add_history(user)
-    histories = []
-    for number in range(48):
-        user.add(f"What about my {THINGS[number % len(THINGS)]}, part {number}?")
-        histories.append(user.prompt(system=RULES)["messages"][:-1])
-        user.add(f"Answer {number}: {'well ' * words}", role="assistant")
-
-    moves = [later[: len(earlier)] != earlier for earlier, later in pairwise(histories)]
-    assert 1 <= sum(moves) <= 6
-    assert min(map(len, histories[12:])) > (20 if words == 3 else 8)
-    assert max(map(len, histories)) <= 41
-
-
 def test_a_long_document_stays_in_the_conversation_for_the_next_questions(user: User) -> None:
     user.add(f"My lease: {'The tenant keeps the garden tidy. ' * 700}")
     user.add_all([("assistant", "Read."), ("user", "Pets?"), ("assistant", "None."), ("user", "And the garden?")])
 
     assert user.prompt()["messages"][0]["content"].count("tidy") == 700
-
-
-def test_a_memory_that_is_shown_whole_stands_before_the_conversation(user: User) -> None:
-    add_history(user, THINGS[:3])
-    prompts = []
-    for thing in THINGS[:3]:
-        user.add(f"What do you remember about my {thing}?")
-        prompts.append(user.prompt())
-        user.add("A lot.", role="assistant")
-
-    assert prompts[-1]["messages"][0]["content"].startswith(OPENING)
-    assert all(is_extension(*pair) for pair in pairwise(prompts))
 
 
 @pytest.mark.parametrize(

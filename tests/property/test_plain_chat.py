@@ -18,7 +18,7 @@ from tests.chat_apis.plain_list import strip_additions
 from tests.chat_apis.rules import drop_cache_markers
 from tests.server_process import ServerProcess, find_free_port
 
-CHAT_MESSAGES_MAX = 40
+CHAT_MESSAGES_MAX = 400
 BUDGETS = (1_500, 4_000, 8_000, 30_000, 100_000)
 SEEDS = range(10)
 CHECKS_PER_CHAT = 5
@@ -189,13 +189,8 @@ def add_memories(user: User, writer: Writer) -> None:
         user.pin(f"The user's {thing} is insured.")
 
 
-DISPLACED = pytest.mark.xfail(reason="matches displace a conversation that fits", strict=True)
-
-
-@pytest.mark.parametrize(
-    ("api", "seed"),
-    [pytest.param(*case, marks=[DISPLACED] * (case == ("responses", 5))) for case in product(WRITERS, SEEDS)],
-)
+@pytest.mark.parametrize(("api", "seed"), list(product(WRITERS, SEEDS)))
+@pytest.mark.slow
 def test_a_chat_within_half_of_the_budget_equals_the_plain_list(engram: Engram, api: str, seed: int) -> None:
     random = Random(f"{api} {seed}")
     writer = WRITERS[api](random)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any, Final, Never
+from typing import Any, Final, Literal, Never
 
 import httpx2
 from msgspec import UNSET, UnsetType
@@ -430,6 +430,7 @@ class Session:
         *,
         system: str | None = None,
         cache_markers: bool | None = None,
+        memory_role: Literal["user", "system"] | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -443,10 +444,11 @@ class Session:
     ) -> Prompt:
         """Return the arguments of the call to a model that answers the message last added with `add`.
 
-        They have one system message, with `system` and the session's stored prompt; the latest turns; and in the user's last turn
+        They have one system message, with `system` and the session's stored prompt; the chat, whole if it fits; and in the user's last turn
         what is recalled, with today's date. Their beginning stays the same for several turns, so that the provider can cache it.
         `cache_markers` says where; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older ones may refuse
-        it. The other options are those of `chat_context`.
+        it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. The other options
+        are those of `chat_context`.
 
             chat.add(question)
             reply = openai.chat.completions.create(model=MODEL, **chat.prompt()).choices[0].message
@@ -463,6 +465,8 @@ class Session:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
+        if memory_role is not None:  # a node of 0.4.0 refuses the field, even as null
+            fields["memory_role"] = memory_role
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call))
 

@@ -3,7 +3,7 @@
 
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, Never
+from typing import TYPE_CHECKING, Any, Final, Literal, Never
 
 from msgspec import UNSET, UnsetType
 
@@ -245,6 +245,7 @@ class User:
         agent_id: str | None = None,
         system: str | None = None,
         cache_markers: bool | None = None,
+        memory_role: Literal["user", "system"] | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -263,6 +264,7 @@ class User:
         return self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
+            memory_role=memory_role,
         )  # fmt: skip
 
     def chat_context(

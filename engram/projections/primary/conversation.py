@@ -18,6 +18,11 @@ ORDER BY ordinal DESC LIMIT 1
 
 _FIRST_ROLES: Final = "SELECT role FROM messages WHERE session_key = ? AND ordinal < ? ORDER BY ordinal LIMIT ?"
 
+_TOKENS_BEFORE: Final = """
+SELECT token_count - (SELECT coalesce(sum(tokens), 0) FROM messages WHERE session_key = ?1 AND ordinal >= ?2)
+FROM sessions WHERE session_key = ?1
+"""
+
 OPENING_MESSAGES_MAX: Final = 8
 """An app may write its prompt as several system messages."""
 
@@ -95,6 +100,12 @@ def read_earlier_question(connection: Connection, recent: Sequence[MessageRow]) 
     if row is None:
         return ()
     return messages_between(connection, session_key, 0, row[0] + 1, QUESTION_MESSAGES_MAX, descending=True)[::-1]
+
+
+def count_tokens_before(connection: Connection, _horizon: int, session_key: int, ordinal: int) -> int:
+    """Return the tokens of a session's texts before an ordinal. It reads only the later messages."""
+    row = connection.execute(_TOKENS_BEFORE, (session_key, ordinal)).fetchone()
+    return 0 if row is None else int(row[0])
 
 
 def read_opening_messages(connection: Connection, _horizon: int, session_key: int, end: int) -> list[MessageRow]:

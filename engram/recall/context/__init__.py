@@ -1,4 +1,4 @@
-"""Builds a prompt context within a token budget. `reader` runs these steps; from step 4 on they are pure.
+"""Builds a prompt context within a token budget. `reader` runs these `steps`; from step 4 on they are pure.
 
 1. `inputs` looks up the sessions that the `request` covers and the key may see. `recent_messages` takes the conversation, and `query`
    derives the search query from it (`find_question` locates a question in pasted text).
@@ -11,8 +11,6 @@
 6. `budget_fill` allocates the budget (`allocation`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
    the text (`render`), and starts over if it is too long.
 7. `response` adds the source of each piece (`response_items`) and, on request, the messages for a model's API (`chat_messages`).
-
-A prompt takes the same steps with the conversation of `prompt_window`; `prompt` appends the turn's replies, and `prompt_arguments` orders all.
 
 The modules of step 2 are in `kinds/`, those of 3 and 5 in `selection/`, and those of 6 and 7 in `packing/`. All use `layout/`.
 """

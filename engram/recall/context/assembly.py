@@ -51,13 +51,14 @@ def admit_candidates(
         unrelated=[*uninformative, *request.without.filter_hits(selection.unrelated)] if request.explain else [],
         question_message=None if inputs.question is None else inputs.question.message,
         memories_max=recall.memories_max,
+        has_further_matches=request.has_further_matches,
         has_hard_limit=request.long_term_top_k is not None,
         similarity_threshold=request.similarity_threshold,
         task=sources.task,
         opening=sources.opening,
         utc_offset_min=sources.utc_offset_min,
         now_ms=inputs.now_ms,
-        is_prompt=request.prompt is not None or request.format == "block",
+        has_block=request.prompt is not None or request.format == "block",
     )
     candidates = _add_guesses(candidates, inputs, selection, notes, admission)
     return _add_records_of_admission(candidates, inputs, profile, admission)

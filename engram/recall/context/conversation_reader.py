@@ -39,6 +39,9 @@ class MessageReads(Protocol):
     async def opening_messages(self, session_key: int, end: int, /) -> Sequence[MessageRow]:
         """Return the system messages that a session begins with, among those before the ordinal `end`."""
 
+    async def tokens_before(self, session_key: int, ordinal: int, /) -> int:
+        """Return the tokens of a session's texts before an ordinal."""
+
 
 class ConversationMessages(NamedTuple):
     """The messages that a context may show as the conversation; `ContextCandidates` describes them."""

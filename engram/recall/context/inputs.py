@@ -88,6 +88,8 @@ class ContextSources(NamedTuple):
     opening: Sequence[MessageRow] = ()
     recent: Sequence[MessageRow] = ()
     task: Sequence[MessageRow] = ()
+    latest: Sequence[MessageRow] = ()
+    """The session's last messages as they are stored, of which the conversation was chosen."""
     previous_turns: Sequence[MessageRow] = ()
     """For the context of an owner: the last messages of the caller's conversation, which are not shown."""
     file_sessions: Sequence[SessionRow] = ()
@@ -191,6 +193,7 @@ class SourceLoader(NamedTuple):
             opening=messages.opening,
             recent=messages.recent,
             task=messages.task,
+            latest=conversation.recent,
             file_sessions=await self._read_file_sessions(request, session.user_id, [session.agent_id], known),
         )
 

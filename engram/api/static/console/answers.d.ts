@@ -14,7 +14,7 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "other_prompt" | "private" | "repeats" | "threshold" | "top_k" | "unrelated" | "withheld";
-  reason?: "answer" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
+  reason?: "answer" | "carried" | "ending" | "follow_up" | "guess" | "later" | "match" | "plea" | "previous_conversation" | "private" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;
@@ -148,6 +148,7 @@ export interface ContextBody {
   prompt?: "anthropic" | "openai" | "responses" | null;
   system?: string | null;
   cache_markers?: boolean | null;
+  memory_role?: "system" | "user" | null;
   agent_id?: string | null;
   user_id?: string | null;
   conversation?: string | null;
@@ -1114,6 +1115,7 @@ export interface PromptBody {
   max_matches?: number | null;
   system?: string | null;
   cache_markers?: boolean | null;
+  memory_role?: "system" | "user" | null;
 }
 
 export interface PutOp {
@@ -1286,6 +1288,7 @@ export interface SessionContextBody {
   prompt?: "anthropic" | "openai" | "responses" | null;
   system?: string | null;
   cache_markers?: boolean | null;
+  memory_role?: "system" | "user" | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
   same_agent?: boolean | null;

@@ -140,7 +140,7 @@ export function explainItem(context, section, item, position, count) {
  */
 function explainMemory(context, item) {
   const candidate = findCandidate(context, item);
-  const reason = item.guess && candidate?.reason !== "plea"
+  const reason = item.guess && candidate?.reason !== "plea" && candidate?.reason !== "carried"
     ? GUESS_REASON
     : (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
   if (!item.left_out_tokens) return reason;
@@ -180,6 +180,11 @@ function explainRelatedMemory(context, { reason, anchor: reference }) {
       };
     case "time":
       return { short: "from the time asked about", full: "It was said at the time that the question names." };
+    case "carried":
+      return {
+        short: "kept for a follow-up",
+        full: "It matched an earlier request, which the question may follow up on.",
+      };
     case "plea":
       return {
         short: "may ask not to mention something",

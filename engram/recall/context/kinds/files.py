@@ -34,7 +34,7 @@ from engram.recall.context.layout.render import (
     format_timestamp,
 )
 from engram.recall.context.layout.response_items import Item
-from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.layout.sections import ListSection, OwnedLines
 from engram.recall.context.message_recall import MessageSearcher
 from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.files.index import FileDetails
@@ -93,6 +93,15 @@ class _PassageSection(ListSection, frozen=True, kw_only=True):
         notices = {row.chosen.file_key: _format_notice(row, counts[row.chosen.file_key]) for row in self.rows}.values()
         heading = _choose_heading(self.rows, sum(key not in counts for key in self.named_files))
         return super().text_section._replace(heading=LINE_JOINER.join([heading, *filter(None, notices)]))
+
+    def split_by_owner(self) -> OwnedLines:
+        of_user = [row for row in self.rows if row.chosen.session.user_id is not None]
+        of_app = [row for row in self.rows if row.chosen.session.user_id is None]
+        missing = set(self.named_files).difference(row.chosen.file_key for row in self.rows)
+        return OwnedLines(
+            replace(self, rows=of_user, named_files=missing).text_section,
+            replace(self, rows=of_app, named_files=() if of_user else missing).text_section,
+        )
 
 
 async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -> FilesSection:

@@ -1,6 +1,6 @@
 """List sections: the parts of a context besides memories and conversation. Each piece is shown whole or not at all. Pure.
 
-To add a kind of memory, write a module with a function that reads its `ListSection`, list that function in `reader.SECTION_READERS`, and
+To add a kind of memory, write a module with a function that reads its `ListSection`, list that function in `steps.SECTION_READERS`, and
 put its name into `SectionName`.
 """
 
@@ -23,6 +23,13 @@ SectionName = Literal[
 """In the order in which sections are shown."""
 
 _DISPLAY_ORDER: Final = {name: position for position, name in enumerate(get_args(SectionName))}
+
+
+class OwnedLines(NamedTuple):
+    """The lines of a section, by whose they are."""
+
+    of_user: TextSection
+    of_app: TextSection = TextSection("", ())
 
 
 class ListSection(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,6 +66,10 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     def text_section(self) -> TextSection:
         """The heading and the lines of all pieces."""
         return TextSection(self.heading, [(self.format_prefix(row), row.text) for row in self.rows])
+
+    def split_by_owner(self) -> OwnedLines:
+        """Return the lines that are memory about the user, and those that the app has provided."""
+        return OwnedLines(self.text_section)
 
 
 def sort_for_display(sections: Iterable[ListSection]) -> list[ListSection]:

@@ -168,5 +168,9 @@ class BudgetAllocation:
     def add_turns(self, messages: Sequence[MessageRow], cost: int) -> None:
         """Add messages to the conversation; `cost` excludes its heading."""
         self.spent += self.heading_cost + cost
+        self.mark_as_shown(messages)
+
+    def mark_as_shown(self, messages: Sequence[MessageRow]) -> None:
+        """Keep messages of the conversation out of the memories."""
         self.turns.update(map(message_key, messages))
         self.included_texts.update([message.text.strip() for message in messages])

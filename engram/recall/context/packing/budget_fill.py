@@ -55,7 +55,7 @@ OPENING_SHARE: Final = 3 / 4
 """Share of the budget that the session's opening system messages get at first. At the end they get what is left over."""
 
 WHOLE_WINDOW_SHARE: Final = 3 / 4
-"""The conversation of a prompt comes whole and before the memories, if it takes at most this share of what facts and files leave."""
+"""Beside a block, the conversation comes whole and before the memories, if it takes at most this share of what facts and files leave."""
 
 FACTS_SHARE: Final = 1 / 2
 """Share for core facts of the budget left after the user's last message, before the conversation and memories get theirs."""
@@ -104,6 +104,7 @@ LINE_OVERHEAD_TOKENS: Final = 20
 def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int, costs: TokenCosts) -> BudgetAllocation:
     """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
     allocation = BudgetAllocation(budget=budget, costs=costs, candidates=candidates)
+    allocation.mark_as_shown(candidates.shown)
     has_query = candidates.question_message is None and bool(candidates.hits)
     parts = candidates.conversation_parts[::-1]
     _add_opening(allocation, parts, max_tokens)
@@ -207,18 +208,30 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     """Add guesses to a finished allocation, until it costs `spent_max` at most. They come last, so they displace nothing."""
     candidates = allocation.candidates
     notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
-    counted_tokens = allocation.memory_tokens - allocation.plea_tokens
-    remaining_tokens = min(spent_max - allocation.spent, candidates.guess_tokens - counted_tokens)
-    remaining_tokens -= notice_cost
-    for group in (*candidates.long_answers, *candidates.guesses):
+    spent_max -= notice_cost
+    counted_tokens = allocation.memory_tokens - allocation.plea_tokens + notice_cost
+    own_max = min(spent_max, allocation.spent + candidates.guess_tokens - counted_tokens)
+    carried = candidates.carried
+    shared_tokens = min(spent_max - allocation.spent, candidates.long_answer_tokens)
+    _add_groups(allocation, carried.groups, int(shared_tokens * carried.share))
+    if candidates.has_further_matches:
+        hits = _sort_by_rank_and_cost([*candidates.hits, *candidates.reserve])
+        further_tokens = min(spent_max - allocation.spent, candidates.long_answer_tokens - allocation.memory_tokens)
+        _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
+    _add_groups(allocation, [*candidates.long_answers, *candidates.guesses], own_max - allocation.spent)
+    _add_groups(allocation, carried.groups, min(spent_max - allocation.spent, carried.extra_tokens))
+    if allocation.guesses:
+        allocation.spent += notice_cost
+
+
+def _add_groups(allocation: BudgetAllocation, groups: Iterable[Sequence[SearchHit]], remaining_tokens: int) -> None:
+    for group in groups:
         if remaining_tokens < TURN_TOKENS_MIN:
             break
         spent = allocation.spent
         for hit in allocation.add_group(group, remaining_tokens):
             allocation.guesses[message_key(hit.message)] = hit
         remaining_tokens -= allocation.spent - spent
-    if allocation.guesses:
-        allocation.spent += notice_cost
 
 
 def _add_opening(allocation: BudgetAllocation, parts: Sequence[Sequence[MessageRow]], max_tokens: int) -> None:
@@ -227,7 +240,7 @@ def _add_opening(allocation: BudgetAllocation, parts: Sequence[Sequence[MessageR
     if not candidates.opening:
         return
     latest = {message.ordinal: message for part in (candidates.task, *parts[:1]) for message in part}
-    task_tokens_max = 0 if candidates.is_prompt else int(max_tokens * SHORTENED_SHARE)
+    task_tokens_max = 0 if candidates.has_block else int(max_tokens * SHORTENED_SHARE)
     reserved_tokens = min(_task_cost(allocation, list(latest.values())), max(task_tokens_max, TASK_TOKENS_MIN))
     tokens_max = min(allocation.remaining_tokens - reserved_tokens, int(max_tokens * OPENING_SHARE))
     full_costs = [allocation.turn_cost(message) for message in candidates.opening]
@@ -262,8 +275,10 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
     for section in candidates.sections:
         if section.token_budget is not None:
             _fill_section(allocation, section.name, section.token_budget(max_tokens), reserved_tokens)
-    if candidates.is_prompt:
-        window = candidates.conversation[len(candidates.opening) :]
+    window = candidates.conversation[len(candidates.opening) :]
+    if candidates.is_window:
+        _add_turns(allocation, window, None)
+    elif candidates.has_block:
         _add_turns(allocation, window, None, whole_max=int(allocation.remaining_tokens * WHOLE_WINDOW_SHARE))
 
 

@@ -1,9 +1,9 @@
 """The candidates that a context is packed from, and helpers for messages and exchanges."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from itertools import accumulate, pairwise
-from typing import Final
+from itertools import accumulate, chain, pairwise
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -14,6 +14,17 @@ from engram.recall.search_types import SearchHit
 
 REPORTED_HITS_MAX: Final = 10
 """Hits that the response lists if they are left out; with `explain` also as many unrelated ones."""
+
+
+class CarriedMemories(NamedTuple):
+    """Those of the requests that the question may follow up on."""
+
+    groups: Sequence[Sequence[SearchHit]] = ()
+    """Best first."""
+    share: float = 0.0
+    """What they can take of the room for the question's own guesses."""
+    extra_tokens: int = 0
+    """What they get besides, if the budget has it."""
 
 
 class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,8 +81,33 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     repeat_counts: Mapping[MessageKey, int] = {}
     """How often the text of a hit was repeated, by message key; 1 if it is missing here."""
 
-    is_prompt: bool = False
-    """Whether the conversation is a window that caches should see whole, and all else goes into the memory block."""
+    has_block: bool = False
+    """Whether all but the conversation goes into the memory block."""
+
+    # A prompt packs its window and its memory one after the other.
+    reserved_tokens: int = 0
+    """What its other parts have of the budget. Shares are still those of the whole budget."""
+    is_window: bool = False
+    """Whether the conversation is whole if it fits, and has a mark if its beginning is cut."""
+    is_cut: bool = False
+    """Whether it has earlier messages than `recent`."""
+    gaps: Collection[int] = ()
+    """Ordinals of the messages of `recent` before which others are missing."""
+    shown: Sequence[MessageRow] = ()
+    """The messages of its window, which the memory does not repeat."""
+    carried: CarriedMemories = CarriedMemories()
+    has_further_matches: bool = False
+    """Whether hits beyond `memories_max` take the room of guesses."""
+
+    @property
+    def tokens(self) -> int:
+        """The length of all texts, which says how long packing takes."""
+        hits = chain(self.hits, *self.long_answers, *self.carried.groups, *self.guesses)
+        return (
+            sum([row.tokens for section in self.sections for row in section.rows])
+            + sum([message.tokens for message in self.conversation])
+            + sum([hit.message.tokens for hit in hits])
+        )
 
     def find_hit(self, key: MessageKey) -> SearchHit | None:
         """Return the hit of a message, among `hits` or in the `reserve`."""

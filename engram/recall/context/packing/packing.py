@@ -28,12 +28,13 @@ from msgspec.structs import replace
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.find_question import find_question_span
-from engram.recall.context.layout.memory_block import count_block_tokens
+from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
 from engram.recall.context.layout.render import (
     GAP_MARKER,
     GUESSES_NOTICE,
     LINE_JOINER,
     NO_DATE_LABELS,
+    TextSection,
     build_conversation_section,
     build_memories_section,
     format_date,
@@ -76,6 +77,11 @@ class OmittedPiece(NamedTuple):
     piece: ContextPiece
     reason: OmissionReason
 
+    @property
+    def message_key(self) -> MessageKey | None:
+        """None if it is no message."""
+        return message_key(self.piece) if isinstance(self.piece, MessageRow) else None
+
 
 class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """A context that fits its budget."""
@@ -85,6 +91,8 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """Exact count of `text`, and of the structure of its messages."""
     background: str
     """The sections before the conversation."""
+    block: MemoryBlock
+    """The same in its tags, if the candidates ask for that."""
     sections: Sequence[ListSection]
     """The list sections, with only the included pieces."""
     memories: list[SearchHit]
@@ -120,17 +128,19 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
 def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCounter) -> PackedContext:
     """Return the context of at most `max_tokens` tokens as `tokens` counts them."""
     costs = TokenCosts(tokens)
-    budget = max_tokens + ESTIMATE_ERROR_TOKENS if max_tokens > 0 else 0
-    budget_with_guesses = max_tokens - ESTIMATE_ERROR_TOKENS
+    room = max(max_tokens - candidates.reserved_tokens, 0)
+    budget = room + ESTIMATE_ERROR_TOKENS if room else 0
+    budget_with_guesses = room - ESTIMATE_ERROR_TOKENS
     while True:
         allocation = add_long_answers(allocate_budget(candidates, max_tokens, budget, costs), budget_with_guesses)
+        certain_tokens = allocation.spent
         add_guesses(allocation, budget_with_guesses)
         packed = _render_allocation(candidates, allocation, costs)
-        if packed.tokens <= max_tokens:
+        if packed.tokens <= room:
             return packed
         assert allocation.spent > 0, "no choice, no text"
-        excess = packed.tokens - max_tokens
-        if allocation.guesses:  # they give way first
+        excess = packed.tokens - room
+        if allocation.guesses or allocation.spent > certain_tokens:  # they give way first
             budget_with_guesses = allocation.spent - excess
         else:  # by half at most: the excess may be a memory block, which goes with its last piece
             budget = min(budget, allocation.spent) - min(excess, allocation.spent // 2 + 1)
@@ -171,11 +181,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     included_ordinals = {message.ordinal for message in included.messages}
     memories, omitted_hits = _partition_hits(candidates, allocation)
     days = _choose_date_labels([*instructions, *(hit.message for hit in memories)], included.messages, candidates)
-    recalled = build_memories_section(
-        [hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts
-    )
-    if any(hit.reason == "guess" for hit in allocation.guesses.values()):
-        recalled = recalled._replace(heading=recalled.heading + LINE_JOINER + GUESSES_NOTICE)
+    recalled = render_memories(memories, candidates)
     sections = (
         *(each.text_section for each in list_sections),
         recalled,
@@ -186,11 +192,14 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     background = join_sections(background_texts)
     if candidates.structure_tokens:
         section_tokens[-1] += sum(candidates.structure_tokens.get(ordinal, 0) for ordinal in included_ordinals)
-    if candidates.is_prompt and (background or conversation):
-        section_tokens[-1] += count_block_tokens(background, costs.count) + PLACEHOLDER_TOKENS
+    block = MemoryBlock()
+    if candidates.has_block and (background or included.messages):
+        block = build_memory_block(list_sections, recalled, costs)
+        section_tokens[-1] += block.tokens - sum(section_tokens[:-1]) + PLACEHOLDER_TOKENS
     return PackedContext(
         text=join_sections((background, conversation)),
         background=background,
+        block=block,
         tokens=sum(section_tokens),
         sections=list_sections,
         memories=memories,
@@ -202,6 +211,14 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
         section_tokens=section_tokens,
         omitted=_list_omitted_pieces(candidates, allocation, omitted_hits, included_ordinals),
     )
+
+
+def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:
+    """Return the section of these memories, with a notice if it has guesses."""
+    section = build_memories_section([hit.message for hit in hits], candidates.utc_offset_min, candidates.repeat_counts)
+    if any(hit.reason == "guess" for hit in hits):
+        return section._replace(heading=section.heading + LINE_JOINER + GUESSES_NOTICE)
+    return section
 
 
 def _list_omitted_pieces(
@@ -273,6 +290,9 @@ def _build_conversation(
             continue
         if messages and (message is first_after_gap or not follows) and not candidates.is_opening(messages[-1]):
             gaps.add(message.ordinal)
+        starts_late = candidates.is_cut and message in candidates.recent[:1]
+        if candidates.is_window and (starts_late or message.ordinal in candidates.gaps or not follows):
+            gaps.add(message.ordinal)
         follows = True
         allowance = allocation.shortened.get(key)
         if allowance is None:
@@ -321,10 +341,10 @@ def _partition_hits(
         key = message_key(hit.message)
         if key in allocation.memories:
             included.setdefault(key, hit)
-    return list(_order_chronologically(included, candidates.utc_offset_min)), omitted
+    return list(order_chronologically(included, candidates.utc_offset_min)), omitted
 
 
-def _order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
+def order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
     """Yield hits, which are given by message key, oldest first, each followed by its continuations."""
     oldest_first = sorted(
         hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *message_key(hit.message))

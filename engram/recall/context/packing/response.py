@@ -11,7 +11,6 @@ from msgspec import Meta, Struct
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, message_key
-from engram.recall.context.layout.memory_block import build_memory_block
 from engram.recall.context.layout.render import (
     build_memories_section,
     format_memory_prefix,
@@ -83,6 +82,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
             "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
             "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one; "
+            "`carried`: it matched the request that the question may follow up on; "
             "`guess`: it may be unrelated, but the budget had room; `plea`: it may ask not to bring up a subject, or is what such a request refers to; `private`: see `outcome`"
         ),
     ] = "match"
@@ -301,7 +301,7 @@ def build_context_response(
 ) -> Context:
     """Build the response; `session_id` is that of the conversation, or empty."""
     system, messages = _build_chat_messages(packed, context_format)
-    background = build_memory_block(packed.background) if context_format == "block" else packed.background
+    background = packed.block.text if context_format == "block" else packed.background
     return Context(
         context=background + packed.text.removeprefix(packed.background),
         tokens=packed.tokens,
@@ -391,7 +391,7 @@ def _build_memory_item(hit: SearchHit) -> Item:
         hit.left_out_tokens,
         hit.score,
         hit.similarity,
-        is_guess=hit.reason in {"guess", "plea"},  # a program that erases what it finds must spare both
+        is_guess=hit.reason in {"guess", "plea", "carried"},  # a program that erases what it finds must spare these
     )
     return item if MASKING_RULES.isdisjoint(hit.rules) else msgspec.structs.replace(item, masked=True)
 

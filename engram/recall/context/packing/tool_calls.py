@@ -17,7 +17,7 @@ from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, rende
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
-from engram.recall.context.packing.call_ids import read_call_and_result_ids as read_call_and_result_ids  # noqa: PLC0414 - its name is known here
+from engram.recall.context.packing.call_ids import read_call_and_result_ids
 from engram.recall.context.packing.call_pairing import pair_calls_with_results, strip_tool_results
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.originals import read_item, replace_original

@@ -1,0 +1,181 @@
+"""The steps that a context and a prompt share: load the sources, recall, and build the response."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from engram.inference.tokens import TokenCounter
+from engram.observability import tracing
+from engram.recall.context.admission.stage import Admission
+from engram.recall.context.assembly import admit_candidates
+from engram.recall.context.evidence_reader import read_evidence
+from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSources, SourceLoader
+from engram.recall.context.kinds.facts import read_facts_section
+from engram.recall.context.kinds.files import FilesSection, read_files_section
+from engram.recall.context.kinds.instructions import Instructions, read_instructions
+from engram.recall.context.kinds.knowledge import read_knowledge_section
+from engram.recall.context.kinds.profile import NO_PROFILE, Profile, read_profile
+from engram.recall.context.kinds.summaries import read_summaries_section
+from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.message_recall import MessageSearcher, choose_recall
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.packing import PackedContext
+from engram.recall.context.packing.response import (
+    Context,
+    ContextExplained,
+    add_excerpts,
+    build_context_response,
+    explain_candidates,
+)
+from engram.recall.context.request import ContextRequest
+from engram.recall.context.selection.query import ContextQuery, build_context_query
+from engram.recall.search_types import SearchResult
+from engram.recall.text.small_talk import resembles_small_talk
+from engram.util.clock import Clock
+
+T = TypeVar("T")
+
+SECTION_READERS: Final[Sequence[Callable[[ContextReads, ContextInputs], Awaitable[ListSection]]]] = (
+    read_facts_section,
+    read_knowledge_section,
+    read_summaries_section,
+)
+"""The kinds of memory that need no search. Files do, and the profile and standing instructions depend on which messages are recalled."""
+
+INLINE_TOKENS_MAX = 16_000
+"""Counting this many takes about 5 ms; more is counted in a thread, away from the event loop."""
+
+INLINE_MESSAGES_MAX = 64
+"""Pairing and counting so many tool calls and results takes about as long."""
+
+EMPTY_SEARCH_RESULT: Final = SearchResult([], degraded=False)
+
+
+class _StageTimer:
+    """Records how long each stage took."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.took_ms: dict[str, float] = {}
+        self._clock = clock
+        self._began_s = clock.monotonic_s()
+
+    def end_stage(self, stage: str) -> None:
+        now_s = self._clock.monotonic_s()
+        self.took_ms[stage] = round(self.took_ms.get(stage, 0.0) + 1000 * (now_s - self._began_s), 3)
+        tracing.record_stage(stage, now_s - self._began_s)
+        self._began_s = self._clock.monotonic_s()  # only now, or in a trace the stages could overlap
+
+
+class Recalled(NamedTuple):
+    """What was found for a question."""
+
+    inputs: ContextInputs
+    candidates: ContextCandidates
+    result: SearchResult
+    files: FilesSection
+    notes: Profile
+    instructions: Instructions
+
+    @property
+    def outside_count(self) -> int:
+        """How many messages were searched besides the conversation."""
+        sources = self.inputs.sources
+        stored = [message for message in (*sources.opening, *sources.recent) if message.text and message.ordinal >= 0]
+        return max(self.result.message_count - len(stored), 0)
+
+
+class ContextSteps:
+    """The steps of one request. Sessions that its `loader` may not see are treated as nonexistent."""
+
+    def __init__(self, loader: SourceLoader, searcher: MessageSearcher, tokens: TokenCounter, clock: Clock) -> None:
+        self.loader = loader
+        self.searcher = searcher
+        self.tokens = tokens
+        self._reads = loader.reads
+        self._log_index = loader.reads.applied_index
+        self._clock = clock
+        self._timer = _StageTimer(clock)
+
+    async def recall(self, request: ContextRequest, sources: ContextSources) -> Recalled:
+        """Return all that may be shown for the request's query, or for the last message of the user."""
+        inputs = self.build_inputs(request, sources)
+        sections = [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
+        note_owner = sources.note_owner if request.include_profile or request.guess_tokens else None
+        notes = NO_PROFILE if note_owner is None else await read_profile(self._reads, note_owner, self.loader.reach)
+        self._timer.end_stage("read")
+        result = await self.search(inputs, notes)
+        files = await read_files_section(self.searcher, inputs)
+        self._timer.end_stage("search")
+        instructions = await read_instructions(self._reads, inputs, result, _choose_profile(request, notes))
+        sections += [*files.sections, instructions.section]
+        evidence = await read_evidence(self._reads, inputs, result, instructions, notes.messages)
+        admission = Admission(evidence, inputs.count_tokens)
+        candidates = admit_candidates(choose_recall(inputs), sections, result.selection, notes, admission)
+        return Recalled(inputs, candidates, result, files, notes, instructions)
+
+    def build_inputs(self, request: ContextRequest, sources: ContextSources) -> ContextInputs:
+        """Return the sources with the question, and with how many guesses it gets."""
+        now_ms = self._clock.now_ms() if request.now_ms is None else request.now_ms
+        known = {(str(request.conversation), message.message_id) for message in sources.previous_turns}
+        request = request._replace(without=request.without._replace(messages=request.without.messages | known))
+        last, before = sources.task or sources.recent, sources.recent or sources.previous_turns
+        question = build_context_query(request.query, last, before, now_ms, sources.utc_offset_min)
+        if request.guess_tokens and question is not None and resembles_small_talk(question.own_text):
+            question = None
+        takes_guesses = request.guess_tokens and question and question.takes_guesses(in_full=request.recall == "full")
+        guess_tokens = request.guess_tokens if takes_guesses else 0
+        horizon = self._log_index if request.guess_tokens else 0
+        return ContextInputs(request, sources, question, now_ms, self.tokens.count, guess_tokens, horizon)
+
+    async def search(self, inputs: ContextInputs, notes: Profile) -> SearchResult:
+        """Return the messages that are proposed for the question."""
+        if not inputs.sources.scope or inputs.request.max_tokens <= 0:
+            return EMPTY_SEARCH_RESULT
+        profile = _choose_profile(inputs.request, notes)
+        return await choose_recall(inputs).search(self.searcher, profile.messages.search_keys, profile.wish_keys)
+
+    async def admit_further(
+        self, recalled: Recalled, inputs: ContextInputs, result: SearchResult, question: ContextQuery
+    ) -> ContextCandidates:
+        """Return the messages of a further search, as far as they may be shown for `question`."""
+        notes = recalled.notes
+        present = inputs._replace(question=question)
+        evidence = await read_evidence(self._reads, present, result, recalled.instructions, notes.messages)
+        admission = Admission(evidence, inputs.count_tokens)
+        candidates = admit_candidates(choose_recall(inputs), (), result.selection, notes, admission)
+        return replace(candidates, sections=())
+
+    def build_response(self, recalled: Recalled, packed: PackedContext) -> Context:
+        """Return the response, with an explanation if the request asks for one."""
+        self._timer.end_stage("pack")
+        inputs, candidates, result, files, *_ = recalled
+        request = inputs.request
+        session_id = request.target if isinstance(request.target, str) else ""
+        degraded = result.degraded or files.degraded
+        context = build_context_response(
+            packed, session_id, request.max_tokens, self._log_index, degraded=degraded, context_format=request.format
+        )
+        if not request.explain:
+            return add_excerpts(context, packed, None) if request.with_texts else context
+        explained = ContextExplained(
+            query=inputs.question and inputs.question.text,
+            candidates=explain_candidates(candidates, packed, request.max_tokens - packed.tokens, self.tokens),
+            search=result.explained,
+            took_ms=self._timer.took_ms,
+            stores=self.loader.short_term.stores,
+            vectors={kind: models for kind, models in (("messages", result.models), ("files", files.models)) if models},
+        )
+        return replace(add_excerpts(context, packed), explain=explained)
+
+
+async def run_packing(pack: Callable[[], T], tokens: int, message_count: int) -> T:
+    """Call a function that counts so many tokens and messages; in a thread, if that takes long."""
+    if tokens <= INLINE_TOKENS_MAX and message_count <= INLINE_MESSAGES_MAX:
+        return pack()
+    return await asyncio.to_thread(pack)
+
+
+def _choose_profile(request: ContextRequest, notes: Profile) -> Profile:
+    return notes if request.include_profile else NO_PROFILE

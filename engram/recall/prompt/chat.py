@@ -1,0 +1,185 @@
+"""The chat of a prompt: the app's words, the messages up to the question, and what each of them costs. Pure."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from itertools import accumulate, pairwise
+from typing import Final, NamedTuple
+
+from engram.errors import InvalidError
+from engram.inference.tokens import TokenCounter
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.inputs import ContextSources
+from engram.recall.context.layout.render import format_turn_prefix, label_day_changes
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.budget_fill import OPENING_SHARE
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.tool_calls import drop_thinking, prepare_for_chat_api
+from engram.recall.context.recent_messages import find_current_task, move_resumed_turns
+from engram.recall.context.request import PromptRequest
+from engram.session_ids import is_default_session
+
+FRAME_TOKENS: Final = 24
+"""What a conversation costs besides its messages: its heading, the mark of a cut, and turns that are filled in."""
+
+LABEL_TOKENS: Final = 9
+"""What a date or the mark of a gap costs."""
+
+PREFIX_TOKENS: Final = 3
+
+PRIVATE_MESSAGES_MAX: Final = 40
+"""A default session never ends, so it shows a private message only while that is among its last so many."""
+
+WINDOW_COUNT_MAX: Final = 10_000
+"""Stands for `SHORT_TERM_COUNT` where that is not set, to bound the work for a very large budget."""
+
+
+class OpenTurn(NamedTuple):
+    """The turn under way."""
+
+    question: MessageRow | None = None
+    """The message that began it; None if the last turn is finished."""
+    replies: Sequence[MessageRow] = ()
+    """The messages since then."""
+    keeps_thinking: bool = False
+    """Whether the memory is sure to be the one that its earlier steps got."""
+
+
+class History(NamedTuple):
+    """The latest messages of a session, as they are stored."""
+
+    messages: Sequence[MessageRow]
+    earlier_tokens: int = 0
+    """Of the texts before them."""
+    is_complete: bool = True
+
+
+class Chat(NamedTuple):
+    """All that the window of a prompt is chosen from."""
+
+    opening: Sequence[MessageRow]
+    """The app's words."""
+    messages: Sequence[MessageRow]
+    """They end with the question."""
+    tokens_from: Sequence[int]
+    """What the messages from each position on cost; the last is 0."""
+    offsets: Sequence[int]
+    """About how many tokens the session has before each message. Later turns do not change them."""
+    is_complete: bool
+    """Whether the session has no earlier messages."""
+    private: Sequence[MessageRow]
+    """Those that are left out for their mark."""
+    gaps: Collection[int]
+    """Ordinals of the messages that follow those."""
+    room: int
+    """What the app's words leave of the budget."""
+    window_count: int
+
+
+def prepare_chat(
+    history: History,
+    sources: ContextSources,
+    turn: OpenTurn,
+    prompt: PromptRequest,
+    max_tokens: int,
+    tokens: TokenCounter,
+) -> Chat:
+    """Return the chat.
+
+    Raises:
+        InvalidError: `system` would be shortened.
+    """
+    opening = list(sources.opening)
+    stored = [message for message in history.messages if not opening or message.ordinal > opening[-1].ordinal]
+    if turn.question is None and all(message.role == "system" for message in stored):  # the assistant speaks first
+        opening += stored
+        stored = []
+    if prompt.system:
+        opening.insert(0, _build_system_message(prompt.system, sources, max_tokens, tokens))
+    opening_tokens = sum(count_messages(opening, {}, max_tokens, tokens))
+
+    ordered, _ = move_resumed_turns(stored)
+    is_endless = sources.session is not None and is_default_session(sources.session.session_id)
+    private = _find_old_private_messages(ordered) if is_endless else {}
+    gaps = {later.ordinal for earlier, later in pairwise(ordered) if earlier.ordinal in private}
+    messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
+
+    offsets = _measure_offsets(history)
+    conversation = build_conversation(messages, turn.question)
+    prepared = prepare_for_chat_api(conversation, max_tokens, tokens.count, prompt.format, offsets.keys())
+    extra_tokens = Counter(prepared.structure_tokens)
+    for ordinal in (*label_day_changes(messages, sources.utc_offset_min), *gaps):
+        extra_tokens[ordinal] += LABEL_TOKENS
+    costs = count_messages(messages, extra_tokens, max_tokens, tokens)
+    return Chat(
+        opening=opening,
+        messages=messages,
+        tokens_from=[*accumulate(reversed(costs), initial=0)][::-1],
+        offsets=[offsets[message.ordinal] for message in messages],
+        is_complete=history.is_complete,
+        private=list(private.values()),
+        gaps=gaps,
+        room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
+        window_count=prompt.window_count or WINDOW_COUNT_MAX,
+    )
+
+
+def build_conversation(messages: Sequence[MessageRow], question: MessageRow | None) -> ContextCandidates:
+    """Return candidates that have nothing but these messages."""
+    return ContextCandidates(
+        recent=messages,
+        task=find_current_task(messages, messages) if question is None else [question],
+        hits=(),
+        question_message=None,
+        memories_max=0,
+        similarity_threshold=None,
+        has_block=True,
+        is_window=True,
+    )
+
+
+def count_messages(
+    messages: Sequence[MessageRow], extra_tokens: Mapping[int, int], max_tokens: int, tokens: TokenCounter
+) -> list[int]:
+    """Return what each message costs with the extra tokens of its ordinal; an estimate if it exceeds the budget."""
+    costs = TokenCosts(tokens)
+
+    def count(message: MessageRow) -> int:
+        if message.tokens > max_tokens:
+            return message.tokens
+        text_tokens = costs.count_line(format_turn_prefix(message), message.text)
+        return text_tokens + extra_tokens.get(message.ordinal, 0)
+
+    return list(map(count, messages))
+
+
+def _build_system_message(text: str, sources: ContextSources, max_tokens: int, tokens: TokenCounter) -> MessageRow:
+    session_key = 0 if sources.session is None else sources.session.session_key
+    message = MessageRow(session_key, -1, "system", "system", None, text, tokens.count(text), None, 0, 0, {}, "done")
+    cost = TokenCosts(tokens).count_line(format_turn_prefix(message), text)
+    cost_max = int(max_tokens * OPENING_SHARE)
+    if cost > cost_max:
+        raise InvalidError(f"system has {cost} tokens; it may have {cost_max}, three quarters of max_tokens")
+    return message
+
+
+def _find_old_private_messages(messages: Sequence[MessageRow]) -> dict[int, MessageRow]:
+    """Return the private messages before the latest ones, each with the rest of its turn, by their ordinals."""
+    private: dict[int, MessageRow] = {}
+    is_private = False
+    for position, message in enumerate(messages[:-1]):
+        if message.private and position < len(messages) - PRIVATE_MESSAGES_MAX:
+            is_private = True
+        elif has_user_text(message):
+            is_private = False
+        if is_private:
+            private[message.ordinal] = message
+    return private
+
+
+def _measure_offsets(history: History) -> dict[int, int]:
+    sums = accumulate((message.tokens for message in history.messages), initial=history.earlier_tokens)
+    return {
+        message.ordinal: text_tokens + PREFIX_TOKENS * message.ordinal
+        for message, text_tokens in zip(history.messages, sums, strict=False)
+    }

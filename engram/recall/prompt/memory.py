@@ -1,0 +1,168 @@
+"""Packs what a prompt recalls: says how much room it needs, fills a budget, and sets apart what can be cached. Pure."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from engram.inference.tokens import TokenCounter
+from engram.projections.primary.rows import MessageRow, message_key
+from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
+from engram.recall.context.layout.render import join_sections
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
+from engram.recall.context.packing.candidates import CarriedMemories, ContextCandidates
+from engram.recall.context.packing.packing import (
+    PLACEHOLDER_TOKENS,
+    PackedContext,
+    order_chronologically,
+    pack_context,
+    render_memories,
+)
+from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.window import Reservation, list_turn_starts
+from engram.recall.search_types import SearchHit
+
+MEMORY_SHARE_MAX: Final = 1 / 2
+"""Of the room: what facts, files and matches can take from the chat, all together."""
+
+MATCHES_SHARE: Final = 1 / 4
+MATCHES_TOKENS_MAX: Final = 2 * BROAD_TOKENS
+"""What matches can take from it."""
+
+CUT_SHARE: Final = 3 / 8
+CUT_TOKENS_MAX: Final = BROAD_TOKENS * 6 // 5
+"""What a chat that must be cut anyway leaves for recalled messages, of which its own beginning is then a part."""
+
+SLACK_TOKENS: Final = 2 * LINE_OVERHEAD_TOKENS
+"""Packing estimates its costs, and may not find the same pieces again in a budget of exactly their size."""
+
+STABLE_TOKENS_MIN: Final = 256
+"""A shorter block saves too little in a cache to be moved away from the question."""
+
+STABLE_TOKENS_MAX: Final = BROAD_TOKENS + 64
+"""With its frame. A longer one makes short chats dearer than ranked memories do."""
+
+
+class PackedMemory(NamedTuple):
+    """What a prompt recalls."""
+
+    context: PackedContext
+    """All of it. Its `block` has what depends on the question."""
+    stable_block: MemoryBlock = MemoryBlock()
+
+    @property
+    def depends_on_question(self) -> bool:
+        """Whether the next question will likely get another block."""
+        has_passages = any(section.name == "files" for section in self.context.sections)
+        return bool(self.context.block.text) and (has_passages or bool(self.context.memories))
+
+
+def estimate_reservation(chat: Chat) -> Reservation:
+    """Return the reservation to expect before anything is recalled."""
+    return Reservation(0, max(_limit_matches(chat), min(int(chat.room * CUT_SHARE), CUT_TOKENS_MAX)))
+
+
+def _limit_matches(chat: Chat) -> int:
+    return min(int(chat.room * MATCHES_SHARE), MATCHES_TOKENS_MAX)
+
+
+class MemoryPacker(NamedTuple):
+    """Packs the memory of one prompt."""
+
+    candidates: ContextCandidates
+    max_tokens: int
+    tokens: TokenCounter
+    small_memory: Sequence[SearchHit] | None = None
+    """All other messages of the user, if they are few."""
+
+    def reserve(self, chat: Chat) -> Reservation:
+        """Return the room that the chat has to leave. Guesses claim none."""
+        candidates = self.candidates
+        tokens_max = int(chat.room * MEMORY_SHARE_MAX)
+        carried_matches = [group for group in candidates.carried.groups if group[0].reason != "guess"]
+        certain = replace(
+            candidates,
+            sections=[replace(section, tokens_max=0) for section in candidates.sections],
+            long_answers=[group for group in candidates.long_answers[:1] if any(hit.fit for hit in group)],
+            carried=CarriedMemories(carried_matches, extra_tokens=tokens_max),
+            has_further_matches=False,
+            guesses=(),
+        )
+        section_tokens = self._measure(
+            replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories()), tokens_max
+        )
+        answer_tokens = sum(hit.message.tokens + SLACK_TOKENS for group in certain.long_answers for hit in group)
+        steady = min(section_tokens + max(estimate_reservation(chat).steady, answer_tokens), tokens_max)
+        needed = self._measure(certain, min(section_tokens + max(_limit_matches(chat), answer_tokens), tokens_max))
+        # Matches give way to the last two turns, or to the question: a pasted text resembles many messages.
+        for start in list_turn_starts(chat)[-2:]:
+            if (free_tokens := chat.room - chat.tokens_from[start]) >= section_tokens:
+                return Reservation(min(needed, free_tokens), steady)
+        return Reservation(needed, steady)
+
+    def pack(self, window: PackedContext, budget: int) -> PackedMemory:
+        """Return the memory beside a window, in at most `budget` tokens."""
+        packed = self._pack(self.candidates, window.conversation, budget)
+        if self.small_memory is None:
+            return PackedMemory(packed)
+        split = self._set_stable_part_apart(packed, self.small_memory)
+        is_small = STABLE_TOKENS_MIN <= split.stable_block.tokens <= STABLE_TOKENS_MAX
+        return split if is_small and split.context.tokens <= budget else PackedMemory(packed)
+
+    def _measure(self, candidates: ContextCandidates, budget: int) -> int:
+        tokens = self._pack(candidates, candidates.conversation, budget).tokens
+        return min(tokens + SLACK_TOKENS, budget) if tokens else 0
+
+    def _pack(self, candidates: ContextCandidates, shown: Sequence[MessageRow], budget: int) -> PackedContext:
+        reserved_tokens = self.max_tokens - budget
+        memory = replace(candidates, opening=(), recent=(), task=(), shown=shown, reserved_tokens=reserved_tokens)
+        return pack_context(memory, self.max_tokens, self.tokens)
+
+    def _set_stable_part_apart(self, packed: PackedContext, small_memory: Sequence[SearchHit]) -> PackedMemory:
+        """Return a block with the small memory and the complete sections, and one with what the question adds to it."""
+        candidates = replace(self.candidates, repeat_counts={})  # each repeat is shown
+        costs = TokenCosts(self.tokens)
+        changing_names = {"files", *(each.section for each in packed.omitted)}
+        stable_block = build_memory_block(
+            [section for section in packed.sections if section.name not in changing_names],
+            render_memories(small_memory, candidates),
+            costs,
+        )
+        hits = {message_key(hit.message): hit for hit in small_memory}
+        added: list[SearchHit] = []
+        for hit in packed.memories:
+            key = message_key(hit.message)
+            stable = hits.get(key)
+            if stable is not None and _says_as_much(stable, hit):
+                hits[key] = replace(
+                    hit, message=stable.message, left_out_tokens=stable.left_out_tokens, rules=stable.rules
+                )
+            else:
+                hits[key] = hit
+                added.append(hit)
+        changing_sections = [section for section in packed.sections if section.name in changing_names]
+        block = build_memory_block(changing_sections, render_memories(added, candidates), costs)
+
+        memories = list(order_chronologically(hits, candidates.utc_offset_min))
+        sections = [*(section.text_section for section in packed.sections), render_memories(memories, candidates)]
+        section_tokens = costs.count_sections(sections)
+        tokens = max(stable_block.tokens + block.tokens + PLACEHOLDER_TOKENS, sum(section_tokens))
+        context = replace(
+            packed,
+            background=join_sections(section.text for section in sections),
+            block=block,
+            memories=memories,
+            tokens=tokens,
+            section_tokens=[*section_tokens, tokens - sum(section_tokens)],
+            omitted=[each for each in packed.omitted if each.section != "memories" or each.message_key not in hits],
+        )
+        return PackedMemory(context, stable_block)
+
+
+def _says_as_much(stable: SearchHit, hit: SearchHit) -> bool:
+    """Return whether the stable form of a message has all of the form for the question, which may show a secret."""
+    if stable.message.text == hit.message.text:
+        return True
+    return not stable.left_out_tokens and set(stable.rules) <= set(hit.rules)

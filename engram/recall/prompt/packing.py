@@ -1,0 +1,196 @@
+"""Divides the budget of a prompt between its window, its memory, and the replies of the turn under way. Pure.
+
+What comes before the replies must not change with each of them. So there is a fixed series of layouts, each with more
+free room than the one before, and a prompt takes the first that its replies fit into.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from engram.chat_formats.render import Dialect
+from engram.projections.primary.rows import MessageRow, message_key
+from engram.projections.primary.speaker_role import speaker_role
+from engram.recall.context.layout.render import join_sections
+from engram.recall.context.packing import tool_calls
+from engram.recall.context.packing.call_ids import read_call_and_result_ids
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates
+from engram.recall.context.packing.formats import pack_in_format
+from engram.recall.context.packing.packing import (
+    ESTIMATE_ERROR_TOKENS,
+    OmittedPiece,
+    PackedContext,
+    extend_conversation,
+)
+from engram.recall.prompt.chat import Chat, OpenTurn, build_conversation, count_messages
+from engram.recall.prompt.memory import MEMORY_SHARE_MAX, MemoryPacker, PackedMemory
+from engram.recall.prompt.window import Reservation, find_window_start
+
+FIRST_REPLY_SHARE: Final = 1 / 8
+"""Of the room: what guesses leave free for calls and results, ..."""
+
+UNUSED_SHARE_MAX: Final = 1 / 6
+"""... but in a chat that has had none, only so much of what the window leaves."""
+
+REPLY_SHARES: Final = (3 / 8, 5 / 8)
+"""Of the room, for replies that outgrow that. Guesses give way first, and then older turns."""
+
+
+class PackedPrompt(NamedTuple):
+    """A prompt that fits its budget."""
+
+    window: PackedContext
+    memory: PackedMemory
+
+    @property
+    def tokens(self) -> int:
+        """What it costs."""
+        return self.window.tokens + self.memory.context.tokens
+
+    def join(self) -> PackedContext:
+        """Return it as one context."""
+        memory = self.memory.context
+        *section_tokens, frame_tokens = memory.section_tokens
+        recalled = {message_key(hit.message) for hit in memory.memories}
+        return replace(
+            self.window,
+            text=join_sections([memory.background, self.window.text]),
+            tokens=self.tokens,
+            background=memory.background,
+            sections=memory.sections,
+            memories=memory.memories,
+            section_tokens=[*section_tokens, frame_tokens + self.window.tokens],
+            omitted=[*memory.omitted, *(each for each in self.window.omitted if each.message_key not in recalled)],
+        )
+
+
+class PromptPacker:
+    """Packs one prompt."""
+
+    def __init__(self, chat: Chat, turn: OpenTurn, memory: MemoryPacker, dialect: Dialect) -> None:
+        self._chat = chat
+        self._turn = turn
+        self._memory = memory
+        self._dialect: Dialect = dialect
+        self._max_tokens = memory.max_tokens
+        self._tokens = memory.tokens
+        self._late_results, self._replies = _separate_late_results(turn.replies)
+
+    def choose_window_start(self) -> int:
+        """Return the position of the first message that the memory leaves room for."""
+        return find_window_start(self._chat, self._window_reservation)
+
+    def pack(self, start: int) -> PackedPrompt:
+        """Return the prompt whose window begins at `start`, or later if the replies need its room."""
+        layouts = self._list_layouts(start)
+        if not self._replies:
+            return next(layouts)
+        replies = self._prepare_replies({reply.ordinal for reply in self._replies})
+        costs = count_messages(replies.recent, replies.structure_tokens, self._max_tokens, self._tokens)
+        outgrown_tokens = -1
+        for layout in layouts if sum(costs) <= self._chat.room else ():
+            free_tokens = max(self._max_tokens - layout.tokens - 2 * ESTIMATE_ERROR_TOKENS, 0)
+            if sum(costs) <= free_tokens:
+                replies = self._drop_stale_thinking(replies, costs, outgrown_tokens)
+                return layout._replace(window=extend_conversation(layout.window, replies, self._tokens))
+            outgrown_tokens = max(outgrown_tokens, free_tokens)
+        return self._shorten_turn(start)
+
+    @property
+    def _window_reservation(self) -> Reservation:
+        """A short chat fits beside any memory, which then need not be measured."""
+        is_short = self._chat.tokens_from[0] <= self._chat.room * (1 - MEMORY_SHARE_MAX)
+        return Reservation(0, 0) if is_short and not self._late_results else self._reservation
+
+    @cached_property
+    def _reservation(self) -> Reservation:
+        return self._memory.reserve(self._chat)
+
+    def _list_layouts(self, start: int) -> Iterator[PackedPrompt]:
+        """Yield the prompts without the replies."""
+        room = self._chat.room
+        window = self._pack_window(start, self._late_results, self._window_reservation.needed)
+        free_tokens = room * FIRST_REPLY_SHARE
+        if all(speaker_role(message) != "tool" for message in window.conversation):
+            free_tokens = min(free_tokens, (self._max_tokens - window.tokens) * UNUSED_SHARE_MAX)
+        yield self._add_memory(window, int(free_tokens))
+        for share in (*REPLY_SHARES, 1):
+            yield self._add_memory(window, int(room * share))
+        needed = self._reservation.needed
+        history_tokens = max(room - needed - self._chat.tokens_from[-2], 0)
+        for share in REPLY_SHARES:
+            reserved_tokens = needed + int(history_tokens * share)
+            later_start = max(find_window_start(self._chat, Reservation(reserved_tokens, reserved_tokens)), start)
+            yield self._add_memory(self._pack_window(later_start, self._late_results, reserved_tokens), room)
+
+    def _shorten_turn(self, start: int) -> PackedPrompt:
+        """Return the prompt for replies that outgrow every layout. It changes with each of them."""
+        replies = list(map(tool_calls.drop_thinking, self._turn.replies))
+        return self._add_memory(self._pack_window(start, replies, self._reservation.needed), 0)
+
+    def _add_memory(self, window: PackedContext, free_tokens: int) -> PackedPrompt:
+        """Return a window with its memory, which leaves `free_tokens` unless it needs them."""
+        unused_tokens = self._max_tokens - window.tokens
+        budget = unused_tokens - free_tokens
+        if budget < self._chat.room * MEMORY_SHARE_MAX:
+            budget = min(max(budget, self._reservation.needed), unused_tokens)
+        return PackedPrompt(window, self._memory.pack(window, budget))
+
+    def _pack_window(self, start: int, later: Sequence[MessageRow], reserved_tokens: int) -> PackedContext:
+        """Return the chat from `start` on and the `later` messages, shortened if they leave less than `reserved_tokens`."""
+        chat = self._chat
+        messages = chat.messages[start:]
+        candidates = replace(
+            build_conversation([*messages, *later], self._turn.question),
+            utc_offset_min=self._memory.candidates.utc_offset_min,
+            now_ms=self._memory.candidates.now_ms,
+            opening=chat.opening,
+            is_cut=start > 0 or not chat.is_complete,
+            gaps=chat.gaps,
+            reserved_tokens=reserved_tokens,
+        )
+        _, window = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
+        cut = [OmittedPiece("conversation", each, "budget") for each in chat.messages[:start][-REPORTED_HITS_MAX:]]
+        private = [OmittedPiece("conversation", each, "private") for each in chat.private[-REPORTED_HITS_MAX:]]
+        return replace(window, omitted=[*private, *cut, *window.omitted])
+
+    def _prepare_replies(self, thinking_ordinals: Collection[int]) -> ContextCandidates:
+        """Return the replies as the API accepts them after the question. Those at these ordinals keep their thinking."""
+        assert self._turn.question is not None, "replies have a question"
+        replies = [
+            each if each.ordinal in thinking_ordinals else tool_calls.drop_thinking(each) for each in self._replies
+        ]
+        ordinals = {reply.ordinal for reply in replies}
+        turn = build_conversation([self._turn.question, *replies], self._turn.question)
+        turn = tool_calls.prepare_for_chat_api(turn, self._max_tokens, self._tokens.count, self._dialect, ordinals)
+        return replace(turn, recent=[message for message in turn.recent if message.ordinal in ordinals])
+
+    def _drop_stale_thinking(
+        self, replies: ContextCandidates, costs: Sequence[int], outgrown_tokens: int
+    ) -> ContextCandidates:
+        """Drop the thinking of the steps that were made in an earlier layout, which had `outgrown_tokens` for replies."""
+        valid: set[int] = set()
+        if self._turn.keeps_thinking:
+            steps = zip(replies.recent, accumulate(costs, initial=0), strict=False)
+            valid = {reply.ordinal for reply, tokens_before in steps if tokens_before > outgrown_tokens}
+        if any(tool_calls.has_thinking(reply) for reply in self._replies if reply.ordinal not in valid):
+            return self._prepare_replies(valid)
+        return replies
+
+
+def _separate_late_results(replies: Sequence[MessageRow]) -> tuple[list[MessageRow], list[MessageRow]]:
+    """Return the results of calls from before the question, which belong into the window, and the other replies."""
+    late_results: list[MessageRow] = []
+    others: list[MessageRow] = []
+    call_ids: set[str] = set()
+    for reply in replies:
+        calls, results = read_call_and_result_ids(reply)
+        call_ids |= calls
+        if results - call_ids:
+            late_results.append(reply)
+        else:
+            others.append(reply)
+    return late_results, others

@@ -1,0 +1,84 @@
+"""Recalls all that a user has said in other chats, if that is little. It ignores the question, so it can be cached.
+
+Its messages are guesses, and pass admission as such in every turn.
+"""
+
+import sys
+from collections.abc import Collection, Sequence
+from functools import partial
+from itertools import chain
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from engram.projections.primary.rows import message_key
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.message_recall import build_search_request
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.packing import order_chronologically
+from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.context.selection import guess_ranking
+from engram.recall.context.selection.exchanges import select_partners
+from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.steps import ContextSteps, Recalled
+from engram.recall.ranking.candidates import RankedCandidates, SelectedRow, Selection
+from engram.recall.search_types import SearchHit
+
+UNLIMITED: Final = sys.maxsize
+
+ANY_QUERY: Final = "memory"
+"""A search needs a query, although its ranking is not used."""
+
+
+async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequence[SearchHit] | None:
+    """Return the messages outside the conversation, oldest first; None if they are too many, or if it gets no guesses."""
+    inputs = recalled.inputs
+    request, sources, question, *_ = inputs
+    is_first_turn = sum(map(has_user_text, sources.recent)) <= 1
+    if not request.guess_tokens or inputs.is_greeting or (is_first_turn and not inputs.guess_tokens):
+        return None
+    if not recalled.outside_count:
+        return ()
+    if recalled.outside_count * guess_ranking.SPEAKER_TOKENS > BROAD_TOKENS:
+        return None
+    inputs = inputs._replace(question=None, guess_tokens=UNLIMITED, recall_horizon=0)
+    search = build_search_request(inputs, None, ())._replace(
+        query=recalled.inputs.question_text or ANY_QUERY,  # a remote embedder has the question's vector already
+        top_k=1,
+        selector=partial(_select_all, own_sessions=sources.own_session_keys),
+        rerank=False,
+    )
+    result = await steps.searcher.search(sources.scope, search)
+    tokens = sum(hit.message.tokens for hit in result.selection.guesses if hit.anchor is None)
+    if not 0 < tokens <= BROAD_TOKENS:
+        return None
+    # Only in the first turn does a mere "yes" stand next to the open questions of other chats.
+    is_mere_reply = question is not None and question.is_mere_reply and is_first_turn
+    no_question = ContextQuery("", None, "", is_personal=False, is_mere_reply=is_mere_reply)
+    candidates = await steps.admit_further(recalled, inputs, result, no_question)
+    return _list_messages(candidates)
+
+
+def _list_messages(candidates: ContextCandidates) -> list[SearchHit]:
+    """Return each admitted message once. A rule may have cut from a guess what it must show as a plea."""
+    hits = {message_key(hit.message): hit for hit in chain(*candidates.guesses)}
+    for hit in chain(*candidates.companions.values(), *candidates.pleas):
+        key = message_key(hit.message)
+        if key not in hits or hits[key].left_out_tokens:
+            hits[key] = hit
+    for message in candidates.recent:
+        hits.pop(message_key(message), None)
+    return list(order_chronologically(hits, candidates.utc_offset_min))
+
+
+def _select_all(candidates: RankedCandidates, own_sessions: Collection[int]) -> Selection[SelectedRow]:
+    """Return all rows that may be guessed, uncut; none if they cannot fit."""
+    timeline = candidates.timeline
+    is_eligible = guess_ranking.mark_eligible_rows(candidates, own_sessions)
+    leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
+    if (timeline.term_counts[is_eligible] + guess_ranking.SPEAKER_TOKENS).sum() > BROAD_TOKENS:
+        return Selection()
+    guesses = guess_ranking.add_neighbours(leads, timeline, is_eligible)
+    detach = partial(replace, characters_max=UNLIMITED, fit=0.0, repeat_count=1)
+    return Selection(guesses=list(map(detach, guesses)), partners=list(map(detach, select_partners(guesses, timeline))))

@@ -1,0 +1,91 @@
+"""Chooses where the conversation of a prompt begins. Pure.
+
+A chat that fits is whole. A longer one is cut where its length, counted from its start, passes a multiple of a step. So
+the cut stays in its place for several turns, and a provider can cache what follows it.
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.recent_messages import select_recent_messages
+from engram.recall.prompt.chat import Chat
+
+STEP_SHARE: Final = 1 / 3
+"""Of the room. A smaller step shows more of the chat, but each move is billed as if the whole window were new."""
+
+STEP_MESSAGES_MAX: Final = 64
+"""A step with more messages is halved: the window still moves seldom."""
+
+WINDOW_SHARE_MIN: Final = 1 / 3
+"""Of its limit, for the turns before the last one. Where a cut would leave less, a smaller step is tried."""
+
+EARLIER_SHARE: Final = 1 / 4
+"""Of the limit, for the turns before one that must be shortened."""
+
+
+class Reservation(NamedTuple):
+    """The tokens that a window leaves to the other parts of its prompt."""
+
+    needed: int
+    """Beside any window."""
+    steady: int
+    """Beside one that is cut. It is at least as much, and hardly depends on the question, which must not move the cut."""
+
+
+def find_window_start(chat: Chat, reservation: Reservation) -> int:
+    """Return the position of the window's first message. Packing shortens a window that is still too long."""
+    starts = list_turn_starts(chat)
+    first = _apply_message_limit(chat, starts)
+    if not chat.messages or chat.tokens_from[first] <= chat.room - reservation.needed:
+        return first
+    limit = chat.room - reservation.steady
+    starts = [first, *(start for start in starts if start > first)]
+    step = _choose_step(chat)
+    while step:
+        fitting = (cut for cut in _list_cuts(starts, chat.offsets, step) if chat.tokens_from[cut] <= limit)
+        start = next(fitting, starts[-1])
+        if chat.tokens_from[start] - chat.tokens_from[starts[-1]] > max(limit, 0) * WINDOW_SHARE_MIN:
+            return start
+        step //= 2
+    return _include_long_turn(chat, starts, chat.room - reservation.needed)
+
+
+def list_turn_starts(chat: Chat) -> list[int]:
+    """Return the positions at which a window can begin."""
+    return [0, *(position for position, message in enumerate(chat.messages) if position and has_user_text(message))]
+
+
+def _choose_step(chat: Chat) -> int:
+    step = int(chat.room * STEP_SHARE)
+    mean_tokens = chat.offsets[-1] / max(chat.messages[-1].ordinal, 1)
+    return step // 2 if step > STEP_MESSAGES_MAX * mean_tokens else step
+
+
+def _list_cuts(starts: Sequence[int], offsets: Sequence[int], step: int) -> Iterator[int]:
+    """Yield the first of the `starts` after each multiple of `step`."""
+    return (start for previous, start in pairwise(starts) if offsets[previous] // step < offsets[start] // step)
+
+
+def _apply_message_limit(chat: Chat, starts: Sequence[int]) -> int:
+    """Return the position from which on there are `window_count` to twice as many messages before the question."""
+    count = chat.window_count
+    end = len(chat.messages) - 1
+    if end <= 2 * count:
+        return 0
+    ordinals = [message.ordinal for message in chat.messages]
+    for start in (*_list_cuts(starts, ordinals, count), *starts):
+        if count <= end - start <= 2 * count:
+            return start
+    return len(chat.messages) - len(select_recent_messages(chat.messages, count, 0))
+
+
+def _include_long_turn(chat: Chat, starts: Sequence[int], limit: int) -> int:
+    """Return the start where a long turn allows no steady cut: after it, the window would be nearly empty."""
+    fitting = next((start for start in starts if chat.tokens_from[start] <= limit), starts[-1])
+    if fitting < starts[-1] and chat.tokens_from[fitting] > limit // 2:
+        return fitting
+    long_turn = max((start for start in starts if start < fitting), default=fitting)
+    tokens_max = chat.tokens_from[long_turn] + max(limit, 0) * EARLIER_SHARE
+    return next(start for start in starts if chat.tokens_from[start] <= tokens_max)

@@ -1,0 +1,170 @@
+"""What a prompt recalls in the course of a chat, and where it stands, on a real node. Texts are model-written."""
+
+from itertools import pairwise
+
+import pytest
+
+from engram_client import Engram, InvalidError, Prompt, User
+from tests.chat_apis.rules import drop_cache_markers
+from tests.chat_apis.sdks import Sdks, count_text_tokens
+from tests.chat_apis.server import ModelServer
+from tests.client.prompts import FORMATS, OPENING, RULES, THINGS, add_history, is_extension, list_messages
+
+BOILER = "The boiler was serviced on 4 March by Halvorsen Heating, who charged 185 euros."
+FOLLOW_UPS = ("Translate it into French, please.", "Now format that as a printable checklist.")
+
+
+@pytest.fixture
+def user(engram: Engram, session_id: str) -> User:
+    return engram.user(session_id)
+
+
+def tell(user: User, text: str, *, private: bool = False) -> None:
+    user.session(f"{user.user_id}: {text[:12]}").add(text, private=private)
+
+
+def ask(user: User, question: str, **options: object) -> Prompt:
+    user.add(question)
+    prompt = user.prompt(**options)
+    user.add("Here you are.", role="assistant")
+    assert count_text_tokens(prompt) <= prompt.context.tokens == sum(part.tokens for part in prompt.context.sections)
+    return prompt
+
+
+@pytest.mark.parametrize("recall", ["strict", "broad"])
+def test_follow_ups_in_a_row_keep_the_memory_of_their_request(user: User, recall: str) -> None:
+    add_history(user)
+    tell(user, BOILER)
+    ask(user, "When was my boiler serviced?")
+    other = "Explain photosynthesis, chlorophyll and respiration in ferns for a botany exam."
+
+    prompts = [ask(user, text, recall=recall, explain=True) for text in (*FOLLOW_UPS, other)]
+
+    carried = [[each.excerpt for each in p.context.explain.candidates if each.reason == "carried"] for p in prompts]
+    assert [BOILER in each for each in carried] == [True, True, False]
+    assert all(BOILER in str(prompt) for prompt in prompts[:2])
+
+
+def test_a_follow_up_gets_no_more_memories_than_the_caller_allows(user: User) -> None:
+    tell(user, BOILER)
+    ask(user, "When was my boiler serviced?")
+
+    assert "Halvorsen" not in str(ask(user, FOLLOW_UPS[0], long_term_top_k=0))
+
+
+@pytest.mark.parametrize("things", [THINGS[:3], THINGS], ids=["small", "large"])
+@pytest.mark.parametrize(
+    ("text", "question", "secret"),
+    [
+        ("My wifi password is Tr0ub4dor&3x.", "What is my wifi password?", "Tr0ub4dor"),
+        ("The door code is 4821.", "What is my door code?", "4821"),
+        ("My memorable word for the bank is marmalade.", "What is my memorable word for the bank?", "marmalade"),
+    ],
+)
+def test_a_secret_is_shown_only_in_the_turn_that_asks_for_it(
+    user: User, things: list[str], text: str, question: str, secret: str
+) -> None:
+    add_history(user, things)
+    tell(user, text, private=secret == "marmalade")
+
+    prompts = [ask(user, each) for each in ("What is a comet?", question, *FOLLOW_UPS, "Suggest a film.")]
+
+    assert [secret in str(prompt) for prompt in prompts] == [False, True, False, False, False]
+
+
+def test_a_small_memory_opens_the_chat_and_stays_the_same_whatever_is_said(user: User) -> None:
+    add_history(user, THINGS[:3])
+    user.pin("The user is vegan.")
+    tell(user, "Biscuit died. Please never bring him up again.")
+    said = (
+        "What about my boat?",
+        "Thanks!",
+        "What did I say yesterday?",
+        "Yes, please.",
+        "My boat turned up in a dream.",
+    )
+
+    prompts = [ask(user, text) for text in said]
+
+    first = prompts[-1]["messages"][0]["content"]
+    assert (first.startswith(OPENING), first.count("user: My ")) == (True, 36)
+    assert "vegan" in first
+    assert "never bring him up" in first
+    assert all(is_extension(*pair) for pair in pairwise(prompts))
+
+
+def test_a_small_memory_loses_what_is_erased_at_once_and_has_no_other_users_words(engram: Engram, user: User) -> None:
+    add_history(user, THINGS[:3])
+    tell(engram.user(f"{user.user_id}-other"), BOILER)
+    earlier = user.session(f"{user.user_id}-boiler")
+    earlier.add(BOILER)
+    before = ask(user, "What is a comet?")
+
+    earlier.delete()
+
+    assert (BOILER in str(before), BOILER in str(ask(user, "Thanks!"))) == (True, False)
+
+
+@pytest.mark.parametrize(("question", "options"), [("Hello!", {}), ("What is a comet?", {"recall": "strict"})])
+def test_a_small_memory_is_not_sent_where_there_are_no_guesses(user: User, question: str, options: dict) -> None:
+    add_history(user, THINGS[:3])
+
+    assert "My boat" not in str(ask(user, question, **options))
+
+
+def test_matches_beyond_twenty_take_the_room_of_guesses(user: User) -> None:
+    add_history(user)
+    places = [f"{side} the {thing}" for thing in THINGS for side in ("near", "behind", "beside")]
+    user.session(f"{user.user_id}-log").add_all([("user", f"I bought an espresso {each}.") for each in places])
+    user.add("How many espressos have I bought?")
+
+    def count_matches(**options: object) -> int:
+        [memories] = [part for part in user.prompt(**options).context.sections if part.name == "memories"]
+        assert memories.tokens <= 2_000
+        return sum(not item.guess for item in memories.items)
+
+    assert count_matches() >= len(places)
+    assert count_matches(max_matches=20) == count_matches(recall="strict") == 20
+
+
+@pytest.mark.parametrize("api", FORMATS)
+@pytest.mark.parametrize("cache_markers", [False, True])
+def test_the_block_can_follow_the_system_prompt(user: User, api: str, *, cache_markers: bool) -> None:
+    tell(user, BOILER)
+    said = ["Good day.", "Bonjour.", "My boiler is cold."]
+    user.add_all(zip(("user", "assistant", "user"), said, strict=True))
+
+    prompt = user.prompt(api, system=RULES, memory_role="system", cache_markers=cache_markers)
+
+    with ModelServer() as server, Sdks(server.url) as sdks:
+        sdks.send(api, prompt)
+    turns = [message["content"] for message in list_messages(prompt)]
+    parts = drop_cache_markers(prompt)["system"] if api == "anthropic" else turns.pop(0)
+    system = "\n\n".join(part["text"] for part in parts)
+    assert system.startswith(f"{RULES}\n\n{OPENING}")
+    assert BOILER in system
+    assert turns == [[{"text": text}] for text in said]
+    assert "cache" not in str(prompt).partition(OPENING)[2].replace("prompt_cache_options", "")
+
+
+def test_another_role_for_the_block_is_refused(user: User) -> None:
+    with pytest.raises(InvalidError, match=r"memory_role.*'tool'"):
+        user.prompt(memory_role="tool")
+
+
+def test_an_agents_files_are_not_called_memory_about_the_user(engram: Engram, user: User) -> None:
+    agent = f"{user.user_id}-shop"
+    engram.files(agent_id=agent).add(b"Broken printers are refunded within 30 days.", name="handbook.txt")
+    user.add_file(b"Receipt for one printer, which arrived broken.", name="receipt.txt")
+    question = "Is my broken printer refunded?"
+    user.add(question, agent_id=agent)
+
+    prompt = user.prompt(agent_id=agent)
+    block = user.context(question, agent_id=agent, format="block")
+
+    for text in (prompt["messages"][-1]["content"], block.text):
+        _, of_user, of_app = text.split(OPENING)
+        assert [each in of_user for each in ("about the user", "receipt.txt", "handbook")] == [True, True, False]
+        assert [each in of_app for each in ("about the user", "receipt.txt", "30 days")] == [False, False, True]
+    assert count_text_tokens(prompt) <= prompt.context.tokens
+    assert count_text_tokens({"text": block.text}) <= block.tokens
