@@ -72,6 +72,16 @@ def test_a_secret_is_shown_only_in_the_turn_that_asks_for_it(
     assert [secret in str(prompt) for prompt in prompts] == [False, True, False, False, False]
 
 
+def test_asking_for_another_secret_does_not_unmask_the_last_one(user: User) -> None:
+    add_history(user)
+    tell(user, "The wifi password of the cottage is Tr0ub4dor&3x.")
+    ask(user, "What is the wifi password of the cottage?")
+
+    prompt = ask(user, "What is my Mastercard PIN?")
+
+    assert "cottage is [hidden]" in str(prompt)
+
+
 def test_a_small_memory_opens_the_chat_and_stays_the_same_whatever_is_said(user: User) -> None:
     add_history(user, THINGS[:3])
     user.pin("The user is vegan.")

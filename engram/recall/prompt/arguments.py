@@ -7,7 +7,7 @@ The rules of [messages for a model](rules.md#messages-for-a-model) apply, and th
 * Roles alternate, and the user is first and last. Neighbouring turns of one role are joined, and a missing turn is filled with a note such
   as `(no answer)`. A system message after the opening ones, of which eight count, comes in a user's turn as `system: …`.
 * The system message may take three quarters of `max_tokens`. A longer `system` is refused; a longer stored one is shortened, with a mark.
-* The chat is whole if it fits beside facts, files and matches. These take at most half of what the system message leaves, and matches
+* The chat is whole if it fits beside facts, files and matches. These take at most two fifths of what the system message leaves, and matches
   alone a quarter. Guesses get the rest.
 * A longer chat begins with `[… messages left out …]`, and `omitted` lists the ten messages before that. It leaves up to 2 400 tokens
   for recalled messages (4 000 in a large budget), and its cut moves by a sixth or a third of the room at a time. Where a cut after
@@ -82,11 +82,17 @@ def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: Prom
         raise InvalidError("max_tokens is too small for the last message, even if that is shortened")
     notes = dict(window.notes)
     last_note = ""
-    if prompt.memory_role == "user" and question is None:
-        last_note = memory.context.block.text
-    elif prompt.memory_role == "user" and question is not None:
-        last = question.ordinal if question.ordinal in ordinals else ordinals[0]
-        for ordinal, block in ((last, memory.context.block), (ordinals[0], memory.stable_block)):
-            if block.text:
-                notes[ordinal] = join_sections([block.text, notes.get(ordinal, "")])
+    if prompt.memory_role == "user":
+        block = memory.context.block.text
+        if question is None:
+            last_note = block
+        else:
+            _prepend_note(notes, question.ordinal if question.ordinal in ordinals else ordinals[0], block)
+        if ordinals:
+            _prepend_note(notes, ordinals[0], memory.stable_block.text)
     return build_prompt_turns(conversation, notes, window.left_out_tokens, last_note, prompt.format)
+
+
+def _prepend_note(notes: dict[int, str], ordinal: int, text: str) -> None:
+    if text:
+        notes[ordinal] = join_sections([text, notes.get(ordinal, "")])

@@ -1,7 +1,7 @@
 """Lets a follow-up such as "Put that in a table" keep the memories of the request that it is about.
 
 Whether a message follows up is a guess, so it keeps all its own matches, and its best guesses. The earlier memories
-pass admission for the present question: a password that was asked for a turn ago is masked again.
+pass admission again: a password that was asked for a turn ago is masked.
 """
 
 from collections.abc import Sequence
@@ -20,15 +20,16 @@ from engram.recall.prompt.followed_requests import FollowedRequest, depends_on_e
 from engram.recall.search_types import SearchHit
 from engram.recall.text.first_person import is_about_author
 from engram.recall.text.requests import asks_for_something
+from engram.recall.text.small_talk import has_back_reference
 
 Group = Sequence[SearchHit]
 
 LEADING_MATCHES: Final = 2
 """A message that only may follow up keeps so many of the earlier matches, and nothing else."""
 
-DEPENDENT_SHARE: Final = 1 / 2
+REFERRING_SHARE: Final = 1 / 2
 OTHER_SHARE: Final = 1 / 12
-"""What they can take of the room for its own guesses: if it says little by itself, and otherwise."""
+"""What they can take of the room for its own guesses: if it has a word such as "that", and otherwise."""
 
 EXTRA_TOKENS: Final = 1_000
 """What a likely follow-up can get on top. Adding for every possible one made a chat of short turns a fifth dearer."""
@@ -69,21 +70,22 @@ async def _recall_earlier(
     if not followed.is_likely:  # selecting and reading the others takes most of the time
         inputs = inputs._replace(request=request._replace(max_matches=LEADING_MATCHES), guess_tokens=0)
     result = await steps.search(inputs, own.notes)
-    present = question._replace(text=f"{inputs.question_text}\n{question.own_text}", includes_previous_turns=True)
+    # Without its own words it asks for no secret. If it does, its own search finds that.
+    present = question._replace(text=inputs.question_text, own_text="", offer="", includes_previous_turns=True)
     candidates = await steps.admit_further(own, inputs, result, present)
     return own._replace(inputs=inputs, candidates=candidates, result=result)
 
 
 def _grant_room(groups: Sequence[Group], own: Recalled, text: str, likely: Sequence[Recalled]) -> CarriedMemories:
-    if not likely:
-        return CarriedMemories(groups, OTHER_SHARE)
-    if not own.inputs.guess_tokens:
+    if likely and not own.inputs.guess_tokens:
         return CarriedMemories(groups, extra_tokens=EXTRA_TOKENS)
-    share = DEPENDENT_SHARE if depends_on_earlier_turns(text) else OTHER_SHARE
     # A chat about the world follows up all the time, and its answers come from no memory.
     was_personal = any(each.inputs.question and each.inputs.question.is_personal for each in likely)
-    tells_news = is_about_author(text) and not asks_for_something(text)
-    return CarriedMemories(groups, share, EXTRA_TOKENS if was_personal and not tells_news else 0)
+    asks = any(map(asks_for_something, text.split(". ")))
+    if is_about_author(text) and not asks:  # it tells news, which needs its own guesses
+        return CarriedMemories([group for group in groups if group[0].reason == "carried"], OTHER_SHARE)
+    share = REFERRING_SHARE if likely and has_back_reference(text) else OTHER_SHARE
+    return CarriedMemories(groups, share, EXTRA_TOKENS if was_personal else 0)
 
 
 def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> list[Group]:

@@ -24,8 +24,8 @@ from engram.recall.prompt.chat import Chat
 from engram.recall.prompt.window import Reservation, list_turn_starts
 from engram.recall.search_types import SearchHit
 
-MEMORY_SHARE_MAX: Final = 1 / 2
-"""Of the room: what facts, files and matches can take from the chat, all together."""
+MEMORY_SHARE_MAX: Final = 2 / 5
+"""Of the room: what facts, files and matches can take from the chat, all together. A chat of half the budget must fit."""
 
 MATCHES_SHARE: Final = 1 / 4
 MATCHES_TOKENS_MAX: Final = 2 * BROAD_TOKENS
@@ -105,7 +105,7 @@ class MemoryPacker(NamedTuple):
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens."""
         packed = self._pack(self.candidates, window.conversation, budget)
-        if self.small_memory is None:
+        if self.small_memory is None or len(window.conversation) == window.opening_count:
             return PackedMemory(packed)
         split = self._set_stable_part_apart(packed, self.small_memory)
         is_small = STABLE_TOKENS_MIN <= split.stable_block.tokens <= STABLE_TOKENS_MAX

@@ -41,23 +41,19 @@ async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: Pr
 
     # 3. Recall what lies outside the likely window.
     likely_start = find_window_start(chat, estimate_reservation(chat))
-    recalled = await _recall(steps, request, sources, chat, likely_start)
+    recalled, memory = await _recall(steps, request, sources, chat, likely_start)
+    packer = PromptPacker(chat, turn, memory, prompt.format)
 
     # 4. Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
-    memory = MemoryPacker(recalled.candidates, max_tokens, steps.tokens)
-    start = await run(PromptPacker(chat, turn, memory, prompt.format).choose_window_start)
+    start = await run(packer.choose_window_start)
     if start != likely_start:
-        recalled = await _recall(steps, request, sources, chat, start)
+        recalled, memory = await _recall(steps, request, sources, chat, start)
+        packer = PromptPacker(chat, turn, memory, prompt.format)
 
-    # 5. Beside a whole chat, a small memory is whole, too.
-    is_whole = start == 0 and chat.is_complete and turn.question is not None
-    small_memory = await recall_small_memory(steps, recalled) if is_whole else None
+    # 5. Fill the budget, and append the replies since the question.
+    packed = await run(partial(packer.pack, start))
 
-    # 6. Fill the budget, and append the replies since the question.
-    memory = MemoryPacker(recalled.candidates, max_tokens, steps.tokens, small_memory)
-    packed = await run(partial(PromptPacker(chat, turn, memory, prompt.format).pack, start))
-
-    # 7. Put all into the provider's format.
+    # 6. Put all into the provider's format.
     arguments = await run(partial(build_arguments, packed, turn.question, prompt))
     return replace(steps.build_response(recalled, packed.join()), arguments=arguments, index=turns.log_index)
 
@@ -70,8 +66,12 @@ async def _load_sources(steps: ContextSteps, request: ContextRequest) -> Context
 
 async def _recall(
     steps: ContextSteps, request: ContextRequest, sources: ContextSources, chat: Chat, start: int
-) -> Recalled:
+) -> tuple[Recalled, MemoryPacker]:
+    """Recall for the question, and for what it follows up on. Beside a whole chat, a small memory is whole, too."""
     window = chat.messages[start:]
     task = find_current_task(window, window) or sources.task
     recalled = await steps.recall(request, sources._replace(opening=chat.opening, recent=window, task=task))
-    return await carry_memories(steps, recalled)
+    recalled = await carry_memories(steps, recalled)
+    is_whole = start == 0 and chat.is_complete and bool(window)
+    small_memory = await recall_small_memory(steps, recalled) if is_whole else None
+    return recalled, MemoryPacker(recalled.candidates, request.max_tokens, steps.tokens, small_memory)
