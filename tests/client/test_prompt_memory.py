@@ -47,9 +47,10 @@ def test_follow_ups_in_a_row_keep_the_memory_of_their_request(user: User, recall
 
 def test_a_follow_up_gets_no_more_memories_than_the_caller_allows(user: User) -> None:
     tell(user, BOILER)
+    tell(user, "My boiler was also serviced last winter.")
     ask(user, "When was my boiler serviced?")
 
-    assert "Halvorsen" not in str(ask(user, FOLLOW_UPS[0], long_term_top_k=0))
+    assert str(ask(user, FOLLOW_UPS[0], long_term_top_k=1)).count("] user: ") <= 1
 
 
 @pytest.mark.parametrize("things", [THINGS[:3], THINGS], ids=["small", "large"])
@@ -77,7 +78,7 @@ def test_asking_for_another_secret_does_not_unmask_the_last_one(user: User) -> N
     tell(user, "The wifi password of the cottage is Tr0ub4dor&3x.")
     ask(user, "What is the wifi password of the cottage?")
 
-    prompt = ask(user, "What is my Mastercard PIN?")
+    prompt = ask(user, "What is my Stripe API key?")
 
     assert "cottage is [hidden]" in str(prompt)
 
