@@ -129,3 +129,21 @@ def test_a_count_that_the_operator_has_set_limits_the_window(tmp_path: Path) -> 
 
     assert all(10 <= count_turns(prompt) <= 20 and MARK in str(prompt) for prompt in prompts)
     assert len({prompt["messages"][0]["content"] for prompt in prompts}) <= 3
+
+
+def test_tools_that_are_added_before_the_question_come_back_in_their_place(user: User) -> None:
+    tools = {"type": "additional_tools", "role": "developer", "tools": [{"type": "function", "name": "track"}]}
+    items = [{"role": "system", "content": RULES}, tools, {"role": "user", "content": "Where is my order?"}]
+    user.add_all(items)
+
+    assert user.prompt("responses", today=False)["input"] == items
+
+
+def test_a_change_of_tools_among_the_opening_system_messages_comes_back(user: User) -> None:
+    change = {"role": "system", "content": [{"type": "tool_addition", "tool": {"type": "tool_reference", "name": "a"}}]}
+    user.add_all([change, ("system", RULES), ("user", "Where is my order?")])
+
+    prompt = user.prompt("anthropic", cache_markers=False)
+
+    assert prompt["system"] == RULES
+    assert change in prompt["messages"]

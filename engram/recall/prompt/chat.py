@@ -90,7 +90,8 @@ def prepare_chat(
         InvalidError: `system` would be shortened.
     """
     opening = list(sources.opening)
-    stored = [message for message in history.messages if not opening or message.ordinal > opening[-1].ordinal]
+    opening_ordinals = {message.ordinal for message in opening}
+    stored = [message for message in history.messages if message.ordinal not in opening_ordinals]
     if turn.question is None and all(message.role == "system" for message in stored):  # the assistant speaks first
         opening += stored
         stored = []

@@ -115,7 +115,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_opening(self, message: MessageRow) -> bool:
         """Return whether a message is of the `opening`. That is the app's prompt, so it gets no date and no mark of a gap."""
-        return bool(self.opening) and message.ordinal <= self.opening[-1].ordinal
+        return bool(self.opening and message.text) and message.ordinal <= self.opening[-1].ordinal
 
     @property
     def conversation(self) -> Sequence[MessageRow]:

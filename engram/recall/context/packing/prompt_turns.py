@@ -50,7 +50,7 @@ def _alternate(messages: Iterable[Message], dialect: Dialect) -> list[Message]:
     turns: list[Message] = []
     for message in messages:
         role, last_role = message.get("role"), turns[-1].get("role") if turns else None
-        if not turns and role != "user":
+        if not turns and role not in {"user", "developer"}:  # the latter adds tools
             turns.append({"role": "user", "content": PLACEHOLDER_FIRST_TURN})
         elif role == "user" and last_role in {"tool", "function"}:
             turns.append({"role": "assistant", "content": PLACEHOLDER_ANSWER})
