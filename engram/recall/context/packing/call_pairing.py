@@ -21,7 +21,7 @@ NO_RESULT: Final = "[no result: this call was interrupted, and may or may not ha
 _ITEM_ID: Final = re.compile(r"[a-z]{2,4}_[\w-]+")
 """The form of the ids that the Responses API gives to items. It refuses others."""
 
-_PROVIDER_ID: Final = re.compile(r"[a-z]+_[\w-]+")
+_PROVIDER_ID: Final = re.compile(r"[a-z]{1,32}_[\w-]+")
 """The same for items that need their id. No app makes these, so any prefix will do."""
 
 _OPTIONAL_ID_TYPES: Final = frozenset({"compaction", "additional_tools", "tool_search_call", "tool_search_output"})

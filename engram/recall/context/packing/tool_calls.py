@@ -31,7 +31,7 @@ SIGNATURE_CHARACTERS_PER_TOKEN: Final = 4
 
 _DATA_URL: Final = re.compile(r'"data:[^",]{0,200};base64,[A-Za-z0-9+/=_-]*"')
 _SIGNATURE: Final = re.compile(r'"[A-Za-z0-9+/=_-]{500,}"')
-_SIGNATURE_IN_ID: Final = re.compile(r'__thought__[A-Za-z0-9+/=_-]+(?=")')
+_SIGNATURE_IN_ID: Final = re.compile(r'("[\w-]{0,100}?)__thought__[A-Za-z0-9+/=_-]+(?=")')
 """LiteLLM appends a copy of Gemini's signature to the id of a call. The model does not get that copy."""
 
 _THINKING: Final = re.compile('"(?:thinking"|redacted_thinking"|anthropic-claude)')
@@ -174,7 +174,7 @@ def count_structure_tokens(message: MessageRow, dialect: Dialect, count_tokens: 
     if message.original is None:
         return 0
     attachments = extract_attachments(render_for_dialect(message, dialect), message.text)
-    signed, pictures = _DATA_URL.subn('""', _SIGNATURE_IN_ID.sub("", attachments.json))
+    signed, pictures = _DATA_URL.subn('""', _SIGNATURE_IN_ID.sub(r"\1", attachments.json))
     signatures = set(_SIGNATURE.findall(signed))  # a gateway may have one in several fields
     signature_tokens = sum(map(len, signatures)) // SIGNATURE_CHARACTERS_PER_TOKEN
     plain = _SIGNATURE.sub('""', signed) if signatures else signed
