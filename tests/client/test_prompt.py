@@ -178,6 +178,7 @@ def test_a_turn_that_outgrows_its_room_displaces_the_rest_in_steps(user: User, s
         sdks.send("anthropic", prompt)
         assert prompt.context.tokens <= 2_000
     grown = [is_extension(*pair) for pair in pairwise(prompts[:9])]
+    assert grown[:7].count(False) == 2
     assert 2 <= grown.count(False) <= 3
     assert (False, False) not in pairwise(grown)
     assert [count_thinking(each) > 0 for each in prompts[1:9]] == grown
