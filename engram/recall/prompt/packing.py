@@ -152,7 +152,7 @@ class PromptPacker:
             gaps=chat.gaps,
             reserved_tokens=reserved_tokens,
         )
-        _, window = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
+        window = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
         cut = [OmittedPiece("conversation", each, "budget") for each in chat.messages[:start][-REPORTED_HITS_MAX:]]
         private = [OmittedPiece("conversation", each, "private") for each in chat.private[-REPORTED_HITS_MAX:]]
         return replace(window, omitted=[*private, *cut, *window.omitted])

@@ -76,9 +76,9 @@ def _select_all(candidates: RankedCandidates, own_sessions: Collection[int]) -> 
     """Return all rows that may be guessed, uncut; none if they cannot fit."""
     timeline = candidates.timeline
     is_eligible = guess_ranking.mark_eligible_rows(candidates, own_sessions)
-    leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
     if (timeline.term_counts[is_eligible] + guess_ranking.SPEAKER_TOKENS).sum() > BROAD_TOKENS:
         return Selection()
+    leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
     guesses = guess_ranking.add_neighbours(leads, timeline, is_eligible)
     detach = partial(replace, characters_max=UNLIMITED, fit=0.0, repeat_count=1)
     return Selection(guesses=list(map(detach, guesses)), partners=list(map(detach, select_partners(guesses, timeline))))

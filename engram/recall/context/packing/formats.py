@@ -22,15 +22,14 @@ def pack_in_format(
     max_tokens: int,
     dialect: Dialect | ContextFormat,
     tokens: TokenCounter,
-) -> tuple[ContextCandidates, PackedContext]:
-    """Return the candidates as the format shows them, and their context. `latest` is the last turn with the exchange before it.
+) -> PackedContext:
+    """Return the context of the candidates. `latest` is the last turn with the exchange before it.
 
     Large arguments and images are kept in `latest`, else in the last turn, if those fit with them. If the newest call does not fit even with
     shortened results, calls become plain text, of which a part can be shown: a model that sees no result would make its calls again.
     """
     if dialect == "text" or dialect == "block":  # noqa: PLR1714 - mypy narrows only this form
-        prepared = render_calls_as_text(candidates, tokens.count)
-        return prepared, pack_context(prepared, max_tokens, tokens)
+        return pack_context(render_calls_as_text(candidates, tokens.count), max_tokens, tokens)
     for ordinals in dict.fromkeys(frozenset(row.ordinal for row in rows) for rows in (latest, candidates.turn)):
         prepared, packed = _pack_for_api(candidates, max_tokens, dialect, tokens, ordinals)
         if not _is_crowded_by_large_parts(prepared, packed, ordinals, max_tokens):
@@ -39,8 +38,8 @@ def pack_in_format(
         prepared, packed = _pack_for_api(candidates, max_tokens, dialect, tokens, ())
     shown = {message.ordinal for message in packed.conversation}
     if prepared.tool_groups and prepared.recent[-1].ordinal not in shown:
-        return _pack_for_api(flatten_tool_calls(candidates, tokens.count), max_tokens, dialect, tokens, ())
-    return prepared, packed
+        _, packed = _pack_for_api(flatten_tool_calls(candidates, tokens.count), max_tokens, dialect, tokens, ())
+    return packed
 
 
 def _pack_for_api(
