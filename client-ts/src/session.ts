@@ -236,9 +236,9 @@ export class Session {
     }
   }
 
-  /** The messages, in the order in which they were written, or with `desc` the other way round. */
-  messages(options: ListOptions = {}): Pages<wire.MessageView> {
-    options = checkOptions("session.messages", options, ["order", "as_of", "after", ...READ_OPTIONS]);
+  /** The messages, in the order in which they were written, or with `desc` the other way round. With `number`, only the one that a prompt calls `#12`. */
+  messages(options: ListOptions & { number?: number } = {}): Pages<wire.MessageView> {
+    options = checkOptions("session.messages", options, ["order", "as_of", "after", "number", ...READ_OPTIONS]);
     return this.#list(routes.LIST_MESSAGES, (page: wire.MessageList) => page.messages, options);
   }
 

@@ -29,8 +29,11 @@ async def _find_first_valid_step(
     turns: ChatTurnReader, request: ContextRequest, system: str | None, messages: list[Turn]
 ) -> int:
     """Return the position from which on the messages have thought after the same context as this one."""
-    turn, erasures = await turns.read_open_turn(request)
     first = len(messages)
+    if (stored := await turns.read_open_turn(request)) is None:
+        return first
+    turn = [stored.question, *stored.replies]
+    erasures = await turns.list_erasures(stored.session, stored.question.log_index, turns.log_index)
     for step in [each for each in reversed(turn) if has_thinking(each)][:CHECKED_STEPS_MAX]:
         previous = next((each for each in reversed(turn) if each.log_index < step.log_index), None)
         if previous is None or any(erasure.log_index > previous.log_index for erasure in erasures):

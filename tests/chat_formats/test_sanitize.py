@@ -22,7 +22,10 @@ from engram.recall.context.request import PromptRequest
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.chat import History, OpenTurn, build_conversation, prepare_chat
 from engram.recall.prompt.memory import MemoryPacker
+from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PromptPacker
+from engram.recall.prompt.run import Run, split_into_steps
+from engram.recall.prompt.run_window import build_run_window, lay_out_run
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 
@@ -125,6 +128,15 @@ def build_prompt(row: MessageRow, dialect: Dialect) -> object:
     return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt)
 
 
+def compact(row: MessageRow, dialect: Dialect) -> None:
+    """With the message as each step of a run, in rooms that give it every form."""
+    rows = {ordinal: row._replace(ordinal=ordinal) for ordinal in range(4)}
+    outliner = Outliner(TOKENS, dialect)
+    run = Run(split_into_steps(outliner(list(rows.values())), ()), 0, 0)
+    for room in (1, 150):
+        assert build_run_window(lay_out_run(run, room, 0, 0), rows, (), outliner).messages
+
+
 def run_all_readers(original: object, text: str) -> None:
     stored_json = msgspec.json.encode(original).decode()
     for role in ("user", "assistant", "tool"):
@@ -141,6 +153,7 @@ def run_all_readers(original: object, text: str) -> None:
                 build_openai_messages("", rows, left_out_tokens={0: 5})
         for dialect in get_args(Dialect):
             msgspec.json.encode(build_prompt(row, dialect))
+            compact(row, dialect)
     has_same_calls_and_media(stored_json, '{"role":"user","content":[]}')
 
 

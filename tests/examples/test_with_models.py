@@ -12,10 +12,12 @@ from importlib.util import find_spec
 import httpx2
 import pytest
 from anthropic import Anthropic
+from openai import OpenAI
 
 from engram_client import Engram
 from tests.chat_apis.rules import check_anthropic
 from tests.chat_apis.server import UNKNOWN, ModelServer
+from tests.client.agent_runs import write_step
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -38,7 +40,7 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
-SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "langchain_chat": "agents.md"}
+SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "long_run": "chat.md", "langchain_chat": "agents.md"}
 """Examples of which a page shows a part."""
 
 
@@ -109,6 +111,31 @@ def test_the_tool_loop_gives_claude_its_call_and_the_result(engram: Engram) -> N
     _, asked, answered = prompts[-1]
     assert asked["content"][0].items() >= call.items()
     assert "Order 101 is in Porto." in json.dumps(answered["content"][0]["content"])
+
+
+def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) -> None:
+    example = runpy.run_path(str(PROJECT / "examples" / "long_run.py"))
+    prompts: list[list[dict]] = []
+
+    def choose_reply() -> dict:
+        if len(prompts) <= 30:
+            return write_step("openai", [("read_ledger", {"page": len(prompts)}, "")])[0]
+        if len(prompts) == 31:
+            number = int(re.findall(r"Invoice 2-0[^#]*#(\d+)", str(prompts[-1]))[0])
+            return write_step("openai", [("read_message", {"number": each}, "") for each in (-1, 999, number)])[0]
+        return {"role": "assistant", "content": "Done."}
+
+    def respond(request: httpx2.Request) -> httpx2.Response:
+        prompts.append(json.loads(request.content)["messages"])
+        return httpx2.Response(200, json={"choices": [{"message": choose_reply()}]})
+
+    http = httpx2.Client(transport=httpx2.MockTransport(respond))
+    with OpenAI(api_key="none", base_url="http://model.invalid", http_client=http) as model:
+        example["work"](engram.user("ann").session("ann-audit"), model, "Check the ledger.")
+
+    assert "Invoice 2-57" not in str(prompts[-2])
+    refused, unknown, page = (message["content"] for message in prompts[-1][-3:])
+    assert (refused[:6], unknown, page) == ("Error:", "There is no message #999.", example["read_ledger"](2))
 
 
 @pytest.mark.parametrize(("name", "page"), SHOWN.items())

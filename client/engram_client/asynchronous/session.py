@@ -210,9 +210,14 @@ class AsyncSession:
                 request_id=error.request_id,
             ) from None
 
-    def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> AsyncPages[MessageView]:
-        """Return the messages, in the order in which they were written, or with `desc` the other way round."""
-        query = {"order": order, "as_of": as_of}
+    def messages(
+        self, *, order: Order = "asc", as_of: AsOf = None, number: int | None = None
+    ) -> AsyncPages[MessageView]:
+        """Return the messages, in the order in which they were written, or with `desc` the other way round.
+
+        With `number`, only the one that a prompt names so, as in `#12`.
+        """
+        query = {"order": order, "as_of": as_of, "number": number}
         call = self._build_call(routes.LIST_MESSAGES, read_messages_page, query=query)
         return AsyncPages(self._transport, call, empty_if_no_session=True)
 

@@ -16,7 +16,15 @@ from engram.projections.entries import ReadableLog, decode_entry, read_entries_a
 from engram.projections.primary.note_queries import NoteOwner, notes_version
 from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.reads import SessionReads
-from engram.projections.primary.rows import EmbeddingStatus, MessageRow, NoteRow, RecordRow, SessionRow, VectorRow
+from engram.projections.primary.rows import (
+    EmbeddingStatus,
+    MessageKey,
+    MessageRow,
+    NoteRow,
+    RecordRow,
+    SessionRow,
+    VectorRow,
+)
 from engram.projections.state_machine.erasures import message_trace_subject
 from engram.projections.state_machine.state import first_slot, slot_log_index
 
@@ -119,6 +127,20 @@ class PastReads(SessionReads):
         """Return a message; None when it was not there, or was deleted since."""
         row = await super().message(session_key, message_id)
         return None if row is None else (await self._with_past_embedding_status(session_key, [row]))[0]
+
+    async def messages_at(self, keys: Sequence[MessageKey]) -> list[MessageRow]:
+        """Return messages by key, with their present embedding status."""
+        return [row for row in await self.present.messages_at(keys) if row.log_index <= self.horizon]
+
+    async def request_ordinals(self, session: SessionRow, end: int) -> Sequence[int]:
+        """Take the present's cached result: messages are only appended."""
+        return await self.present.request_ordinals(session, end)
+
+    async def derive_from_messages(
+        self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[ResultT]]
+    ) -> Sequence[ResultT]:
+        """Take the present's cached result: messages never change."""
+        return await self.present.derive_from_messages(session, ordinals, derive)
 
     async def record_row(self, session_key: int, name: str) -> RecordRow | None:
         """Return a record; None when it was not there, or was deleted since."""

@@ -5,7 +5,7 @@ come from indexes that have dropped them. Not thread-safe: used on the event loo
 """
 
 import sys
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from engram.projections.primary.conversation import Conversation
@@ -17,6 +17,10 @@ BYTES_MAX: Final = 8 * 1024 * 1024
 
 MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
+
+DERIVED_BYTES: Final = 1_000
+ORDINAL_BYTES: Final = 40
+"""The same for a value that was derived from a message, and for a number in a list."""
 
 DerivedT = TypeVar("DerivedT")
 
@@ -46,6 +50,8 @@ class ReadCache:
         self._derived: LRU[Hashable, tuple[object, Any]] = LRU(bytes_max)
         """Values derived from records, each with the version of these."""
         self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
+        self._from_messages: LRU[Hashable, tuple[int, object, Any]] = LRU(4 * bytes_max)
+        """Values derived from messages, each with its session and version. A long run needs those of some 1 000 at each step."""
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
@@ -77,6 +83,17 @@ class ReadCache:
         """Cache a value that was derived from `rows`."""
         self._derived.put(key, (version, derived), sum((MESSAGE_BYTES + len(row.value) for row in rows), MESSAGE_BYTES))
 
+    def get_from_messages(self, session_key: int, key: Hashable, version: object) -> Any:
+        """Return a value that was derived from a session's messages; None if there is none of this version."""
+        _, cached_version, derived = self._from_messages.get((session_key, key)) or (None, None, None)
+        return derived if cached_version == version else None
+
+    def put_from_messages(
+        self, session_key: int, key: Hashable, version: object, derived: object, size_bytes: int
+    ) -> None:
+        """Cache a value that was derived from a session's messages."""
+        self._from_messages.put((session_key, key), (session_key, version, derived), MESSAGE_BYTES + size_bytes)
+
     def get_extracts(
         self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]]
     ) -> MessageExtracts[DerivedT]:
@@ -89,11 +106,16 @@ class ReadCache:
         """Cache what `extract` returned for the first messages of a session."""
         self._extracts.put((session_key, extract), extracts, MESSAGE_BYTES * (1 + len(extracts.extracts)))
 
-    def clear(self) -> None:
-        """Drop everything, after a deletion or a switch to another file."""
+    def clear(self, session_keys: Collection[int] | None = None) -> None:
+        """Drop everything, after a switch to another file, or a deletion in these sessions.
+
+        What was derived from the messages of other sessions stays: it takes long to derive it again.
+        """
         self.generation += 1
         self._extracts.clear()
         self._derived.clear()
+        for key in self._from_messages.find_keys(lambda entry: session_keys is None or entry[0] in session_keys):
+            self._from_messages.drop(key)
         self._messages.clear()
         self._conversations.clear()
 

@@ -39,6 +39,8 @@ def has_user_text(message: MessageRow) -> bool:
         return False
     if message.original is None or TOOL_RESULT_MARKER not in message.original:
         return True
+    if '"text"' not in message.original:
+        return False
     content = sanitize_message(msgspec.json.decode(message.original)).get("content")
     return isinstance(content, list) and any(part.get("type") == "text" for part in content)
 

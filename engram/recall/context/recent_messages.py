@@ -120,20 +120,18 @@ def find_current_task(messages: Sequence[MessageRow], recent: Sequence[MessageRo
     return [messages[start - 1], *task] if is_answer(messages[start - 1]) else task
 
 
-def find_open_turn(task: Sequence[MessageRow], recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
-    """Return the message that the model is answering, and all since; nothing if it has answered.
+def find_open_turn(recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
+    """Return the message that the model is answering, and all since; nothing if it is not among these.
 
     That is the user's last one, also if it has only an image, or a system message after an answer.
     """
-    if not recent or is_answer(recent[-1]):
-        return ()
     for position in reversed(range(len(recent))):
         message = recent[position]
         if has_user_text(message) or (message.role == "user" and not read_call_and_result_ids(message)[1]):
             return recent[position:]
         if message.role == "system" and position and is_answer(recent[position - 1]):
             return recent[position:]
-    return [task[-1], *recent] if task else ()
+    return ()
 
 
 def is_answer(message: MessageRow) -> bool:

@@ -22,8 +22,7 @@ The rules of [messages for a model](rules.md#messages-for-a-model) apply, and th
   block has what only the question brings: passages of files, or a secret that it asks for.
 * The memory and the date are those of the question. One that has waited over an hour gets the current date, and its turn keeps no thinking.
   A `now` within an hour of the node's clock sets only the time zone. After an answer, the block is a turn of its own.
-* While tools run, the prompt only grows, unless something is erased or room is lacking. Then guesses give way, then older
-  turns, and then the oldest calls are left out. The newest results are cut only if they do not fit by themselves.
+* While tools run, the prompt only grows, unless something is erased or room is lacking. Then guesses give way, and then it is compacted.
 * Cache markers that were stored with messages are left out. With OpenAI's markers, `arguments` also has `prompt_cache_options`.
 * If an item of the Responses API is missing, or its reasoning takes over a quarter of the budget and does not fit, the others come back
   without reasoning and ids.
@@ -59,7 +58,7 @@ def build_arguments(packed: PackedPrompt, question: MessageRow | None, prompt: P
 
 def _build_system_messages(packed: PackedPrompt, prompt: PromptRequest) -> list[Message]:
     """Return one, or none if it would be empty. Its cache marker comes before what may change with the question."""
-    window, memory = packed
+    window, memory, _ = packed
     stable = join_sections(message.text for message in window.conversation[: window.opening_count])
     changing = ""
     if prompt.memory_role == "system":
@@ -75,7 +74,7 @@ def _build_system_messages(packed: PackedPrompt, prompt: PromptRequest) -> list[
 
 
 def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest) -> list[Message]:
-    window, memory = packed
+    window, memory, _ = packed
     conversation = window.conversation[window.opening_count :]
     ordinals = [message.ordinal for message in conversation]
     if question is not None and not conversation:

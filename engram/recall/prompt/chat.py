@@ -40,9 +40,15 @@ class OpenTurn(NamedTuple):
     question: MessageRow | None = None
     """The message that began it; None if the last turn is finished."""
     replies: Sequence[MessageRow] = ()
-    """The messages since then."""
-    keeps_thinking: bool = False
-    """Whether the memory is sure to be the one that its earlier steps got."""
+    """The messages since then; only the latest if they exceed the budget."""
+    thinking_start: int | None = None
+    """The ordinal from which on its steps are sure to have got the present memory; None if none is."""
+    is_complete: bool = True
+    """Whether `replies` has all."""
+
+    def keeps_thinking(self, ordinal: int) -> bool:
+        """Return whether the memory allows the step at an ordinal to keep its thinking."""
+        return self.thinking_start is not None and ordinal >= self.thinking_start
 
 
 class History(NamedTuple):

@@ -9,9 +9,11 @@ from typing import Final, NamedTuple
 
 from engram.events import SessionRestriction
 from engram.projections.as_of.erasures import ErasingEntry, list_erasures
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.as_of import AsOfReader
+from engram.recall.context.inputs import SourceLoader
 from engram.recall.context.packing.call_ids import read_call_and_result_ids
+from engram.recall.context.packing.tool_calls import has_thinking
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.recent_messages import find_open_turn, is_answer
 from engram.recall.context.request import ContextRequest
@@ -20,6 +22,18 @@ from engram.recall.prompt.chat import OpenTurn
 
 PROMPT_DELAY_MS_MAX: Final = 60 * 60 * 1000
 """A question that is answered within this time is read at its own time. A `now` so close to the clock means the present."""
+
+FIRST_REPLIES: Final = 8
+"""Of a long turn, so many are read for the time of its first call."""
+
+
+class StoredTurn(NamedTuple):
+    """A question and the messages since; only the latest if they exceed the budget."""
+
+    session: SessionRow
+    question: MessageRow
+    replies: Sequence[MessageRow]
+    is_complete: bool
 
 
 class PromptTime(NamedTuple):
@@ -55,37 +69,90 @@ class ChatTurnReader(NamedTuple):
 
     async def find_turn_start(self, request: ContextRequest) -> TurnStart:
         """Return the turn under way; if the model has answered, an empty one that begins now."""
-        messages, erasures = await self.read_open_turn(request)
-        if not messages:
+        stored = await self.read_open_turn(request)
+        if stored is None:
             return TurnStart(OpenTurn(), request, self.reader.open_steps(self.tenant, self.restriction))
-        question, *replies = messages
-        log_index, asked_ms = _find_when_asked(question, replies, erasures)
-        time = await self.choose_time(request, asked_ms, replies)
-        has_new_erasure = any(erasure.log_index > log_index for erasure in erasures)
-        keeps_thinking = time.is_stable and not has_new_erasure and not any(map(is_answer, replies))
+        session, question, replies, is_complete = stored
+        first_replies = replies if is_complete else await self._read_first_replies(question)
+        log_index, asked_ms = await self._find_when_asked(session, question, first_replies)
+        time = await self.choose_time(request, asked_ms, first_replies)
+        thinking_start = await self._find_thinking_start(stored, log_index) if time.is_stable else None
         # Replies of the question's batch exist at its log index, and must not be recalled.
-        batch = frozenset((str(request.target), reply.message_id) for reply in replies if reply.log_index <= log_index)
+        batch = frozenset(
+            (session.session_id, each.message_id) for each in first_replies if each.log_index <= log_index
+        )
         return TurnStart(
-            OpenTurn(question, replies, keeps_thinking),
+            OpenTurn(question, replies, thinking_start, is_complete),
             request._replace(now_ms=time.now_ms, without=request.without._replace(messages=batch)),
             self.get_reader(log_index).open_steps(self.tenant, self.restriction),
         )
 
-    async def read_open_turn(self, request: ContextRequest) -> tuple[Sequence[MessageRow], Sequence[ErasingEntry]]:
-        """Return the turn under way, and the erasures since it began. Where those are unknown, one is assumed.
+    @property
+    def loader(self) -> SourceLoader:
+        """Reads at this moment, whatever is written meanwhile."""
+        return self.get_reader(self.log_index).open_steps(self.tenant, self.restriction).loader
+
+    async def read_open_turn(self, request: ContextRequest) -> StoredTurn | None:
+        """Return the turn under way, if there is one.
 
         Raises:
             NotFoundError: The session is unknown.
         """
         if not isinstance(request.target, str):
-            return (), ()
-        loader = self.get_reader(self.log_index).open_steps(self.tenant, self.restriction).loader
+            return None
+        loader = self.loader
         conversation, messages = await loader.load_conversation(request.target, request)
-        turn = find_open_turn(messages.task, messages.recent)
-        if not turn or self.as_of is None:
-            return turn, [ErasingEntry(self.log_index + 1)]
-        reads = self.as_of.services_at(self.log_index).reads
-        return turn, await list_erasures(reads, conversation.session, turn[0].log_index)
+        session, recent = conversation.session, messages.recent
+        if not recent or is_answer(recent[-1]):
+            return None
+        if turn := find_open_turn(recent):
+            return StoredTurn(session, turn[0], turn[1:], is_complete=True)
+        ordinals = await loader.reads.request_ordinals(session, recent[0].ordinal + 1)
+        for question in await loader.reads.messages_at([(session.session_key, each) for each in ordinals[-1:]]):
+            replies = [message for message in recent if message.ordinal != question.ordinal]
+            return StoredTurn(session, question, replies, is_complete=len(replies) < len(recent))
+        return None
+
+    async def list_erasures(self, session: SessionRow, after: int, up_to: int) -> Sequence[ErasingEntry]:
+        """Return the erasures between two log indexes. Where those are unknown, one is assumed."""
+        if self.as_of is None:
+            return [ErasingEntry(up_to + 1)]
+        return await list_erasures(self.as_of.services_at(up_to).reads, session, after)
+
+    async def _read_first_replies(self, question: MessageRow) -> Sequence[MessageRow]:
+        """Return those that were written together with the question, and a few more."""
+        messages = [question]
+        while messages[-1].log_index == question.log_index:
+            limit = max(len(messages), FIRST_REPLIES)
+            page = await self.loader.reads.messages(question.session_key, after=messages[-1].ordinal, limit=limit)
+            if not page:
+                break
+            messages += page
+        return messages[1:]
+
+    async def _find_when_asked(
+        self, session: SessionRow, question: MessageRow, replies: Sequence[MessageRow]
+    ) -> tuple[int, int]:
+        """Return the log index and the time of a question, or of the last rewind to it."""
+        next_ordinal = replies[0].ordinal if replies else session.next_ordinal
+        if next_ordinal > question.ordinal + 1:  # something between them was erased
+            up_to = replies[0].log_index - 1 if replies else self.log_index
+            for erasure in reversed(await self.list_erasures(session, question.log_index, up_to)):
+                if erasure.rewound_at_ms:
+                    return erasure.log_index, erasure.rewound_at_ms
+        return question.log_index, question.at_ms
+
+    async def _find_thinking_start(self, turn: StoredTurn, asked_index: int) -> int | None:
+        """Return `OpenTurn.thinking_start`. A step has seen an erasure if the message before it was written later."""
+        replies = turn.replies
+        if not any(map(has_thinking, replies)) or any(map(is_answer, replies)):
+            return None
+        after = asked_index if turn.is_complete else replies[0].log_index
+        erasures = await self.list_erasures(turn.session, after, self.log_index)
+        if turn.is_complete and not erasures:
+            return 0
+        last_index = max((erasure.log_index for erasure in erasures), default=0)
+        return next((reply.ordinal + 1 for reply in replies if reply.log_index > last_index), None)
 
     async def choose_time(self, request: ContextRequest, asked_ms: int, replies: Sequence[MessageRow]) -> PromptTime:
         """Return the time of the prompts for a question: its own, unless the caller means another or it has waited long."""
@@ -97,16 +164,3 @@ class ChatTurnReader(NamedTuple):
         if first_call_ms - asked_ms >= PROMPT_DELAY_MS_MAX:
             return PromptTime(first_call_ms, is_stable=False)
         return PromptTime(asked_ms, is_stable=True)
-
-
-def _find_when_asked(
-    question: MessageRow, replies: Sequence[MessageRow], erasures: Sequence[ErasingEntry]
-) -> tuple[int, int]:
-    """Return the log index and the time of a question, or of the last rewind to it."""
-    if replies and replies[0].ordinal <= question.ordinal + 1:  # nothing between them was erased
-        return question.log_index, question.at_ms
-    for erasure in reversed(erasures):
-        is_before_replies = not replies or erasure.log_index < replies[0].log_index
-        if erasure.rewound_at_ms and is_before_replies:
-            return erasure.log_index, erasure.rewound_at_ms
-    return question.log_index, question.at_ms

@@ -9,6 +9,7 @@ from engram.recall.context.conversation_reader import (
     PREFIX_TOKENS_MIN,
     READ_CHARACTERS_MAX,
     MessageReads,
+    estimate_least_structure,
 )
 from engram.recall.context.inputs import ContextSources
 from engram.recall.prompt.chat import History
@@ -34,6 +35,7 @@ async def read_history(
         if oldest.ordinal == 0:
             break
         tokens += sum(min(message.tokens, counted_max) + PREFIX_TOKENS_MIN for message in page)
+        tokens += sum(map(estimate_least_structure, page))
         characters += sum(message.characters for message in page)
         is_enough = tokens > max_tokens or characters > READ_CHARACTERS_MAX or len(newest_first) > messages_max
         limit = 1 if is_enough else min(len(newest_first), PAGE_MESSAGES_MAX)

@@ -21,6 +21,7 @@ from engram.recall.context.packing.packing import (
 )
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.run import Run, subtract_task
 from engram.recall.prompt.window import Reservation, list_turn_starts
 from engram.recall.search_types import SearchHit
 
@@ -34,6 +35,10 @@ MATCHES_TOKENS_MAX: Final = 2 * BROAD_TOKENS
 CUT_SHARE: Final = 3 / 8
 CUT_TOKENS_MAX: Final = BROAD_TOKENS * 6 // 5
 """What a chat that must be cut anyway leaves for recalled messages, of which its own beginning is then a part."""
+
+RUN_SHARE: Final = 1 / 6
+RUN_TOKENS_PER_MESSAGE: Final = 64
+"""What a compacted run leaves for recalled messages; less if there are only a few."""
 
 SLACK_TOKENS: Final = 2 * LINE_OVERHEAD_TOKENS
 """Packing estimates its costs, and may not find the same pieces again in a budget of exactly their size."""
@@ -79,21 +84,10 @@ class MemoryPacker(NamedTuple):
 
     def reserve(self, chat: Chat) -> Reservation:
         """Return the room that the chat has to leave. Guesses claim none."""
-        candidates = self.candidates
         tokens_max = int(chat.room * MEMORY_SHARE_MAX)
-        carried_matches = [group for group in candidates.carried.groups if group[0].reason != "guess"]
-        certain = replace(
-            candidates,
-            sections=[replace(section, tokens_max=0) for section in candidates.sections],
-            long_answers=[group for group in candidates.long_answers[:1] if any(hit.fit for hit in group)],
-            carried=CarriedMemories(carried_matches, extra_tokens=tokens_max),
-            has_further_matches=False,
-            guesses=(),
-        )
-        section_tokens = self._measure(
-            replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories()), tokens_max
-        )
-        answer_tokens = sum(hit.message.tokens + SLACK_TOKENS for group in certain.long_answers for hit in group)
+        certain = self._select_certain(tokens_max)
+        section_tokens = self._measure_sections(certain, tokens_max)
+        answer_tokens = _count_answers(certain)
         steady = min(section_tokens + max(estimate_reservation(chat).steady, answer_tokens), tokens_max)
         needed = self._measure(certain, min(section_tokens + max(_limit_matches(chat), answer_tokens), tokens_max))
         # Matches give way to the last two turns, or to the question: a pasted text resembles many messages.
@@ -101,6 +95,17 @@ class MemoryPacker(NamedTuple):
             if (free_tokens := chat.room - chat.tokens_from[start]) >= section_tokens:
                 return Reservation(min(needed, free_tokens), steady)
         return Reservation(needed, steady)
+
+    def reserve_beside_run(self, chat: Chat, run: Run, outside_count: int) -> int:
+        """Return the room that a compacted run has to leave. Only files and a long answer make it depend on the question."""
+        tokens_max = int(chat.room * MEMORY_SHARE_MAX)
+        certain = self._select_certain(tokens_max)
+        recall_tokens = min(
+            int(subtract_task(run, chat.room) * RUN_SHARE), CUT_TOKENS_MAX, RUN_TOKENS_PER_MESSAGE * outside_count
+        )
+        return min(
+            self._measure_sections(certain, tokens_max) + max(recall_tokens, _count_answers(certain)), tokens_max
+        )
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens."""
@@ -110,6 +115,21 @@ class MemoryPacker(NamedTuple):
         split = self._set_stable_part_apart(packed, self.small_memory)
         is_small = STABLE_TOKENS_MIN <= split.stable_block.tokens <= STABLE_TOKENS_MAX
         return split if is_small and split.context.tokens <= budget else PackedMemory(packed)
+
+    def _select_certain(self, tokens_max: int) -> ContextCandidates:
+        candidates = self.candidates
+        carried_matches = [group for group in candidates.carried.groups if group[0].reason != "guess"]
+        return replace(
+            candidates,
+            sections=[replace(section, tokens_max=0) for section in candidates.sections],
+            long_answers=[group for group in candidates.long_answers[:1] if any(hit.fit for hit in group)],
+            carried=CarriedMemories(carried_matches, extra_tokens=tokens_max),
+            has_further_matches=False,
+            guesses=(),
+        )
+
+    def _measure_sections(self, certain: ContextCandidates, budget: int) -> int:
+        return self._measure(replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories()), budget)
 
     def _measure(self, candidates: ContextCandidates, budget: int) -> int:
         tokens = self._pack(candidates, candidates.conversation, budget).tokens
@@ -159,6 +179,10 @@ class MemoryPacker(NamedTuple):
             omitted=[each for each in packed.omitted if each.section != "memories" or each.message_key not in hits],
         )
         return PackedMemory(context, stable_block)
+
+
+def _count_answers(candidates: ContextCandidates) -> int:
+    return sum(hit.message.tokens + SLACK_TOKENS for group in candidates.long_answers for hit in group)
 
 
 def _says_as_much(stable: SearchHit, hit: SearchHit) -> bool:

@@ -1,10 +1,12 @@
 """Divides the budget of a prompt between its window, its memory, and the replies of the turn under way. Pure.
 
 What comes before the replies must not change with each of them. So there is a fixed series of layouts, each with more
-free room than the one before, and a prompt takes the first that its replies fit into.
+free room than the one before, and a prompt takes the first that its replies fit into. When they outgrow the
+last, the window is compacted.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import accumulate
 from typing import Final, NamedTuple
@@ -27,7 +29,7 @@ from engram.recall.context.packing.packing import (
 )
 from engram.recall.prompt.chat import Chat, OpenTurn, build_conversation, count_messages
 from engram.recall.prompt.memory import MEMORY_SHARE_MAX, MemoryPacker, PackedMemory
-from engram.recall.prompt.window import Reservation, find_window_start
+from engram.recall.prompt.window import Reservation, Window, cut_window, find_window_start
 
 FIRST_REPLY_SHARE: Final = 1 / 8
 """Of the room: what guesses leave free for calls and results, ..."""
@@ -36,7 +38,7 @@ UNUSED_SHARE_MAX: Final = 1 / 6
 """... but in a chat that has had none, only so much of what the window leaves."""
 
 REPLY_SHARES: Final = (3 / 8, 5 / 8)
-"""Of the room, for replies that outgrow that. Guesses give way first, and then older turns."""
+"""Of the room, for replies that outgrow that. Guesses give way to them."""
 
 
 class PackedPrompt(NamedTuple):
@@ -44,6 +46,8 @@ class PackedPrompt(NamedTuple):
 
     window: PackedContext
     memory: PackedMemory
+    compacted_tokens: Mapping[int, int] = {}
+    """`Window.left_out_tokens`."""
 
     @property
     def tokens(self) -> int:
@@ -60,6 +64,7 @@ class PackedPrompt(NamedTuple):
             text=join_sections([memory.background, self.window.text]),
             tokens=self.tokens,
             background=memory.background,
+            left_out_tokens=Counter(self.window.left_out_tokens) + Counter(self.compacted_tokens),
             sections=memory.sections,
             memories=memory.memories,
             section_tokens=[*section_tokens, frame_tokens + self.window.tokens],
@@ -73,18 +78,20 @@ class PromptPacker:
     def __init__(self, chat: Chat, turn: OpenTurn, memory: MemoryPacker, dialect: Dialect) -> None:
         self._chat = chat
         self._turn = turn
-        self._memory = memory
+        self.memory = memory
         self._dialect: Dialect = dialect
         self._max_tokens = memory.max_tokens
         self._tokens = memory.tokens
-        self._late_results, self._replies = _separate_late_results(turn.replies)
+        self._late_results, self._replies = _separate_late_results(turn.replies if turn.is_complete else ())
 
     def choose_window_start(self) -> int:
         """Return the position of the first message that the memory leaves room for."""
-        return find_window_start(self._chat, self._window_reservation)
+        return find_window_start(self._chat, self.window_reservation)
 
-    def pack(self, start: int) -> PackedPrompt:
-        """Return the prompt whose window begins at `start`, or later if the replies need its room."""
+    def pack(self, start: int) -> PackedPrompt | None:
+        """Return the prompt whose window begins at `start`; None if the replies outgrow it."""
+        if not self._turn.is_complete or sum(reply.tokens for reply in self._replies) > self._max_tokens:
+            return None
         layouts = self._list_layouts(start)
         if not self._replies:
             return next(layouts)
@@ -92,44 +99,56 @@ class PromptPacker:
         costs = count_messages(replies.recent, replies.structure_tokens, self._max_tokens, self._tokens)
         outgrown_tokens = -1
         for layout in layouts if sum(costs) <= self._chat.room else ():
-            free_tokens = max(self._max_tokens - layout.tokens - 2 * ESTIMATE_ERROR_TOKENS, 0)
+            free_tokens = self._count_free_tokens(layout)
             if sum(costs) <= free_tokens:
                 replies = self._drop_stale_thinking(replies, costs, outgrown_tokens)
                 return layout._replace(window=extend_conversation(layout.window, replies, self._tokens))
             outgrown_tokens = max(outgrown_tokens, free_tokens)
-        return self._shorten_turn(start)
+        return None
+
+    def measure_reply_room(self, start: int) -> int:
+        """Return the tokens of replies beyond which `pack` returns None."""
+        return max(map(self._count_free_tokens, self._list_layouts(start)))
+
+    def pack_compacted(self, window: Window, memory_tokens: int) -> PackedPrompt:
+        """Return the prompt of a window that was compacted to leave `memory_tokens`."""
+        packed = self._pack_window(window, memory_tokens)
+        if packed.incomplete_ordinals - {message.ordinal for message in window.omitted}:
+            # It took more than was estimated, so the beginning may have changed.
+            window = window._replace(messages=list(map(tool_calls.drop_thinking, window.messages)))
+            packed = self._pack_window(window, memory_tokens)
+        # What is shown only in part can be recalled. The replies must not change the memory.
+        end = self._chat.messages[-1].ordinal
+        whole = [
+            each for each in packed.conversation if each.ordinal <= end and each.ordinal not in window.left_out_tokens
+        ]
+        budget = min(memory_tokens, self._max_tokens - packed.tokens)
+        memory = self.memory._replace(small_memory=None).pack(replace(packed, conversation=whole), budget)
+        return PackedPrompt(packed, memory, window.left_out_tokens)
+
+    def _count_free_tokens(self, layout: PackedPrompt) -> int:
+        return max(self._max_tokens - layout.tokens - 2 * ESTIMATE_ERROR_TOKENS, 0)
 
     @property
-    def _window_reservation(self) -> Reservation:
+    def window_reservation(self) -> Reservation:
         """A short chat fits beside any memory, which then need not be measured."""
         is_short = self._chat.tokens_from[0] <= self._chat.room * (1 - MEMORY_SHARE_MAX)
         return Reservation(0, 0) if is_short and not self._late_results else self._reservation
 
     @cached_property
     def _reservation(self) -> Reservation:
-        return self._memory.reserve(self._chat)
+        return self.memory.reserve(self._chat)
 
     def _list_layouts(self, start: int) -> Iterator[PackedPrompt]:
         """Yield the prompts without the replies."""
         room = self._chat.room
-        window = self._pack_window(start, self._late_results, self._window_reservation.needed)
+        window = self._pack_window(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
         free_tokens = room * FIRST_REPLY_SHARE
         if all(speaker_role(message) != "tool" for message in window.conversation):
             free_tokens = min(free_tokens, (self._max_tokens - window.tokens) * UNUSED_SHARE_MAX)
         yield self._add_memory(window, int(free_tokens))
         for share in (*REPLY_SHARES, 1):
             yield self._add_memory(window, int(room * share))
-        needed = self._reservation.needed
-        history_tokens = max(room - needed - self._chat.tokens_from[-2], 0)
-        for share in REPLY_SHARES:
-            reserved_tokens = needed + int(history_tokens * share)
-            later_start = max(find_window_start(self._chat, Reservation(reserved_tokens, reserved_tokens)), start)
-            yield self._add_memory(self._pack_window(later_start, self._late_results, reserved_tokens), room)
-
-    def _shorten_turn(self, start: int) -> PackedPrompt:
-        """Return the prompt for replies that outgrow every layout. It changes with each of them."""
-        replies = list(map(tool_calls.drop_thinking, self._turn.replies))
-        return self._add_memory(self._pack_window(start, replies, self._reservation.needed), 0)
 
     def _add_memory(self, window: PackedContext, free_tokens: int) -> PackedPrompt:
         """Return a window with its memory, which leaves `free_tokens` unless it needs them."""
@@ -137,25 +156,27 @@ class PromptPacker:
         budget = unused_tokens - free_tokens
         if budget < self._chat.room * MEMORY_SHARE_MAX:
             budget = min(max(budget, self._reservation.needed), unused_tokens)
-        return PackedPrompt(window, self._memory.pack(window, budget))
+        return PackedPrompt(window, self.memory.pack(window, budget))
 
-    def _pack_window(self, start: int, later: Sequence[MessageRow], reserved_tokens: int) -> PackedContext:
-        """Return the chat from `start` on and the `later` messages, shortened if they leave less than `reserved_tokens`."""
+    def _pack_window(self, window: Window, reserved_tokens: int) -> PackedContext:
+        """Return the app's words and a window, shortened if they leave less than `reserved_tokens`."""
         chat = self._chat
-        messages = chat.messages[start:]
+        question = self._turn.question
+        if question is not None:  # as it is shown
+            question = next((each for each in window.messages if each.ordinal == question.ordinal), None)
         candidates = replace(
-            build_conversation([*messages, *later], self._turn.question),
-            utc_offset_min=self._memory.candidates.utc_offset_min,
-            now_ms=self._memory.candidates.now_ms,
+            build_conversation(window.messages, question),
+            utc_offset_min=self.memory.candidates.utc_offset_min,
+            now_ms=self.memory.candidates.now_ms,
             opening=chat.opening,
-            is_cut=start > 0 or not chat.is_complete,
-            gaps=chat.gaps,
+            is_cut=bool(window.messages) and window.messages[0].ordinal in window.gaps,
+            gaps=window.gaps,
             reserved_tokens=reserved_tokens,
         )
-        window = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
-        cut = [OmittedPiece("conversation", each, "budget") for each in chat.messages[:start][-REPORTED_HITS_MAX:]]
+        packed = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
+        cut = [OmittedPiece("conversation", each, "budget") for each in window.omitted]
         private = [OmittedPiece("conversation", each, "private") for each in chat.private[-REPORTED_HITS_MAX:]]
-        return replace(window, omitted=[*private, *cut, *window.omitted])
+        return replace(packed, omitted=[*private, *cut, *packed.omitted])
 
     def _prepare_replies(self, thinking_ordinals: Collection[int]) -> ContextCandidates:
         """Return the replies as the API accepts them after the question. Those at these ordinals keep their thinking."""
@@ -172,10 +193,9 @@ class PromptPacker:
         self, replies: ContextCandidates, costs: Sequence[int], outgrown_tokens: int
     ) -> ContextCandidates:
         """Drop the thinking of the steps that were made in an earlier layout, which had `outgrown_tokens` for replies."""
-        valid: set[int] = set()
-        if self._turn.keeps_thinking:
-            steps = zip(replies.recent, accumulate(costs, initial=0), strict=False)
-            valid = {reply.ordinal for reply, tokens_before in steps if tokens_before > outgrown_tokens}
+        steps = zip(replies.recent, accumulate(costs, initial=0), strict=False)
+        in_this_layout = (reply.ordinal for reply, tokens_before in steps if tokens_before > outgrown_tokens)
+        valid = set(filter(self._turn.keeps_thinking, in_this_layout))
         if any(tool_calls.has_thinking(reply) for reply in self._replies if reply.ordinal not in valid):
             return self._prepare_replies(valid)
         return replies

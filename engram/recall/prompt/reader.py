@@ -1,9 +1,12 @@
 """Reads a prompt, step by step."""
 
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.packing.response import Context
@@ -11,14 +14,20 @@ from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled, run_packing
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, prepare_chat
+from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.prompt.follow_ups import carry_memories
 from engram.recall.prompt.history import read_history
 from engram.recall.prompt.memory import MemoryPacker, estimate_reservation
-from engram.recall.prompt.packing import PromptPacker
+from engram.recall.prompt.outlines import Outliner
+from engram.recall.prompt.packing import PackedPrompt, PromptPacker
+from engram.recall.prompt.run import Run, find_valid_thinking
+from engram.recall.prompt.run_reader import read_run
+from engram.recall.prompt.run_window import build_run_window, lay_out_run
 from engram.recall.prompt.small_memory import recall_small_memory
-from engram.recall.prompt.window import find_window_start
+from engram.recall.prompt.window import find_first_ordinal, find_window_start, needs_compaction, take_latest_messages
+
+T = TypeVar("T")
 
 
 async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
@@ -38,22 +47,13 @@ async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: Pr
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
     run = partial(run_packing, tokens=max_tokens, message_count=len(history.messages) + len(turn.replies))
     chat = await run(partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens))
+    reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
 
-    # 3. Recall what lies outside the likely window.
-    likely_start = find_window_start(chat, estimate_reservation(chat))
-    recalled, memory = await _recall(steps, request, sources, chat, likely_start)
-    packer = PromptPacker(chat, turn, memory, prompt.format)
+    # 3. Recall, and fill the budget. A long chat is cut, and a long run is compacted.
+    is_run = needs_compaction(chat, estimate_reservation(chat))
+    recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat())
 
-    # 4. Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
-    start = await run(packer.choose_window_start)
-    if start != likely_start:
-        recalled, memory = await _recall(steps, request, sources, chat, start)
-        packer = PromptPacker(chat, turn, memory, prompt.format)
-
-    # 5. Fill the budget, and append the replies since the question.
-    packed = await run(partial(packer.pack, start))
-
-    # 6. Put all into the provider's format.
+    # 4. Put all into the provider's format.
     arguments = await run(partial(build_arguments, packed, turn.question, prompt))
     return replace(steps.build_response(recalled, packed.join()), arguments=arguments, index=turns.log_index)
 
@@ -64,14 +64,92 @@ async def _load_sources(steps: ContextSteps, request: ContextRequest) -> Context
     return await steps.loader._replace(short_term_count=count).load(request)
 
 
-async def _recall(
-    steps: ContextSteps, request: ContextRequest, sources: ContextSources, chat: Chat, start: int
-) -> tuple[Recalled, MemoryPacker]:
-    """Recall for the question, and for what it follows up on. Beside a whole chat, a small memory is whole, too."""
-    window = chat.messages[start:]
-    task = find_current_task(window, window) or sources.task
-    recalled = await steps.recall(request, sources._replace(opening=chat.opening, recent=window, task=task))
-    recalled = await carry_memories(steps, recalled)
-    is_whole = start == 0 and chat.is_complete and bool(window)
-    small_memory = await recall_small_memory(steps, recalled) if is_whole else None
-    return recalled, MemoryPacker(recalled.candidates, request.max_tokens, steps.tokens, small_memory)
+class _PromptReader(NamedTuple):
+    """Reads the memory and the window of one prompt."""
+
+    turns: ChatTurnReader
+    steps: ContextSteps
+    request: ContextRequest
+    prompt: PromptRequest
+    sources: ContextSources
+    chat: Chat
+    turn: OpenTurn
+
+    async def pack_chat(self) -> tuple[Recalled, PackedPrompt]:
+        """Return the prompt of a chat that is whole or cut, unless the memory or the replies call for compaction."""
+        chat = self.chat
+        # Recall what lies outside the likely window.
+        likely_start = find_window_start(chat, estimate_reservation(chat))
+        recalled, packer = await self._recall(chat.messages[likely_start:], is_whole=likely_start == 0)
+
+        # Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
+        start = await self._run(packer.choose_window_start)
+        if needs_compaction(chat, packer.window_reservation):
+            return await self.pack_run()
+        if start != likely_start:
+            recalled, packer = await self._recall(chat.messages[start:], is_whole=start == 0)
+
+        # Append the replies since the question.
+        packed = await self._run(partial(packer.pack, start))
+        return recalled, packed or await self._compact(await self._read_run(), recalled, packer, start)
+
+    async def pack_run(self) -> tuple[Recalled, PackedPrompt]:
+        """Return the prompt of a run that did not fit when its question was asked."""
+        run = await self._read_run()
+        # "Continue" follows up on a task that may lie far back.
+        latest = take_latest_messages(self.chat)
+        first = min(message.ordinal for message in latest)
+        requests = await self._read_messages(each.ordinal for each in run.list_requests() if each.ordinal < first)
+        recalled, packer = await self._recall([*requests, *latest], is_whole=False)
+        return recalled, await self._compact(run, recalled, packer, None)
+
+    async def _recall(self, window: Sequence[MessageRow], *, is_whole: bool) -> tuple[Recalled, PromptPacker]:
+        """Recall for the question, and for what it follows up on. Beside a whole chat, a small memory is whole, too."""
+        steps, chat = self.steps, self.chat
+        task = find_current_task(window, window) or self.sources.task
+        recalled = await steps.recall(
+            self.request, self.sources._replace(opening=chat.opening, recent=window, task=task)
+        )
+        recalled = await carry_memories(steps, recalled)
+        small_memory = await recall_small_memory(steps, recalled) if is_whole and chat.is_complete and window else None
+        memory = MemoryPacker(recalled.candidates, self.request.max_tokens, steps.tokens, small_memory)
+        return recalled, PromptPacker(chat, self.turn, memory, self.prompt.format)
+
+    async def _compact(self, run: Run, recalled: Recalled, packer: PromptPacker, start: int | None) -> PackedPrompt:
+        """`start` is that of the window which the turn has outgrown, if it had one."""
+        utc_offset_min = self.sources.utc_offset_min
+        memory_tokens = await self._run(
+            partial(packer.memory.reserve_beside_run, self.chat, run, recalled.outside_count)
+        )
+        layout = await self._run(partial(lay_out_run, run, self.chat.room, memory_tokens, utc_offset_min))
+        rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}
+
+        def pack() -> PackedPrompt:
+            thinking: set[int] = set()
+            if self.turn.question is not None and self.turn.thinking_start is not None:
+                reply_room = -1 if start is None else packer.measure_reply_room(start)
+                valid = find_valid_thinking(run, layout.batch, self.turn.question.ordinal, reply_room, utc_offset_min)
+                thinking.update(filter(self.turn.keeps_thinking, valid))
+            return packer.pack_compacted(build_run_window(layout, rows, thinking, self._outliner), memory_tokens)
+
+        return await run_packing(pack, self.request.max_tokens, len(rows))
+
+    async def _read_run(self) -> Run:
+        end = max(message.ordinal for message in (*self.chat.messages, *self.turn.replies)) + 1
+        ordinals = range(find_first_ordinal(self.chat), end)
+        return await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner)
+
+    async def _read_messages(self, ordinals: Iterable[int]) -> list[MessageRow]:
+        return await self.turns.loader.reads.messages_at([(self._session.session_key, each) for each in ordinals])
+
+    async def _run(self, pack: Callable[[], T]) -> T:
+        return await run_packing(pack, self.request.max_tokens, len(self.chat.messages) + len(self.turn.replies))
+
+    @property
+    def _outliner(self) -> Outliner:
+        return Outliner(self.steps.tokens, self.prompt.format)
+
+    @property
+    def _session(self) -> SessionRow:
+        assert self.sources.session is not None, "only a session has messages"
+        return self.sources.session

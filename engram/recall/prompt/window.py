@@ -4,13 +4,16 @@ A chat that fits is whole. A longer one is cut where its length, counted from it
 the cut stays in its place for several turns, and a provider can cache what follows it.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text, speaker_role
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
 from engram.recall.context.recent_messages import select_recent_messages
 from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.step_lines import read_line_parts
 
 STEP_SHARE: Final = 1 / 3
 """Of the room. A smaller step shows more of the chat, but each move is billed as if the whole window were new."""
@@ -23,6 +26,23 @@ WINDOW_SHARE_MIN: Final = 1 / 3
 
 EARLIER_SHARE: Final = 1 / 4
 """Of the limit, for the turns before one that must be shortened."""
+
+RUN_SHARE_MIN: Final = 1 / 4
+"""Of the messages or of the tokens: with so many calls and results, a chat is an agent's run."""
+
+LATEST_SHARE: Final = 1 / 4
+
+
+class Window(NamedTuple):
+    """The conversation that a prompt shows."""
+
+    messages: Sequence[MessageRow]
+    gaps: Collection[int]
+    """Ordinals of the messages before which others are left out."""
+    omitted: Sequence[MessageRow]
+    """The last of those."""
+    left_out_tokens: Mapping[int, int] = {}
+    """What compaction took from a message, or from the steps that it stands for, by its ordinal."""
 
 
 class Reservation(NamedTuple):
@@ -50,6 +70,41 @@ def find_window_start(chat: Chat, reservation: Reservation) -> int:
             return start
         step //= 2
     return _include_long_turn(chat, starts, chat.room - reservation.needed)
+
+
+def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
+    """Return the chat from `start` on, and the `later` messages."""
+    messages = [*chat.messages[start:], *later]
+    after_cut = messages[:1] if start or not chat.is_complete else []
+    gaps = {*chat.gaps, *(message.ordinal for message in after_cut)}
+    return Window(messages, gaps, chat.messages[:start][-REPORTED_HITS_MAX:])
+
+
+def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
+    """Return whether a chat is a run that does not fit. A cut would take its task, and what the agent has done."""
+    first = _apply_message_limit(chat, list_turn_starts(chat))
+    if chat.tokens_from[first] <= chat.room - reservation.needed and (first or chat.is_complete):
+        return False
+    action_costs = [
+        chat.tokens_from[position] - chat.tokens_from[position + 1]
+        for position, message in enumerate(chat.messages)
+        if speaker_role(message) == "tool" or (message.original is not None and read_line_parts(message).calls)
+    ]
+    has_many = len(action_costs) > len(chat.messages) * RUN_SHARE_MIN
+    return has_many or sum(action_costs) > chat.tokens_from[0] * RUN_SHARE_MIN
+
+
+def find_first_ordinal(chat: Chat) -> int:
+    """Return where a compacted window can begin: after the app's words, and within the operator's limit of messages."""
+    if first := _apply_message_limit(chat, list_turn_starts(chat)):
+        return chat.messages[first].ordinal
+    return max((message.ordinal + 1 for message in chat.opening), default=0)
+
+
+def take_latest_messages(chat: Chat) -> Sequence[MessageRow]:
+    """Return those that are likely whole after compaction: at least the question, and the message before it."""
+    start = next(position for position, tokens in enumerate(chat.tokens_from) if tokens <= chat.room * LATEST_SHARE)
+    return chat.messages[max(min(start, len(chat.messages) - 2), 0) :]
 
 
 def list_turn_starts(chat: Chat) -> list[int]:

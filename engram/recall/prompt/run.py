@@ -1,0 +1,139 @@
+"""A long run as its steps, and the batches that these form. Pure."""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from engram.recall.context.layout.render import format_date
+from engram.recall.prompt.outlines import Outline
+
+BATCH_SHARE: Final = 1 / 3
+"""Of what the task leaves. With a smaller batch more of the old steps are shown, but they are billed anew more often."""
+
+TASK_SHARE_MAX: Final = 3 / 4
+"""A longer task is cut, and claims no room."""
+
+TASK_SIZES: Final = 16
+TASK_UNIT_MIN: Final = 256
+LATEST_REQUESTS: Final = 8
+
+
+@dataclass(slots=True, eq=False)
+class Step:
+    """A message, or the items of one response, with the results that follow."""
+
+    messages: list[Outline]
+    follows_gap: bool
+    """Whether messages before it were not read, or are hidden."""
+    has_actions: bool = False
+    """Whether it has calls or results."""
+    tokens: int = 0
+    tokens_with_thinking: int = 0
+    shortened_tokens: int = 0
+    line_tokens: int = 0
+    result_id_tokens: int = 0
+
+    @property
+    def ordinal(self) -> int:
+        """That of its first message."""
+        return self.messages[0].ordinal
+
+    @property
+    def is_paired(self) -> bool:
+        """Whether its results answer its own calls, and all of them."""
+        call_ids = {call.call_id for each in self.messages for call in each.line.calls}
+        return call_ids == {result.call_id for each in self.messages for result in each.line.results}
+
+    def format_day(self, utc_offset_min: int) -> str:
+        """Return the day on which it ended."""
+        return format_date(self.messages[-1].when_ms, utc_offset_min)
+
+    def list_spoken(self) -> list[Outline]:
+        """Return the messages that never become a line: the user's and the app's, and answers."""
+        if self.messages[-1].kind == "reply":  # any tools were the provider's own
+            return [each for each in self.messages if each.line.words]
+        return [each for each in self.messages if each.kind in {"request", "system"}]
+
+
+class Run(NamedTuple):
+    """The steps that were read of a conversation with calls."""
+
+    steps: Sequence[Step]
+    anchor: int
+    """The ordinal from which batches are counted."""
+    task: int | None
+    """The ordinal of the first request; None in a session that never ends."""
+
+    def list_requests(self) -> list[Outline]:
+        """Return the user's first message, if that is the task, and the latest ones."""
+        requests = [each for step in self.steps for each in step.messages if each.kind == "request"]
+        first = [each for each in requests[:-LATEST_REQUESTS] if each.ordinal == self.task]
+        return [*first, *requests[-LATEST_REQUESTS:]]
+
+
+def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list[Step]:
+    """Return the steps. `gaps` has the ordinals before which messages are missing."""
+    steps: list[Step] = []
+    for outline in outlines:
+        follows_gap = outline.ordinal in gaps
+        if follows_gap or not steps or not _continues(steps[-1], outline):
+            steps.append(Step([], follows_gap))
+        step = steps[-1]
+        step.messages.append(outline)
+        step.has_actions |= bool(outline.line.calls or outline.line.results)
+        step.tokens += outline.tokens
+        step.tokens_with_thinking += outline.tokens + outline.thinking_tokens
+        step.shortened_tokens += outline.shortened_tokens
+        step.line_tokens += outline.line_tokens
+        step.result_id_tokens += outline.result_id_tokens
+    return steps
+
+
+def _continues(step: Step, outline: Outline) -> bool:
+    if outline.kind == "reply":
+        return outline.is_item and step.messages[-1].is_item
+    return bool(outline.line.results) and step.messages[0].kind == "reply" and step.has_actions
+
+
+def subtract_task(run: Run, room: int) -> int:
+    """Return what the longest task leaves of the room. It is rounded, so that a short request moves no batch."""
+    sizes = [each.spoken_tokens for each in run.list_requests() if each.spoken_tokens <= room * TASK_SHARE_MAX]
+    unit = max(room // TASK_SIZES, TASK_UNIT_MIN)
+    return max(room - unit * round(max(sizes, default=0) / unit), 0)
+
+
+def find_last_batch(steps: Sequence[Step], anchor: int, batch_tokens: int) -> int:
+    """Return the position of the last batch. Batches are counted from the ordinal `anchor`, so a new step moves none."""
+    start = next((at for at, step in enumerate(steps) if step.messages[-1].ordinal >= anchor), len(steps))
+    tokens = 0
+    for position in range(start, len(steps)):
+        tokens += steps[position].tokens_with_thinking
+        if tokens > batch_tokens:
+            start, tokens = position, steps[position].tokens_with_thinking
+    return start
+
+
+def find_valid_thinking(
+    run: Run, batch: Sequence[Step], question: int, reply_room: int, utc_offset_min: int
+) -> set[int]:
+    """Return the ordinals of the steps that were made after a prompt which the present one extends.
+
+    The turn's prompts are compacted since its replies exceed `reply_room`. Their beginning also changes with a new
+    batch, with a new day, which dates the messages, and with a call or a result that lacks its other half.
+    """
+    valid: set[int] = set()
+    reply_tokens = 0
+    later_steps = set(batch[1:])
+    for previous, step in pairwise(run.steps):
+        if step.ordinal <= question:
+            continue
+        if step in later_steps and reply_tokens > reply_room:
+            valid.add(step.ordinal)
+        reply_tokens += step.tokens_with_thinking
+        if not step.is_paired:  # a prompt may have less of it than was counted
+            valid.clear()
+            reply_tokens = 0
+        if valid and step.format_day(utc_offset_min) != previous.format_day(utc_offset_min):
+            valid.clear()
+    return valid

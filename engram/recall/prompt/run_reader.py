@@ -1,0 +1,82 @@
+"""Reads the outlines of a long run: of as many steps as could be lines, and of the user's earlier messages."""
+
+from bisect import bisect_right
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from itertools import chain, pairwise
+from typing import Final
+
+from engram.projections.primary.rows import SessionRow
+from engram.recall.context.conversation_reader import MessageReads
+from engram.recall.prompt.chat import PRIVATE_MESSAGES_MAX, WINDOW_COUNT_MAX, Chat
+from engram.recall.prompt.outlines import Outline, Outliner
+from engram.recall.prompt.run import BATCH_SHARE, Run, split_into_steps
+from engram.session_ids import is_default_session
+
+PAGE_MESSAGES: Final = 16
+"""Outlines are cached in pages, and the last page is outlined anew for each step."""
+
+ANCHOR_PAGES_MIN: Final = 16
+ANCHOR_TOKENS_PER_PAGE: Final = 1_024
+"""Batches begin anew every so many pages, and less often in a large room. So a run need not be read from its start."""
+
+EARLIER_REQUESTS_MAX: Final = 256
+
+PLAN_MESSAGES: Final = 2
+"""The first words after a request may follow an item with reasoning."""
+
+_PageReader = Callable[[range], Awaitable[Sequence[Outline]]]
+
+
+async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, chat: Chat, outliner: Outliner) -> Run:
+    """Return the run that the messages at `ordinals` make. How far back it goes changes only with its anchor."""
+    read_page = partial(reads.derive_from_messages, session, derive=outliner)
+    period = PAGE_MESSAGES * max(chat.room // ANCHOR_TOKENS_PER_PAGE, ANCHOR_PAGES_MIN)
+    anchor = ordinals[-1] // period * period
+    start, latest = await _read_latest(read_page, ordinals, anchor, chat.room)
+    all_requests = await reads.request_ordinals(session, ordinals.stop)
+    requests = [ordinal for ordinal in all_requests if ordinal in ordinals]
+    earlier = await _read_exchanges(read_page, [ordinal for ordinal in requests if ordinal < start], start)
+    outlines = [each for each in (*earlier, *latest) if each.ordinal in ordinals]
+
+    is_endless = is_default_session(session.session_id)
+    marks_end = chat.messages[-1].ordinal + 1 - PRIVATE_MESSAGES_MAX
+    marks = await reads.private_ordinals(session.session_key, marks_end) if is_endless else []
+    read_ordinals = [each.ordinal for each in outlines]
+    private = {each for each in read_ordinals[:-1] if marks and _is_in_private_turn(each, marks, all_requests)}
+
+    pairs = pairwise([ordinals.start - 1, *read_ordinals])
+    gaps = {later for before, later in pairs if before in private or before + 1 < min(later, start)}
+    if len(requests) < len(all_requests):
+        gaps.update(read_ordinals[:1])
+    steps = split_into_steps((each for each in outlines if each.ordinal not in private), gaps)
+    return Run(steps, anchor, task=requests[0] if requests and not is_endless else None)
+
+
+async def _read_latest(read_page: _PageReader, ordinals: range, anchor: int, room: int) -> tuple[int, list[Outline]]:
+    """Return an ordinal, and all messages from there on. The lines of those before the anchor would fill their room."""
+    pages: list[Sequence[Outline]] = []
+    line_tokens = 0
+    start = ordinals.stop
+    while start > max(ordinals.start, anchor - 2 * WINDOW_COUNT_MAX) and line_tokens <= room * (1 - BATCH_SHARE):
+        page = range((start - 1) // PAGE_MESSAGES * PAGE_MESSAGES, start)
+        pages.append(await read_page(page))
+        start = page.start
+        if start < anchor:
+            line_tokens += sum([each.line_tokens for each in pages[-1]])
+    return start, list(chain(*reversed(pages)))
+
+
+async def _read_exchanges(read_page: _PageReader, requests: Sequence[int], end: int) -> list[Outline]:
+    """Return the first and the latest of the requests, each with the replies next to it that come before `end`."""
+    outlines: dict[int, Outline] = {}
+    for ordinal in sorted({*requests[:1], *requests[-EARLIER_REQUESTS_MAX:]}):
+        page = await read_page(range(ordinal - 1, min(ordinal + 1 + PLAN_MESSAGES, end)))
+        outlines |= {each.ordinal: each for each in page if each.ordinal == ordinal or each.kind == "reply"}
+    return [outlines[ordinal] for ordinal in sorted(outlines)]
+
+
+def _is_in_private_turn(ordinal: int, marks: Sequence[int], requests: Sequence[int]) -> bool:
+    """Return whether a message is marked, or no request lies between a marked one and it."""
+    mark_count = bisect_right(marks, ordinal)
+    return mark_count > 0 and bisect_right(requests, marks[mark_count - 1]) == bisect_right(requests, ordinal)

@@ -1,0 +1,124 @@
+"""Writes an old step of an agent as a line: `#12 Checking first. read(app/db.py) → #13`. Pure."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice, zip_longest
+from typing import Final, NamedTuple
+
+import msgspec
+
+from engram.chat_formats.anthropic_blocks import parse_call_arguments, to_anthropic_blocks
+from engram.chat_formats.render import Message, restore_sanitized
+from engram.projections.primary.rows import MessageRow
+from engram.recall.context.packing.call_ids import read_item_ids
+from engram.recall.prompt.shortening import WHOLE_RESULT_CHARACTERS, has_media, list_ids, read_result_text
+
+HEADING: Final = "[your earlier steps, shortened]"
+HEADING_TOKENS: Final = 10
+
+WORDS_CHARACTERS: Final = 100
+VALUE_CHARACTERS: Final = 100
+ARGUMENTS_CHARACTERS: Final = 160
+VALUES_MAX: Final = 40
+
+_ARGUMENT_FIELDS: Final = ("arguments", "input", "action", "actions", "operation", "queries", "code")
+"""Where the kinds of calls of the Responses API have what they were called with."""
+
+
+class Phrase(NamedTuple):
+    """A call or a result in words."""
+
+    call_id: str
+    text: str
+    ids: str = ""
+    """Those of a long result, to be put after `text`."""
+
+
+class LineParts(NamedTuple):
+    """What one message adds to the line of its step."""
+
+    words: str = ""
+    calls: Sequence[Phrase] = ()
+    results: Sequence[Phrase] = ()
+
+
+def read_line_parts(message: MessageRow) -> LineParts:
+    """Return the calls and results of a message in short, and the start of an assistant's words."""
+    sent = restore_sanitized(message)
+    if "role" not in sent:
+        return _read_item(message, sent)
+    words: list[str] = []
+    calls: list[Phrase] = []
+    results: list[Phrase] = []
+    for block in to_anthropic_blocks(sent):
+        if block["type"].endswith("tool_use"):
+            calls.append(Phrase(str(block.get("id") or ""), _format_call(block.get("name"), block.get("input"))))
+        elif block["type"].endswith("tool_result"):
+            result = _describe_result(str(block.get("tool_use_id")), block.get("content"), message.ordinal)
+            results.append(result._replace(text=f"error {result.text}") if block.get("is_error") else result)
+        elif block["type"] == "text" and message.role == "assistant":
+            words.append(block["text"])
+    if message.role == "tool" and not results:
+        results.append(_describe_result("", message.text, message.ordinal))
+    return LineParts(_clip(" ".join(words), WORDS_CHARACTERS), calls, results)
+
+
+def format_line(number: int, parts: Sequence[LineParts], *, with_ids: bool = False) -> str:
+    """Return the line of a step. A result follows its call, which is found by its id, or else by its position."""
+    calls = [call for each in parts for call in each.calls]
+    results = [result for each in parts for result in each.results]
+    by_id = {result.call_id: result for result in results}
+    ordered: Sequence[Phrase | None] = results
+    if len(by_id) == len(results) and "" not in by_id:
+        ordered = [*(by_id.pop(call.call_id, None) for call in calls), *by_id.values()]
+    pairs = (
+        " → ".join(each.text + each.ids * with_ids for each in pair if each) for pair in zip_longest(calls, ordered)
+    )
+    return " ".join(filter(None, [f"#{number}", *(each.words for each in parts), "; ".join(pairs)]))
+
+
+def _read_item(message: MessageRow, item: Message) -> LineParts:
+    call_ids, result_ids = read_item_ids(message, item)
+    call_id = min(call_ids | result_ids, default=message.message_id)
+    result = _describe_result(call_id, item.get("output", item), message.ordinal)
+    if message.role != "assistant":
+        return LineParts(results=[result])
+    if item.get("type") == "reasoning":
+        return LineParts()
+    arguments = parse_call_arguments(next(filter(None, map(item.get, _ARGUMENT_FIELDS)), None))
+    call = Phrase(call_id, _format_call(item.get("name") or item.get("type"), arguments))
+    return LineParts(calls=[call], results=[] if call_ids else [result])  # else the provider has run it
+
+
+def _format_call(name: object, arguments: object) -> str:
+    values = ", ".join(islice(_format_values(arguments), VALUES_MAX))
+    return f"{_clip(str(name), VALUE_CHARACTERS)}({_clip(values, ARGUMENTS_CHARACTERS)})"
+
+
+def _format_values(arguments: object) -> Iterator[str]:
+    """Yield the values in their order. A text speaks for itself; a number gets its name."""
+    pending: list[tuple[str, object]] = [("", arguments)]
+    while pending:
+        name, value = pending.pop()
+        if isinstance(value, dict):
+            pending += reversed(value.items())
+        elif isinstance(value, list):
+            pending += [(name, each) for each in reversed(value[:VALUES_MAX])]
+        elif isinstance(value, str):
+            yield _clip(value, VALUE_CHARACTERS)
+        elif value is not None:
+            yield f"{name}={msgspec.json.encode(value).decode()}"
+
+
+def _describe_result(call_id: str, content: object, number: int) -> Phrase:
+    """Return a short result in quotes, which it cannot close; of any other, the number of its message."""
+    text = read_result_text(content)
+    if len(text) > WHOLE_RESULT_CHARACTERS or (content and not text) or has_media(content):
+        # Paths are long, and those that mattered are in the lines of later calls.
+        ids = " ".join(each for each in list_ids(text) if "/" not in each)
+        return Phrase(call_id, f"#{number}", ids and f" has {ids}")
+    return Phrase(call_id, msgspec.json.encode(" ".join(text.split())).decode())
+
+
+def _clip(text: str, length: int) -> str:
+    line = " ".join(text[: 4 * length].split())
+    return line if len(line) <= length and len(text) <= 4 * length else f"{line[:length]}…"
