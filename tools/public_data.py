@@ -23,6 +23,8 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn
 
+from tools.public_agent_runs import CODING_FILES, SERVICE_FILE, read_agent_runs
+
 DATA_DIR: Final = Path(__file__).parents[1] / Path(os.environ.get("DATA_DIR") or "downloads").expanduser()
 """A relative DATA_DIR starts at the project's folder, as it does for make."""
 
@@ -176,6 +178,13 @@ DATASETS: Final = (
         files=["longmemeval_s_cleaned.json"],
         sha256="d6f21ea9d60a0d56f34a05b609c79c88a451d2ae03597821ea3d5a9678c3a442",
         build=partial(cut_questions, "longmemeval_s_cleaned.json", _LONGMEMEVAL_QUESTIONS),
+    ),
+    Dataset(
+        target="data/agent_runs_dev.json.xz",
+        base_url=_GITHUB,
+        files=[SERVICE_FILE, *CODING_FILES.values()],
+        sha256="3ba7d0242f2ad0e344c0f331069a159ca632d66516aa89590eae96bac02a8ccc",
+        build=lambda folder, output: write_xz_json({"runs": list(read_agent_runs(folder))}, output),
     ),
 )
 
