@@ -8,8 +8,7 @@ python examples/openai_agent.py
 import asyncio
 import os
 
-from agents import Agent, RunConfig, Runner
-from agents.run import CallModelData, ModelInputData
+from agents import Agent, Runner
 
 from engram_client import AsyncEngram
 from engram_client.openai_agents import EngramSession
@@ -20,20 +19,8 @@ MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = EngramSession(f"ann-{day}", client, user_id="ann")
-    recalled = await client.user("ann").context(
-        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
-    )
-
-    def add_memories(call: CallModelData[None]) -> ModelInputData:
-        items = list(call.model_data.input)
-        last = max(position for position, item in enumerate(items) if item.get("role") == "user")
-        items[last] = {"role": "user", "content": f"{recalled}\n\n{question}"}
-        return ModelInputData(items, call.model_data.instructions)
-
     agent = Agent(name="Friend", model=MODEL, instructions="Answer briefly.")
-    result = await Runner.run(
-        agent, question, session=session, run_config=RunConfig(call_model_input_filter=add_memories)
-    )
+    result = await Runner.run(agent, question, **session.with_prompt(max_tokens=16_000))
     return str(result.final_output)
 
 

@@ -6,8 +6,9 @@ calls too.
 
 import inspect
 from collections.abc import Mapping
-from typing import Any, Final, cast
+from typing import Any, Final, Unpack, cast
 
+from agents import RunConfig
 from agents.items import TResponseInputItem
 from agents.memory import OpenAIResponsesCompactionSession, await_session_mutation
 from agents.memory.session_settings import SessionSettings, coerce_session_settings, resolve_session_limit
@@ -15,6 +16,8 @@ from agents.memory.session_settings import SessionSettings, coerce_session_setti
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.client_types import check_client_type
 from engram_client.compacted_history import CompactedHistory
+from engram_client.openai_agents_run import PromptedRun, RunArguments
+from engram_client.prompt_options import PromptOptions, check_prompt_options
 from engram_client.wire import MessageView
 
 RESERVED_FIELDS: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
@@ -51,6 +54,17 @@ class EngramSession:
         self.session_settings: SessionSettings | None = (
             SessionSettings() if session_settings is None else coerce_session_settings(session_settings)
         )
+
+    def with_prompt(self, run_config: RunConfig | None = None, **options: Unpack[PromptOptions]) -> RunArguments:
+        """Return the arguments of a run that is stored here, and whose model gets `memory.prompt(**options)` at each step.
+
+            await Runner.run(agent, text, **session.with_prompt(max_tokens=16_000))
+
+        Raises:
+            ValueError: `run_config` has its own way to choose the model's input.
+        """
+        check_prompt_options(options)
+        return PromptedRun(self, self.memory, _item_to_message, options).build_arguments(run_config or RunConfig())
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
         """Return the newest items, or all, oldest first."""

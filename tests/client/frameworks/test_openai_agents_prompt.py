@@ -1,0 +1,305 @@
+"""`EngramSession.with_prompt` with the SDK's real runner and model clients."""
+
+import asyncio
+import json
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+import httpx2
+import pytest
+
+pytest.importorskip("agents", reason="openai-agents is not installed: make frameworks")
+
+from agents import (
+    Agent,
+    GuardrailFunctionOutput,
+    OpenAIChatCompletionsModel,
+    OpenAIResponsesModel,
+    RunConfig,
+    Runner,
+    RunState,
+    function_tool,
+    handoff,
+    output_guardrail,
+)
+from agents.extensions.handoff_filters import remove_all_tools
+from openai import AsyncOpenAI
+
+from engram_client import AsyncEngram
+from engram_client.errors import ConflictError, UnavailableError
+from engram_client.openai_agents import EngramSession
+from tests.client.frameworks.working_model import (
+    ANSWER,
+    BLOCK,
+    SYSTEM,
+    TASK,
+    count_tokens,
+    plan_reads,
+    read,
+    serve_working_model,
+)
+from tests.server_process import find_free_port
+
+QUIET = RunConfig(tracing_disabled=True)
+BUDGET = 2000
+
+
+@pytest.fixture
+def model():
+    with serve_working_model() as model:
+        yield model
+
+
+@pytest.fixture
+async def openai(model):
+    async with AsyncOpenAI(base_url=model.url, api_key="none") as client:
+        yield client
+
+
+@pytest.fixture
+def agent(openai):
+    return Agent("Checker", instructions=SYSTEM, model=OpenAIResponsesModel("m", openai), tools=[function_tool(read)])
+
+
+@pytest.fixture
+async def client(node):
+    async with AsyncEngram(node.url) as client:
+        yield client
+
+
+@pytest.fixture
+def chat(client, session_id):
+    return EngramSession(session_id, client, user_id=session_id)
+
+
+async def run_plainly(agent, text, chat, config=QUIET, **options):
+    return await Runner.run(agent, text, max_turns=200, **chat.with_prompt(config, max_tokens=BUDGET, **options))
+
+
+async def run_streamed(agent, text, chat):
+    result = Runner.run_streamed(agent, text, **chat.with_prompt(QUIET, max_tokens=BUDGET))
+    async for _ in result.stream_events():
+        pass
+    return result
+
+
+both_ways = pytest.mark.parametrize("run", [run_plainly, run_streamed])
+
+
+async def test_150_steps_and_a_second_run_keep_the_budget_with_two_requests_each(agent, model, node, chat):
+    model.plan = plan_reads(150)
+    sizes = []
+
+    async def note_size(request):
+        sizes.append(len(request.content))
+
+    async with (
+        httpx2.AsyncClient(event_hooks={"request": [note_size]}) as http,
+        AsyncEngram(node.url, http=http) as client,
+    ):
+        first = await run_plainly(agent, TASK, EngramSession(chat.session_id, client, user_id=chat.session_id))
+    second = await run_streamed(agent, "continue", chat)
+
+    assert len(model.requests) == 152
+    assert BUDGET / 2 < max(map(count_tokens, model.requests)) <= BUDGET
+    assert all(TASK in text and read(page) in text for page, text in enumerate(model.texts[1:151]))
+    assert ANSWER in model.texts[-1]
+    assert await chat.get_items() == first.to_input_list() + second.to_input_list()
+    assert len(sizes) == 2 * 151 + 1
+    assert max(sizes) < 1.1 * max(sizes[:10])
+
+
+@both_ways
+@pytest.mark.parametrize("api", [OpenAIResponsesModel, OpenAIChatCompletionsModel])
+async def test_parallel_calls_and_reasoning_reach_the_model_as_without_engram(run, api, agent, openai, model, chat):
+    agent.model = api("deepseek", openai)
+    field, start = ("input", 1) if api is OpenAIResponsesModel else ("messages", 2)
+    model.plan = plan_reads(2, width=2)
+    await Runner.run(agent, TASK, run_config=QUIET)
+    expected = model.requests[-1]
+    model.requests.clear()
+    model.plan = plan_reads(2, width=2)
+
+    result = await run(agent, TASK, chat)
+
+    assert model.requests[-1][field][start:] == expected[field][start:]
+    assert "thought 2" in model.texts[-1]
+    assert all(text.count(TASK) == text.count(BLOCK) == text.count(SYSTEM) == 1 for text in model.texts)
+    assert await chat.get_items() == result.to_input_list()
+
+
+async def test_reasoning_stays_without_an_id_if_the_app_omits_it(agent, openai, model, chat):
+    agent.model = OpenAIChatCompletionsModel("deepseek", openai)
+    model.plan = plan_reads(1)
+
+    await run_plainly(agent, TASK, chat, replace(QUIET, reasoning_item_id_policy="omit"))
+
+    assert "thought 1" in model.texts[-1]
+
+
+# `run_sync` shuts down the generators of a loop that it then uses again.
+@pytest.mark.filterwarnings("ignore:asynchronous generator .* was scheduled after:ResourceWarning")
+def test_synchronous_runs_can_share_their_arguments(model, node, session):
+    def run_twice():
+        client = AsyncEngram(node.url)
+        openai = AsyncOpenAI(base_url=model.url, api_key="none")
+        arguments = EngramSession(session.session_id, client).with_prompt(QUIET)
+        with asyncio.Runner() as loop:
+            for _ in range(2):
+                Runner.run_sync(Agent("Checker", model=OpenAIResponsesModel("m", openai)), TASK, **arguments)
+            loop.run(client.aclose())
+            loop.run(openai.close())
+
+    with ThreadPoolExecutor() as pool:
+        pool.submit(run_twice).result()
+
+    assert [text.count(TASK) for text in model.texts] == [1, 2]
+
+
+@both_ways
+async def test_equal_questions_continue_a_chat_of_the_plain_session(run, agent, model, chat, session):
+    model.plan = plan_reads(1)
+    await Runner.run(agent, "go on", session=chat, run_config=QUIET)
+
+    await run(agent, "go on", chat)
+    await run(agent, "go on", chat)
+
+    assert [each.content for each in session.messages() if each.content] == [
+        "go on",
+        read(0),
+        ANSWER,
+        *["go on", ANSWER] * 2,
+    ]
+    assert [model.texts[-1].count(text) for text in ("go on", read(0), BLOCK)] == [3, 1, 1]
+
+
+@both_ways
+async def test_after_a_handoff_the_prompt_has_the_other_instructions(run, agent, model, chat):
+    agent.handoffs = [agent.clone(name="clerk", instructions="You file pages.", handoffs=[])]
+    model.plan = [[("transfer_to_clerk", {})], *plan_reads(1)]
+
+    result = await run(agent, TASK, chat)
+
+    assert [request["instructions"] for request in model.requests] == [SYSTEM, *["You file pages."] * 2]
+    assert all(TASK in text and BLOCK in text for text in model.texts)
+    assert await chat.get_items() == result.to_input_list()
+
+
+@both_ways
+async def test_an_agent_that_runs_as_a_tool_keeps_its_own_input(run, agent, model, chat):
+    agent.tools = [*agent.tools, agent.clone().as_tool("ask", "Asks a clerk.")]
+    model.plan = [*plan_reads(1), [("ask", {"input": TASK})], *plan_reads(1)]
+
+    result = await run(agent, TASK, chat)
+
+    assert [BLOCK in text for text in model.texts] == [True, True, False, False, True]
+    assert await chat.get_items() == result.to_input_list()
+
+
+@both_ways
+@pytest.mark.parametrize("is_guarded", [False, True])
+async def test_a_run_resumes_from_its_saved_state_after_an_approval(run, is_guarded, agent, model, chat):
+    agent.tools = [function_tool(read, needs_approval=True)]
+    if is_guarded:  # the SDK then holds items back
+        agent.output_guardrails = [output_guardrail(lambda *_: GuardrailFunctionOutput(None, tripwire_triggered=False))]
+    model.plan = plan_reads(1)
+    state = await RunState.from_string(agent, (await run(agent, TASK, chat)).to_state().to_string())
+    state.approve(state.get_interruptions()[0])
+
+    await run(agent, state, chat)
+
+    assert [model.texts[-1].count(text) for text in (TASK, read(0), "thought 1", BLOCK)] == [1] * 4
+    assert len(await chat.get_items()) == 6
+
+
+async def test_a_run_that_was_stopped_between_steps_resumes_with_the_prompt(agent, model, chat):
+    @function_tool
+    async def pause() -> str:
+        stopped.cancel("after_turn")
+        return "paused"
+
+    agent.tools = [pause]
+    model.plan = [[("pause", {})]]
+    stopped = Runner.run_streamed(agent, TASK, **chat.with_prompt(QUIET))
+    async for _ in stopped.stream_events():
+        pass
+
+    await run_plainly(agent, stopped.to_state(), chat)
+
+    assert [BLOCK in text for text in model.texts] == [True, True]
+    assert len(await chat.get_items()) == 6
+
+
+@both_ways
+async def test_a_message_that_is_forgotten_in_mid_run_stays_away(run, agent, model, chat):
+    @function_tool
+    async def forget() -> None:
+        await chat.memory.pop()
+
+    agent.tools.append(forget)
+    model.plan = [*plan_reads(1), [("forget", {})]]
+
+    await run(agent, TASK, chat)
+    await run(agent, "continue", chat)
+
+    assert [read(0) in text for text in model.texts] == [False, True, False, False]
+    assert read(0) not in json.dumps(await chat.get_items())
+
+
+async def test_writes_that_are_delivered_twice_are_stored_once(agent, model, node, chat):
+    class Twice(httpx2.AsyncHTTPTransport):
+        async def handle_async_request(self, request):
+            await (await super().handle_async_request(request)).aread()
+            return await super().handle_async_request(request)
+
+    model.plan = plan_reads(2)
+
+    async with httpx2.AsyncClient(transport=Twice()) as http, AsyncEngram(node.url, http=http) as client:
+        result = await run_streamed(agent, TASK, EngramSession(chat.session_id, client, user_id=chat.session_id))
+
+    assert await chat.get_items() == result.to_input_list()
+
+
+@both_ways
+async def test_each_user_has_only_their_own_memory(run, agent, model, client, chat, session_id):
+    await client.user(session_id).add("My boat is called Otter.")
+    bob = f"bob {session_id}"
+
+    await run(agent, "What is my boat called?", chat)
+    await run(agent, "What is my boat called?", EngramSession(bob, client, user_id=bob))
+    with pytest.raises(ConflictError):
+        await run(agent, "And hers?", EngramSession(session_id, client, user_id=bob))
+
+    assert ["Otter" in text for text in model.texts] == [True, False]
+
+
+async def test_cache_markers_come_with_their_option(agent, model, chat):
+    await run_plainly(agent, TASK, chat, cache_markers=True)
+
+    assert model.requests[0]["prompt_cache_options"] == {"mode": "explicit"}
+    assert model.texts[0].count(SYSTEM) == model.texts[0].count("prompt_cache_breakpoint") == 1
+
+
+@both_ways
+async def test_a_node_that_is_down_stops_the_run(run, agent, model):
+    async with AsyncEngram(f"http://127.0.0.1:{find_free_port()}", timeout_s=0.1) as client:
+        with pytest.raises(UnavailableError):
+            await run(agent, TASK, EngramSession("down", client))
+
+    assert not model.requests
+
+
+async def test_what_the_prompt_would_undo_is_refused(agent, chat):
+    agent.handoffs = [handoff(Agent("clerk"), input_filter=remove_all_tools)]
+
+    with pytest.raises(ValueError, match="the handoff to 'clerk' filters"):
+        await run_plainly(agent, TASK, chat)
+    with pytest.raises(ValueError, match="run_config has call_model_input_filter"):
+        chat.with_prompt(RunConfig(call_model_input_filter=lambda call: call.model_data))
+
+
+async def test_wrong_arguments_are_named(chat):
+    with pytest.raises(TypeError, match="'budget' is no option of this prompt; it takes max_tokens"):
+        chat.with_prompt(budget=100)
+    with pytest.raises(TypeError, match="run_config is 100; it takes a RunConfig"):
+        chat.with_prompt(100)

@@ -1,0 +1,138 @@
+"""A model behind OpenAI's and Anthropic's APIs that thinks and calls tools by a plan, and refuses what those refuse."""
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from engram.inference.tokens import load_encoding
+from tests.chat_apis.rules import (
+    RefusedError,
+    check_anthropic,
+    check_openai,
+    check_responses,
+    check_thinking,
+    sign_prefix,
+)
+from tests.chat_apis.server import Json, ModelServer
+
+TASK = "Check all pages, but leave the payroll alone."
+SYSTEM = "You check pages."
+ANSWER = "Done."
+BLOCK = "<recalled_memory>"
+
+ENCODING = load_encoding()
+
+Step = list[tuple[str, Json | str]]
+"""The calls of one reply, each a name and arguments."""
+
+
+def read(page: int) -> str:
+    """Read a page."""
+    return f"Page {page} says: " + "all is in good order here. " * 30
+
+
+def plan_reads(count: int, width: int = 1) -> list[Step]:
+    return [[("read", {"page": step * width + each}) for each in range(width)] for step in range(count)]
+
+
+def count_tokens(value: Any) -> int:
+    """Return the tokens of all strings in a request, but for the definitions of tools."""
+    if isinstance(value, dict):
+        return sum(count_tokens(each) for key, each in value.items() if key != "tools")
+    if isinstance(value, list):
+        return sum(map(count_tokens, value))
+    return len(ENCODING.encode_ordinary(value)) if isinstance(value, str) else 0
+
+
+class WorkingModel:
+    """Takes a step of `plan` for each request. It refuses at None, and answers at an empty step and after the last."""
+
+    def __init__(self) -> None:
+        self.url = ""
+        self.plan: list[Step | None] = []
+        self.requests: list[Json] = []
+
+    @property
+    def texts(self) -> list[str]:
+        return list(map(json.dumps, self.requests))
+
+    def take_step(self, body: Json) -> tuple[int, list[tuple[str, str, str]]]:
+        self.requests.append(body)
+        number = len(self.requests)
+        step = self.plan.pop(0) if self.plan else []
+        if step is None:
+            raise RefusedError("Try again.")
+        return number, [
+            (f"call_{number}_{at}", name, arguments if isinstance(arguments, str) else json.dumps(arguments))
+            for at, (name, arguments) in enumerate(step)
+        ]
+
+    def respond(self, body: Json) -> Json | str:
+        check_responses(body["input"])
+        number, calls = self.take_step(body)
+        text = {"type": "output_text", "text": ANSWER, "annotations": []}
+        items = [
+            {
+                "type": "function_call",
+                "id": f"fc{'abc'[at]}_r{number}",
+                "call_id": call_id,
+                "name": name,
+                "arguments": arguments,
+            }
+            for at, (call_id, name, arguments) in enumerate(calls)
+        ] or [
+            {"type": "message", "id": f"msg_r{number}", "role": "assistant", "status": "completed", "content": [text]}
+        ]
+        reasoning = {
+            "type": "reasoning",
+            "id": f"rs_r{number}",
+            "summary": [],
+            "encrypted_content": f"thought {number}",
+        }
+        response = {"id": f"resp_{number}", "object": "response", "status": "completed", "output": [reasoning, *items]}
+        if body.get("stream"):
+            return f"data: {json.dumps({'type': 'response.completed', 'response': response})}\n\n"
+        return response
+
+    def complete(self, body: Json) -> Json | str:
+        check_openai([{key: each[key] for key in each if key != "reasoning_content"} for each in body["messages"]])
+        number, calls = self.take_step(body)
+        message: Json = {"role": "assistant", "content": ANSWER}
+        if calls:
+            message |= {"content": None, "reasoning_content": f"thought {number}"}
+            message["tool_calls"] = [
+                {"index": at, "id": call_id, "type": "function", "function": {"name": name, "arguments": arguments}}
+                for at, (call_id, name, arguments) in enumerate(calls)
+            ]
+        choice = {"index": 0, "delta" if body.get("stream") else "message": message, "finish_reason": "stop"}
+        response = {"id": f"chatcmpl_{number}", "created": 1, "model": body["model"], "choices": [choice]}
+        return f"data: {json.dumps(response)}\n\ndata: [DONE]\n\n" if body.get("stream") else response
+
+    def answer_as_claude(self, body: Json) -> Json:
+        check_anthropic(body["messages"])
+        check_thinking(body.get("system"), body["messages"])
+        number, calls = self.take_step(body)
+        signature = sign_prefix(body.get("system"), body["messages"])
+        blocks = [
+            {"type": "tool_use", "id": call_id, "name": name, "input": json.loads(arguments)}
+            for call_id, name, arguments in calls
+        ] or [{"type": "text", "text": ANSWER}]
+        return {
+            "id": f"msg_{number}",
+            "type": "message",
+            "role": "assistant",
+            "model": body["model"],
+            "content": [{"type": "thinking", "thinking": f"thought {number}", "signature": signature}, *blocks],
+            "stop_reason": "tool_use" if calls else "end_turn",
+            "usage": {"input_tokens": 9, "output_tokens": 9},
+        }
+
+
+@contextmanager
+def serve_working_model() -> Iterator[WorkingModel]:
+    model = WorkingModel()
+    routes = {"/responses": model.respond, "/completions": model.complete, "/messages": model.answer_as_claude}
+    with ModelServer(routes) as server:
+        model.url = server.url
+        yield model
