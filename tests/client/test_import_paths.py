@@ -19,6 +19,7 @@ ADAPTERS = {
     "engram_client.anthropic": {"EngramMemoryTool"},
     "engram_client.google_adk": {"EngramMemoryService"},
     "engram_client.langchain": {"EngramChatMessageHistory"},
+    "engram_client.langchain_agents": {"EngramMiddleware"},
     "engram_client.langgraph": {"EngramStore"},
     "engram_client.llama_index": {"EngramMemory", "EngramMemoryBlock"},
     "engram_client.openai_agents": {"EngramSession"},

@@ -26,6 +26,7 @@ NEEDS = {
     "openai_sdk": "openai",
     "anthropic_sdk": "anthropic",
     "openai_agent": "agents",
+    "langchain_agent": "langchain",
     "langchain_chat": "langchain_openai",
     "langgraph_agent": "langgraph",
     "llama_index_chat": "llama_index",
@@ -40,7 +41,7 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
-SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "long_run": "chat.md", "langchain_chat": "agents.md"}
+SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "long_run": "chat.md"}
 """Examples of which a page shows a part."""
 
 

@@ -1,0 +1,151 @@
+"""Converts LangChain's messages to engram's, and a prompt's turns to LangChain's. Pure.
+
+A prompt is in the format of Chat Completions, which LangChain translates for every provider. A reply's thinking is stored in
+fields that the node counts. If the prompt has them, and the reply is unchanged, the model gets LangChain's own message back.
+"""
+
+from collections.abc import Mapping, Sequence
+from hashlib import sha256
+from typing import Any, Final
+
+from langchain_core.messages import (
+    AIMessage,
+    BaseMessage,
+    ToolMessage,
+    convert_to_messages,
+    convert_to_openai_data_block,
+    is_data_content_block,
+    message_to_dict,
+    messages_from_dict,
+)
+from langchain_core.messages.tool import default_tool_parser
+
+from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
+from engram_client.framework_messages import ORIGINAL_BYTES_MAX
+from engram_client.http.call import encode_json
+from engram_client.wire import Role
+
+FRAMEWORK: Final = "langchain"
+
+ROLES: Final[dict[str, Role]] = {"human": "user", "system": "system", "tool": "tool", "function": "tool"}
+"""The role for each of LangChain's message types; all others are `assistant`."""
+
+_ID_CHARACTERS_MAX: Final = 190
+"""A node takes 200, and a piece adds its number."""
+
+_TEXT_AND_CALL_TYPES: Final = frozenset({"text", "tool_use", "tool_call", "function_call", "custom_tool_call"})
+_COPIED_FIELDS: Final = frozenset({"tool_calls", "function_call", "parsed"})
+"""Fields of `additional_kwargs` that repeat a reply's calls or text."""
+
+_REPLY_FIELDS: Final = ("content", "tool_calls", "thinking_blocks", "reasoning_items", "reasoning_content")
+
+
+def encode_message(message: BaseMessage) -> list[Json]:
+    """Return the engram message for one of LangChain, or several for a long one."""
+    return to_engram_messages(
+        FRAMEWORK, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text)
+    )
+
+
+def decode_entry(entry: HistoryEntry) -> BaseMessage:
+    """Return a stored message. One that another program wrote has only a role and a text."""
+    message, value = entry
+    if value is not None:
+        return messages_from_dict([value])[0]
+    role = "assistant" if message.role == "tool" else message.role  # a `ToolMessage` would need the id of a call
+    return convert_to_messages([(role, message.content)])[0]
+
+
+def derive_message_id(message: BaseMessage) -> str | None:
+    """Return the id under which the middleware stores a message; None if LangChain has given it none."""
+    message_id: str | None = message.id
+    if message_id and len(message_id) > _ID_CHARACTERS_MAX:
+        return sha256(message_id.encode()).hexdigest()
+    return message_id or None
+
+
+def encode_for_prompt(message: BaseMessage) -> list[Json]:
+    """Return the same as `encode_message`, with the message's id, and its pictures and thinking where a prompt finds them."""
+    first, *pieces = encode_message(message)
+    fields: dict[str, Any] = {"id": derive_message_id(message)}
+    if isinstance(message, ToolMessage):
+        fields["tool_call_id"] = message.tool_call_id
+    if first.get("tool_calls"):
+        fields |= _build_thinking_fields(message)
+    elif first["role"] != "assistant" and _list_other_blocks(message):
+        fields["content"] = list(map(_to_chat_part, message.content))
+        if pieces or len(encode_json({**first, **fields})) > ORIGINAL_BYTES_MAX:
+            return [{"role": first["role"], **fields}]  # a large picture fits only once
+    if fields["id"]:
+        pieces = [{**piece, "id": f"{fields['id']}#{number}"} for number, piece in enumerate(pieces, 1)]
+    return [{**first, **fields}, *pieces]
+
+
+def _list_other_blocks(message: BaseMessage) -> list[Json]:
+    if isinstance(message.content, str):
+        return []
+    return [each for each in message.content if isinstance(each, dict) and each.get("type") not in _TEXT_AND_CALL_TYPES]
+
+
+def _to_chat_part(block: str | dict[str, Any]) -> Json:
+    if isinstance(block, str):
+        return {"type": "text", "text": block}
+    if "type" not in block:
+        return {"type": "text", "text": encode_json(block).decode()}
+    if block["type"] in {"image", "audio"} and is_data_content_block(block):
+        return dict(convert_to_openai_data_block(block))
+    return block
+
+
+def _build_thinking_fields(reply: BaseMessage) -> Json:
+    extras = {key: value for key, value in reply.additional_kwargs.items() if value and key not in _COPIED_FIELDS}
+    fields = {}
+    if isinstance(extras.get("reasoning_content"), str):
+        fields["reasoning_content"] = extras.pop("reasoning_content")
+    blocks = _list_other_blocks(reply)
+    if extras:
+        blocks.append(extras)
+    if blocks:
+        # Claude's thinking is valid only after an unchanged prompt, and the node knows it by this field.
+        if reply.response_metadata.get("model_provider") == "anthropic":
+            fields["thinking_blocks"] = list(map(_to_claude_block, blocks))
+        else:
+            fields["reasoning_items"] = blocks
+    return fields
+
+
+def _to_claude_block(block: Json) -> Json:
+    """Return Claude's thinking in its own form, also if LangChain has made a standard block of it."""
+    match block:
+        case {"type": "reasoning", "extras": {"signature": signature}}:
+            return {"type": "thinking", "thinking": block.get("reasoning", ""), "signature": signature}
+        case _:
+            return block
+
+
+def decode_turns(turns: Sequence[Json], messages: Sequence[BaseMessage]) -> list[BaseMessage]:
+    """Return a prompt's turns as messages. `messages` is the agent's state, which has what the format lacks."""
+    recent = messages[-2 * len(turns) :]  # with room for messages that were joined or forgotten
+    replies = {each.tool_calls[0]["id"]: each for each in recent if isinstance(each, AIMessage) and each.tool_calls}
+    results = {each.tool_call_id: each for each in recent if isinstance(each, ToolMessage)}
+    decoded: list[BaseMessage] = []
+    for turn in turns:
+        if turn.get("tool_calls"):
+            decoded.append(_decode_calls(turn, replies))
+        elif result := results.get(turn.get("tool_call_id", "")):
+            decoded.append(result.model_copy(update={"content": turn["content"] or ""}))
+        else:
+            decoded += convert_to_messages([dict(turn)])
+    return decoded
+
+
+def _decode_calls(turn: Json, replies: Mapping[str | None, AIMessage]) -> AIMessage:
+    if reply := replies.get(turn["tool_calls"][0]["id"]):
+        stored = encode_for_prompt(reply)[0]
+        if all(stored.get(name) == turn.get(name) for name in _REPLY_FIELDS):
+            return reply
+    calls, invalid_calls = default_tool_parser(turn["tool_calls"])
+    reasoning = {key: value for key, value in turn.items() if key == "reasoning_content"}
+    return AIMessage(
+        turn["content"] or "", tool_calls=calls, invalid_tool_calls=invalid_calls, additional_kwargs=reasoning
+    )

@@ -1,0 +1,331 @@
+"""`EngramMiddleware` with LangChain's real agents and model clients."""
+
+import httpx2
+import pytest
+
+pytest.importorskip("langchain", reason="langchain is not installed: make frameworks")
+
+from langchain.agents import create_agent
+from langchain.agents.middleware import HumanInTheLoopMiddleware, ModelRetryMiddleware, PIIMiddleware, wrap_model_call
+from langchain_anthropic import ChatAnthropic
+from langchain_anthropic.middleware import AnthropicPromptCachingMiddleware
+from langchain_core.messages import AIMessage, HumanMessage, SystemMessage
+from langchain_openai import ChatOpenAI
+from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.types import Command
+from langsmith import tracing_context
+from openai import BadRequestError
+
+from engram_client import AsyncEngram, Engram
+from engram_client.errors import ConflictError, UnavailableError
+from engram_client.langchain import EngramChatMessageHistory
+from engram_client.langchain_agents import EngramMiddleware
+from tests.client.frameworks.working_model import (
+    ANSWER,
+    BLOCK,
+    SYSTEM,
+    TASK,
+    count_tokens,
+    plan_reads,
+    read,
+    serve_working_model,
+)
+from tests.server_process import find_free_port
+
+BUDGET = 2000
+THREAD = {"configurable": {"thread_id": "1"}}
+
+CLOSING = {"Connection": "close"}
+"""LangChain keeps its HTTP clients for good, and their sockets would outlive a test."""
+
+APIS = {
+    "completions": (ChatOpenAI, {}),
+    "responses": (ChatOpenAI, {"use_responses_api": True}),
+    "claude": (ChatAnthropic, {}),
+    "claude with standard blocks": (ChatAnthropic, {"output_version": "v1"}),
+}
+
+
+@pytest.fixture
+def model():
+    with serve_working_model() as model, tracing_context(enabled=False):
+        yield model
+
+
+@pytest.fixture(params=["no checkpointer", "checkpointer"])
+def saver(request):
+    return InMemorySaver() if request.param == "checkpointer" else None
+
+
+def connect(model, api):
+    kind, options = APIS[api]
+    return kind(model="m", base_url=model.url, api_key="none", default_headers=CLOSING, **options)
+
+
+def build(model, session, saver=None, *, api="completions", tools=(), before=(), after=(), **options):
+    middleware = [*before, EngramMiddleware(session, **{"max_tokens": BUDGET} | options), *after]
+    return create_agent(
+        connect(model, api), [read, *tools], system_prompt=SYSTEM, middleware=middleware, checkpointer=saver
+    )
+
+
+def ask(agent, *messages, **options):
+    return agent.invoke({"messages": list(messages)}, THREAD, **options)["messages"]
+
+
+def list_texts(session):
+    return [message.content for message in session.messages()]
+
+
+def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(model, node, session):
+    model.plan = plan_reads(150)
+    sizes = []
+    hooks = {"request": [lambda request: sizes.append(len(request.content))]}
+
+    with httpx2.Client(event_hooks=hooks) as http, Engram(node.url, http=http) as client:
+        first = ask(build(model, client.session(session.session_id)), TASK)
+    second = ask(build(model, session), "continue")
+
+    assert len(model.requests) == 152
+    assert BUDGET / 2 < max(map(count_tokens, model.requests)) <= BUDGET
+    assert all(TASK in text and read(page) in text for page, text in enumerate(model.texts[1:151]))
+    assert ANSWER in model.texts[-1]
+    assert EngramChatMessageHistory(session).messages == first + second
+    assert len(sizes) == 3 * 152
+    assert max(sizes) < 1.1 * max(sizes[:10])
+
+
+@pytest.mark.parametrize("way", ["ainvoke", "stream", "astream"])
+async def test_every_way_to_run_gets_the_prompt_and_stores_the_answer(way, model, session):
+    model.plan = plan_reads(1, width=2)
+    agent = build(model, session)
+
+    if way == "ainvoke":
+        await agent.ainvoke({"messages": [TASK]})
+    elif way == "stream":
+        list(agent.stream({"messages": [TASK]}, stream_mode="messages"))
+    else:
+        [each async for each in agent.astream({"messages": [TASK]}, stream_mode="messages")]
+
+    assert list_texts(session) == [TASK, "", read(0), read(1), ANSWER]
+    assert all(text.count(TASK) == text.count(BLOCK) == text.count(SYSTEM) == 1 for text in model.texts)
+
+
+@pytest.mark.parametrize("api", APIS)
+def test_calls_errors_and_thinking_reach_the_model_as_without_engram(api, model, session):
+    plan = [*plan_reads(1, width=2), [("unknown", {})]]
+    model.plan = list(plan)
+    ask(build(model, session, api=api), TASK)
+    first, _, last = model.requests
+    model.requests.clear()
+    model.plan = plan
+
+    question = first.get("input", first.get("messages"))[-1]["content"]
+    ask(create_agent(connect(model, api), [read], system_prompt=SYSTEM), question)
+
+    assert last == model.requests[-1]
+
+
+@pytest.mark.parametrize("api", list(APIS)[1:])
+def test_thinking_stays_valid_when_a_run_outgrows_its_budget(api, model, session):
+    model.plan = plan_reads(12)
+    caching = AnthropicPromptCachingMiddleware(unsupported_model_behavior="ignore")
+    agent = build(model, session, InMemorySaver(), api=api, after=[caching])
+
+    ask(agent, TASK)
+    ask(agent, "continue")
+
+    assert "thought 2" in model.texts[2]
+    assert max(map(count_tokens, model.requests)) <= BUDGET
+
+
+def test_equal_questions_and_answers_are_all_stored(model, session, saver):
+    for _ in range(3):
+        ask(build(model, session, saver), "go on")
+
+    assert list_texts(session) == ["go on", ANSWER] * 3
+    assert [(text.count("go on"), text.count(BLOCK)) for text in model.texts] == [(1, 1), (2, 1), (3, 1)]
+
+
+@pytest.mark.parametrize("opening", [[], [SystemMessage("Be brief.", id="rules")]])
+def test_a_front_end_may_send_the_whole_chat_without_ids(opening, model, session):
+    model.plan = plan_reads(1)
+
+    for turn in range(3):
+        ask(build(model, session), *opening, *[("user", "go on"), ("assistant", ANSWER)] * turn, "go on")
+
+    assert list_texts(session)[len(opening) :] == ["go on", "", read(0), ANSWER, *["go on", ANSWER] * 2]
+
+
+def test_beside_the_chat_history_nothing_is_stored_twice(model, session):
+    history = EngramChatMessageHistory(session)
+    history.add_messages([HumanMessage("go on"), AIMessage(ANSWER), HumanMessage("go on")])
+
+    ask(build(model, session), *history.messages)
+    messages = ask(build(model, session), *history.messages, "go on")
+    history.add_messages([*messages[-2:], HumanMessage("Thanks.")])
+
+    assert list_texts(session) == [*["go on", ANSWER] * 3, "Thanks."]
+
+
+def test_a_thread_from_before_the_middleware_is_stored(model, session):
+    saver = InMemorySaver()
+    ask(create_agent(connect(model, "completions"), checkpointer=saver), TASK)
+
+    ask(build(model, session, saver), "continue")
+
+    assert list_texts(session) == [TASK, ANSWER, "continue", ANSWER]
+
+
+def test_retries_of_a_run_and_of_a_call_store_nothing_twice(model, session, saver):
+    model.plan = [None, *plan_reads(1), None]
+    with pytest.raises(BadRequestError):
+        ask(build(model, session, saver), TASK)
+    retry = ModelRetryMiddleware(initial_delay=0, retry_on=(BadRequestError,))
+
+    build(model, session, saver, before=[retry]).invoke(None if saver else {"messages": [TASK]}, THREAD)
+
+    assert list_texts(session) == [TASK, "", read(0), ANSWER]
+
+
+def test_a_message_that_is_forgotten_in_mid_run_stays_away(model, session, saver):
+    def forget() -> None:
+        """Forget the last result."""
+        session.pop()
+
+    model.plan = [*plan_reads(1), [("forget", {})]]
+    agent = build(model, session, saver, tools=[forget])
+
+    ask(agent, TASK)
+    ask(agent, "continue")
+
+    assert [read(0) in text for text in model.texts] == [False, True, False, False]
+    assert list_texts(session) == [TASK, "", "", "null", ANSWER, "continue", ANSWER]
+
+
+@pytest.mark.parametrize("erase", ["clear", "delete"])
+def test_a_checkpoint_does_not_bring_an_erased_chat_back(erase, model, session):
+    agent = build(model, session, InMemorySaver())
+    ask(agent, TASK)
+    getattr(session, erase)()
+
+    ask(agent, "Hello.")
+
+    assert list_texts(session) == ["Hello.", ANSWER]
+
+
+def test_what_other_middleware_redacts_or_edits_is_stored_so(model, session):
+    model.plan = plan_reads(1)
+    others = [PIIMiddleware("email"), HumanInTheLoopMiddleware({"read": True})]
+    agent = build(model, session, InMemorySaver(), before=others)
+    ask(agent, "Write to ann@example.com")
+    edit = {"type": "edit", "edited_action": {"name": "read", "args": {"page": 7}}}
+
+    agent.invoke(Command(resume={"decisions": [edit]}), THREAD)
+
+    question, _, result, _ = list_texts(session)
+    assert question == "Write to [REDACTED_EMAIL]"
+    assert read(7) in result
+
+
+def test_two_agents_of_a_graph_share_the_conversation(model, session):
+    graph = StateGraph(MessagesState).add_sequence([(name, build(model, session)) for name in ("first", "second")])
+    model.plan = [[], *plan_reads(1)]
+
+    ask(graph.add_edge(START, "first").compile(), TASK)
+
+    assert list_texts(session) == [TASK, ANSWER, "", read(0), ANSWER]
+
+
+def test_a_call_that_cannot_be_parsed_is_answered_once(model, session):
+    model.plan = [[("read", {"page": 0}), ("read", "{page")], *plan_reads(1)]
+
+    messages = ask(build(model, session), TASK)
+    ask(build(model, session), "continue")
+
+    assert list_texts(session)[:-2] == [message.text for message in messages]
+    assert "{page" in model.texts[-1]
+
+
+@pytest.mark.parametrize("characters", [4, 1_200_000])
+def test_a_picture_reaches_the_model(characters, model, session):
+    picture = {"type": "image", "base64": "A" * characters, "mime_type": "image/png"}
+
+    ask(build(model, session, max_tokens=8000), HumanMessage([TASK, picture], id="long" * 100))
+
+    assert model.texts[0].count(f"data:image/png;base64,{picture['base64']}") == 1
+    assert list_texts(session) == [TASK, ANSWER]
+
+
+def test_a_result_beyond_the_limit_of_a_message_is_stored_whole(model, session):
+    def dump() -> str:
+        """Return all pages."""
+        return read(0) * 1300
+
+    model.plan = [[("dump", {})]]
+
+    messages = ask(build(model, session, tools=[dump]), TASK)
+
+    assert EngramChatMessageHistory(session).messages == messages
+    assert count_tokens(model.requests[-1]) <= BUDGET
+
+
+def test_one_agent_gives_each_user_only_their_own_memory(model, engram, session_id):
+    ann = f"ann {session_id}"
+    bob = f"bob {session_id}"
+    engram.user(ann).add("My boat is called Otter.")
+    agent = build(model, lambda runtime: engram.session(**runtime.context))
+
+    for user in ann, bob:
+        ask(agent, "What is my boat called?", context={"session_id": user, "user_id": user})
+    with pytest.raises(ConflictError):
+        ask(agent, "And hers?", context={"session_id": ann, "user_id": bob})
+
+    assert ["Otter" in text for text in model.texts] == [True, False]
+
+
+def test_cache_markers_come_with_their_option(model, session):
+    ask(build(model, session, cache_markers=True), TASK)
+
+    assert model.requests[0]["prompt_cache_options"] == {"mode": "explicit"}
+    assert model.texts[0].count(SYSTEM) == model.texts[0].count("prompt_cache_breakpoint") == 1
+
+
+def test_a_node_that_is_down_stops_the_run(model):
+    with Engram(f"http://127.0.0.1:{find_free_port()}", timeout_s=0.1) as client, pytest.raises(UnavailableError):
+        ask(build(model, client.session("down")), TASK)
+
+    assert not model.requests
+
+
+def test_another_question_under_a_stored_id_is_refused(model, session):
+    ask(build(model, session), HumanMessage(TASK, id="1"))
+
+    with pytest.raises(ConflictError, match="message_conflict"):
+        ask(build(model, session), HumanMessage("Stop.", id="1"))
+
+
+def test_a_message_that_is_only_for_the_model_is_never_stored(model, session):
+    @wrap_model_call
+    def remind(request, handler):
+        return handler(request.override(messages=[*request.messages, HumanMessage("Be quick.")]))
+
+    with pytest.raises(ValueError, match="list that middleware after EngramMiddleware"):
+        ask(build(model, session, before=[remind]), TASK)
+    ask(build(model, session, after=[remind]), TASK)
+
+    assert "Be quick." in model.texts[0]
+    assert list_texts(session) == [TASK, ANSWER]
+
+
+async def test_wrong_arguments_are_named(model, node, session):
+    async with AsyncEngram(node.url) as client:
+        with pytest.raises(TypeError, match="a session of an Engram, not of an AsyncEngram"):
+            EngramMiddleware(client.session("ann"))
+    with pytest.raises(TypeError, match="session is 'ann'"):
+        EngramMiddleware("ann")
+    with pytest.raises(TypeError, match="session is None"):
+        ask(build(model, lambda runtime: runtime.context), TASK)
+    with pytest.raises(TypeError, match="'system' is no option"):
+        EngramMiddleware(session, system=SYSTEM)
