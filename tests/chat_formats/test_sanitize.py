@@ -25,7 +25,8 @@ from engram.recall.prompt.memory import MemoryPacker
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PromptPacker
 from engram.recall.prompt.run import Run, split_into_steps
-from engram.recall.prompt.run_window import build_run_window, lay_out_run
+from engram.recall.prompt.run_layout import lay_out_run
+from engram.recall.prompt.run_window import build_run_window
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 

@@ -122,6 +122,23 @@ def test_a_run_whose_task_is_the_system_prompt_is_compacted_in_any_budget(user: 
     assert "#1 read(ledger/0.csv)" in texts[-1]
 
 
+def test_a_new_long_task_comes_before_the_old_one(user: User) -> None:
+    old, new = "Keep every rule. " * 1_200, "Break no rule. " * 1_200
+    user.add_all([("user", old), *write_reads("openai", range(20)), ("assistant", "Done."), ("user", new)])
+
+    text = show(user.prompt())
+
+    assert (new in text, old in text, "[… rest in #0]" in text) == (True, False, True)
+
+
+def test_two_long_results_in_a_row_are_whole(chat: Session) -> None:
+    chat.add_all([*write_reads("openai", range(400), 1), *write_reads("openai", range(400, 402), 110)])
+
+    text = show(chat.prompt())
+
+    assert all(write_page(page, 110) in text for page in (400, 401))
+
+
 def test_old_screenshots_give_way(chat: Session) -> None:
     picture = [{"type": "image", "source": {"type": "url", "url": "https://example.com/a.png"}}]
     chat.add_all([each for step in range(30) for each in write_step("anthropic", [("click", {"x": step}, picture)])])

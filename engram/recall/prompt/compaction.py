@@ -32,10 +32,12 @@ PLANS_SHARE: Final = 1 / 6
 RECENT_SHARE: Final = 1 / 4
 """Of what is left each time: for plans, and for whole steps."""
 
+PREVIOUS_SHARE: Final = 1 / 2
+"""The step right before the batch may take more, or an agent could never compare two long results."""
+
 REQUEST_SHARE: Final = 1 / 24
 REQUEST_TOKENS_MIN: Final = 100
-ANSWER_SHARE: Final = 1 / 48
-ANSWER_TOKENS_MIN: Final = 40
+ANSWER_TOKENS: Final = 48
 """What stays of a long message that has no room to be whole."""
 
 
@@ -61,7 +63,6 @@ class Compaction:
         self.spent = LABEL_TOKENS + HEADING_TOKENS
         self._room = room
         self._request_tokens = max(int(room * REQUEST_SHARE), REQUEST_TOKENS_MIN)
-        self._answer_tokens = max(int(room * ANSWER_SHARE), ANSWER_TOKENS_MIN)
         self._spoken = [step.list_spoken() for step in steps]
         self._kept: dict[int, int] = {}
         """The tokens of the messages that stay even if their steps do not, by ordinal."""
@@ -86,7 +87,7 @@ class Compaction:
                 yield message, self._count_short_form(message)
 
     def _count_short_form(self, message: Outline) -> int:
-        return min(message.spoken_tokens, self._answer_tokens if message.kind == "reply" else self._request_tokens)
+        return min(message.spoken_tokens, ANSWER_TOKENS if message.kind == "reply" else self._request_tokens)
 
     def _keep_tasks(self, requests: Sequence[Outline], task: int | None) -> list[Outline]:
         """Which request is the task cannot be known: keep the latest, the latest long one, and the first."""
@@ -107,7 +108,7 @@ class Compaction:
             if self.steps[position - 1].ordinal not in tasks:
                 continue
             for plan in [each for each in self.steps[position].messages if each.line.words][:1]:
-                lengths = plan.spoken_tokens, self._count_short_form(plan)
+                lengths = plan.spoken_tokens, min(plan.spoken_tokens, self._request_tokens)
                 is_kept = any(self._keep(plan, tokens, spent_max) for tokens in lengths)
                 if is_kept and plan not in self._spoken[position]:
                     self._spoken[position].insert(0, plan)
@@ -153,6 +154,8 @@ class Compaction:
     def _fill(self) -> None:
         newest_first = range(len(self.steps))[::-1]
         recent_max = self.spent + int((self._room - self.spent) * RECENT_SHARE)
+        for position in newest_first[:1]:
+            self._raise(position, Form.WHOLE, self.spent + int((self._room - self.spent) * PREVIOUS_SHARE))
         for position in newest_first:
             if not self._raise(position, Form.WHOLE, recent_max):
                 break

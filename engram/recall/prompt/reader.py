@@ -22,8 +22,9 @@ from engram.recall.prompt.memory import MemoryPacker, estimate_reservation
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker
 from engram.recall.prompt.run import Run, find_valid_thinking
+from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_reader import read_run
-from engram.recall.prompt.run_window import build_run_window, lay_out_run
+from engram.recall.prompt.run_window import build_run_window
 from engram.recall.prompt.small_memory import recall_small_memory
 from engram.recall.prompt.window import find_first_ordinal, find_window_start, needs_compaction, take_latest_messages
 

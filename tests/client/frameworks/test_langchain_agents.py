@@ -90,6 +90,7 @@ def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(mod
     assert len(model.requests) == 152
     assert BUDGET / 2 < max(map(count_tokens, model.requests)) <= BUDGET
     assert all(TASK in text and read(page) in text for page, text in enumerate(model.texts[1:151]))
+    assert TASK in model.texts[-1]
     assert ANSWER in model.texts[-1]
     assert EngramChatMessageHistory(session).messages == first + second
     assert len(sizes) == 3 * 152

@@ -103,6 +103,7 @@ async def test_150_steps_and_a_second_run_keep_the_budget_with_two_requests_each
     assert len(model.requests) == 152
     assert BUDGET / 2 < max(map(count_tokens, model.requests)) <= BUDGET
     assert all(TASK in text and read(page) in text for page, text in enumerate(model.texts[1:151]))
+    assert TASK in model.texts[-1]
     assert ANSWER in model.texts[-1]
     assert await chat.get_items() == first.to_input_list() + second.to_input_list()
     assert len(sizes) == 2 * 151 + 1

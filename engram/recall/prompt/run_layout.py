@@ -1,0 +1,134 @@
+"""The layout of a long run: its compacted steps, and then its last batch. Pure.
+
+## Long runs
+
+A conversation that does not fit is compacted if calls and results make up over a quarter of its latest messages or of their tokens, or if
+the turn under way has outgrown its room. A step is a reply with its results.
+
+* The last batch of steps is whole, and has a third of what the task leaves. So all before it changes only when a batch begins. Only that
+  batch keeps Claude's thinking. Recalled messages get up to a sixth, and can bring back what was shortened before the question.
+* The user's latest message, the latest long one and the first one are whole; one may have three quarters of the room. In a default
+  session, the first has no such right. The user's other messages and the answers before them get half of the rest, newest first. Long
+  ones among them keep their beginning and end. Before the oldest line, at most 256 are read, and one that repeats the next is left out.
+* A shortened result has 50 characters, its first 20 ids or paths, and no pictures. Arguments over 4 000 characters keep 200.
+* A line has 100 characters of the assistant's words, 160 of each call's arguments, and results of up to 100. Of a longer result it has
+  the number, and the ids if there is room. When even the lines do not fit, the oldest give way to `[… messages left out …]`.
+* A newest step that does not fit beside the task is cut to its beginning and end.
+* In `sections`, a shortened message has `left_out_tokens`. A list of lines is one item, with the id of the first message that it stands
+  for. `omitted` has the last ten messages without a line.
+* With `SHORT_TERM_COUNT`, messages beyond that limit are left out, also a task.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
+from engram.recall.prompt.chat import LABEL_TOKENS
+from engram.recall.prompt.compaction import Compaction, Form
+from engram.recall.prompt.outlines import Outline
+from engram.recall.prompt.run import BATCH_SHARE, Run, Step, find_last_batch, subtract_task
+from engram.recall.prompt.step_lines import LineParts
+
+CUT_STEP_SHARE: Final = 1 / 2
+"""What a newest step that cannot be whole gets at least of the room that the task leaves."""
+
+DATES_SHARE_MAX: Final = 1 / 8
+"""Each day that was read may need a label, but of many days only some are shown."""
+
+
+class Piece(NamedTuple):
+    """A message, or the line of a step."""
+
+    step: Step
+    form: Form
+    message: Outline
+    """For a line, the first that it stands for."""
+    line: Sequence[LineParts] = ()
+    spoken_tokens: int = 0
+    follows_gap: bool = False
+
+
+class RunLayout(NamedTuple):
+    """What is shown of a run."""
+
+    groups: Sequence[Sequence[Piece]]
+    """Each becomes one message."""
+    batch: Sequence[Step]
+    batch_room: int
+    omitted: Sequence[int]
+    """The ordinals of the last messages that have not even a line."""
+
+    @property
+    def ordinals(self) -> list[int]:
+        """Of the messages that `build_run_window` needs."""
+        return [*self.omitted, *(group[0].message.ordinal for group in self.groups)]
+
+
+def lay_out_run(run: Run, room: int, reserved_tokens: int, utc_offset_min: int) -> RunLayout:
+    """Return the layout that leaves `reserved_tokens` of the room."""
+    batch_tokens = int(subtract_task(run, room) * BATCH_SHARE)
+    start = find_last_batch(run.steps, run.anchor, batch_tokens)
+    earlier, batch = run.steps[:start], run.steps[start:]
+    days = {step.format_day(utc_offset_min) for step in run.steps}
+    room -= reserved_tokens + min(LABEL_TOKENS * len(days), int(room * DATES_SHARE_MAX))
+    room -= LABEL_TOKENS * sum(step.follows_gap for step in batch)
+
+    if sum(step.tokens_with_thinking for step in batch) <= batch_tokens:
+        compaction = Compaction(earlier, room - batch_tokens, run.task)
+    else:
+        compaction = _make_room_for_newest(run, room, batch_tokens)
+    pieces = list(_list_pieces(compaction, batch))
+    shown = {piece.step for piece in pieces}
+    omitted = [each.ordinal for step in earlier if step not in shown for each in step.messages]
+    return RunLayout(_group_lines(pieces), batch, room - compaction.spent, omitted[-REPORTED_HITS_MAX:])
+
+
+def _make_room_for_newest(run: Run, room: int, batch_tokens: int) -> Compaction:
+    """For a step that is longer than a batch. Earlier tasks give way to a request, but not to a result."""
+    *earlier, newest = run.steps
+    free_tokens = room - Compaction(earlier, room - batch_tokens if newest.has_actions else 0, run.task).task_tokens
+    tokens = newest.tokens
+    if tokens > free_tokens:
+        tokens = max(int(free_tokens * CUT_STEP_SHARE), newest.shortened_tokens if newest.has_actions else 0)
+    if not newest.has_actions:
+        return Compaction(earlier, room - tokens, run.task)
+    return Compaction(earlier, room - batch_tokens, run.task, limit=room - tokens)
+
+
+def _list_pieces(compaction: Compaction, batch: Sequence[Step]) -> Iterator[Piece]:
+    forms = [*compaction.forms, *[Form.WHOLE] * len(batch)]
+    follows_gap = False
+    for position, (step, form) in enumerate(zip([*compaction.steps, *batch], forms, strict=True)):
+        if form >= Form.SHORTENED:
+            pieces = [Piece(step, form, message) for message in step.messages]
+        else:
+            pieces = _list_compacted_pieces(step, form, compaction.list_spoken(position))
+        follows_gap |= step.follows_gap
+        lacks_actions = form is Form.OMITTED and step.has_actions
+        for piece in pieces:
+            follows_gap |= lacks_actions and piece.message.kind == "request"
+            yield piece._replace(follows_gap=True) if follows_gap else piece
+            follows_gap = False
+        follows_gap |= form is Form.OMITTED and not (pieces and pieces[-1].message is step.messages[-1])
+
+
+def _list_compacted_pieces(step: Step, form: Form, spoken: Iterable[tuple[Outline, int]]) -> list[Piece]:
+    pieces = {message.ordinal: Piece(step, form, message, spoken_tokens=tokens) for message, tokens in spoken}
+    if form is not Form.OMITTED and step.has_actions:
+        line = [each.line._replace(words="") if each.ordinal in pieces else each.line for each in step.messages]
+        others = [
+            each for each in step.messages if each.ordinal not in pieces and (each.line.calls or each.line.results)
+        ]
+        pieces |= {first.ordinal: Piece(step, form, first, line) for first in others[:1]}
+    return [pieces[ordinal] for ordinal in sorted(pieces)]
+
+
+def _group_lines(pieces: Sequence[Piece]) -> list[list[Piece]]:
+    """Return each row of lines as a group, and each message alone."""
+    groups: list[list[Piece]] = []
+    for piece in pieces:
+        if piece.line and groups and groups[-1][-1].line and not piece.follows_gap:
+            groups[-1].append(piece)
+        else:
+            groups.append([piece])
+    return groups
