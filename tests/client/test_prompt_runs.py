@@ -139,6 +139,12 @@ def test_two_long_results_in_a_row_are_whole(chat: Session) -> None:
     assert all(write_page(page, 110) in text for page in (400, 401))
 
 
+def test_an_agent_that_acts_in_plain_text_gets_lines_too(chat: Session) -> None:
+    chat.add_all([each for page in range(90) for each in (("assistant", f"Read {page}"), ("tool", write_page(page)))])
+
+    assert "\n#3 Read 1 → #4\n#5 Read 2 → #6\n" in show(chat.prompt())
+
+
 def test_old_screenshots_give_way(chat: Session) -> None:
     picture = [{"type": "image", "source": {"type": "url", "url": "https://example.com/a.png"}}]
     chat.add_all([each for step in range(30) for each in write_step("anthropic", [("click", {"x": step}, picture)])])

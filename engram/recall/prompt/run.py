@@ -93,7 +93,7 @@ def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list
 def _continues(step: Step, outline: Outline) -> bool:
     if outline.kind == "reply":
         return outline.is_item and step.messages[-1].is_item
-    return bool(outline.line.results) and step.messages[0].kind == "reply" and step.has_actions
+    return bool(outline.line.results) and step.messages[0].kind == "reply"
 
 
 def subtract_task(run: Run, room: int) -> int:

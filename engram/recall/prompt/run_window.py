@@ -36,7 +36,7 @@ def build_run_window(
             left_out_tokens[ordinal] = max(sum(each.step.tokens for each in group) - shown.tokens, 1)
         else:
             shown = newest.get(ordinal) or _apply_form(row, piece, outliner)
-            if shown.text != row.text or shown.original not in {None, row.original}:
+            if shown.text != row.text or (piece.step.has_actions and shown.original != row.original):
                 left_out_tokens[ordinal] = max(piece.message.tokens - outliner.count(shown), 1)
             if piece.form >= Form.SHORTENED:
                 call_ids.update(call.call_id for call in piece.message.line.calls)

@@ -70,10 +70,13 @@ def format_line(number: int, parts: Sequence[LineParts], *, with_ids: bool = Fal
     ordered: Sequence[Phrase | None] = results
     if len(by_id) == len(results) and "" not in by_id:
         ordered = [*(by_id.pop(call.call_id, None) for call in calls), *by_id.values()]
-    pairs = (
-        " → ".join(each.text + each.ids * with_ids for each in pair if each) for pair in zip_longest(calls, ordered)
-    )
+    pairs = (_join_pair(call, result, with_ids=with_ids) for call, result in zip_longest(calls, ordered))
     return " ".join(filter(None, [f"#{number}", *(each.words for each in parts), "; ".join(pairs)]))
+
+
+def _join_pair(call: Phrase | None, result: Phrase | None, *, with_ids: bool) -> str:
+    text = call.text if call else ""
+    return f"{text} → {result.text}{result.ids if with_ids else ''}".lstrip() if result else text
 
 
 def _read_item(message: MessageRow, item: Message) -> LineParts:
