@@ -1272,7 +1272,10 @@ export interface SearchResults {
 
 /** A message, a pinned fact, a statement, a note or a passage of a file that was found. */
 export interface HitView {
-  /** Its whole text; of a statement, subject, relation and object as in a context. */
+  /**
+   * Its whole text, followed by its tool calls without their secrets; of a statement, subject, relation and object
+   * as in a context.
+   */
   text: string;
   /** How well it matches the query. */
   score: number;
@@ -1316,6 +1319,8 @@ export interface HitView {
   explain?: HitExplained | null;
   /** The app marked the message as private. */
   private?: boolean;
+  /** For a tool's result: the call that it answers, without secrets. */
+  call?: string | null;
 }
 
 /** Where a hit comes from. A field that does not apply is left out. */

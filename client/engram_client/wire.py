@@ -1286,7 +1286,8 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """A message, a pinned fact, a statement, a note or a passage of a file that was found."""
 
     text: str
-    """Its whole text; of a statement, subject, relation and object as in a context."""
+    """Its whole text, followed by its tool calls without their secrets; of a statement, subject, relation and object as
+    in a context."""
     score: float
     """How well it matches the query."""
     id: str
@@ -1325,6 +1326,8 @@ class HitView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """With `explain`: the reasons for its rank."""
     private: bool = False
     """The app marked the message as private."""
+    call: str | None = None
+    """For a tool's result: the call that it answers, without secrets."""
 
     def __str__(self) -> str:
         return display.message_as_text(self)

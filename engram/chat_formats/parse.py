@@ -78,11 +78,7 @@ def parse_message(message: Mapping[str, Any], field_path: str = "") -> ParsedMes
         raise InvalidError(
             f"{field_path}content is {_describe_value(content)}; it takes a string, or an array of parts"
         )
-    text = (
-        content
-        if isinstance(content, str)
-        else "\n".join(_join_cited_fragments(_extract_fragments(content or [], f"{field_path}content")))
-    )
+    text = content if isinstance(content, str) else join_texts(content or [], f"{field_path}content")
     text = text if text.strip() else _fallback_text(message, field_path)
     stored = {
         key: value for key, value in message.items() if key == "content" or not (key in NATIVE_FIELDS or value is None)
@@ -92,6 +88,15 @@ def parse_message(message: Mapping[str, Any], field_path: str = "") -> ParsedMes
     if text and stored == {"role": role, "content": text}:
         return ParsedMessage(role, text, None)
     return ParsedMessage(role, text, msgspec.json.encode(replace_text_with_placeholder(stored, text)).decode())
+
+
+def join_texts(parts: Sequence[Any], field_path: str) -> str:
+    """Return the text of a message's parts.
+
+    Raises:
+        InvalidError: A part is invalid.
+    """
+    return "\n".join(_join_cited_fragments(_extract_fragments(parts, field_path)))
 
 
 def role_for_item_type(kind: object) -> Role | None:
@@ -138,7 +143,7 @@ def _fallback_text(message: Mapping[str, Any], field_path: str) -> str:
     refusal, audio, output = message.get("refusal"), message.get("audio"), message.get("output")
     text = refusal or (audio.get("transcript") if isinstance(audio, dict) else None) or output
     if isinstance(text, list):
-        text = "\n".join(_join_cited_fragments(_extract_fragments(text, f"{field_path}output")))
+        text = join_texts(text, f"{field_path}output")
     return text if isinstance(text, str) and text.strip() else ""
 
 

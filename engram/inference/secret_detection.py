@@ -50,6 +50,9 @@ _KIND = re.compile(
 )
 _NOUN = r"(?:pass(?:word|phrase|code)|key|token|secret|pin|code)"
 _ANY_NOUN = re.compile(rf"(?i)\b{_NOUN}s?\b")
+_CREDENTIAL = re.compile(
+    r"(?i)\b(?:pass(?:word|phrase|code)|key|token|secret|pin|credential|card number|(?:access|security|recovery) code)s?\b"
+)
 _ASKS_TO_RECALL = re.compile(
     r"(?i)\b(?:(?:did|have) (?:i|we)|do (?:i|we|you) (?:still )?have|remember|remind|gave|told|what(?:['\u2019]?s| is| was) (?:it|my|our))\b"
 )
@@ -96,6 +99,11 @@ def names_secret(question: str, *, in_doubt: bool) -> bool:
     text = _translate_label(question[-TYPED_CHARACTERS_MAX:])
     owners = _KIND.findall(text)
     return bool(_LABEL.search(text) or any(owners) or (in_doubt and (owners or _NUMBER_LABEL.search(text))))
+
+
+def names_credential(question: str) -> bool:
+    """Return whether a question names what a tool signs in or pays with. "My order number" and "the login page" do not."""
+    return _CREDENTIAL.search(_translate_label(question[-TYPED_CHARACTERS_MAX:])) is not None
 
 
 def is_about_secrets_in_general(question: str) -> bool:

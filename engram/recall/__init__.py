@@ -4,7 +4,7 @@
 * `index` keeps one recall index per session: word hashes, int8 vectors, speakers and times, but no text. Indexes in use are in an LRU cache
   of bounded size; a serialized copy is in the primary store, so none is loaded at startup.
 * `ranking` scores the rows of the indexes. A wider scope is ranked as the union of its sessions, with their statistics summed.
-* `search` ties these together and reads the messages of the hits. In a scope of more than 200 000 messages only some sessions are searched
+* `search` ties these together and reads the messages of the hits (`hit_texts`). In a scope of more than 200 000 messages only some sessions are searched
   (`scope_pruning`). `documents` searches JSON documents with the same index and ranking code.
 * `caches` has the size limit and the rule for deletions that all caches share. A new cache is listed in `Searcher.caches`.
 * `context` builds a prompt context from a search and the session's own state.

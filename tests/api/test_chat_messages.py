@@ -42,14 +42,14 @@ def named(view: Message) -> Message:
     return {} if view["name"] is None else {"name": view["name"]}
 
 
-async def test_a_message_without_a_text_is_listed_and_never_found(http: ClientSession, node: Node) -> None:
+async def test_a_message_without_a_text_is_listed_and_found_only_by_its_calls(http: ClientSession, node: Node) -> None:
     await http.post(URL, json=assistant_response(tool_calls=[CALL]) | {"id": "m1"})
     await http.post(URL, json={"role": "user", "content": "a table for four", "id": "m2"})
     await http.post(URL, json={"role": "tool", "tool_call_id": "call_7", "content": "", "id": "m3"})
 
     hits = (await (await http.post(SEARCH, json={"query": "book a table", "top_k": 9})).json())["results"]
 
-    assert [hit["id"] for hit in hits] == ["m2"]
+    assert [hit["id"] for hit in hits] == ["m1", "m2"]
     assert [(view["id"], view["embedding"], view["tokens"]) for view in await stored(http)] == [
         ("m1", "done", 0),
         ("m2", "done", 4),

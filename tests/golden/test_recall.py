@@ -26,6 +26,7 @@ UNDATED_READS: Final = {
 """Release 0660b8c7 showed their old turns as today's, or the date as a turn of its own. They are compared without those dates."""
 
 CUE_SEARCH: Final = {"user_id": "ana", "query": CUE, "top_k": 1}
+CALL_SEARCH: Final = {"user_id": "ana", "query": "seats", "top_k": 1}
 
 _TURN_DATE: Final = re.compile(r"^\[\d{4}-\d\d-\d\d\](?: |\n\n|\Z)", re.MULTILINE)
 
@@ -74,7 +75,12 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
             with_notes = await send_read(http, Request("GET", "/context?user_id=ana&query=Where+do+I+live"), keys)
             by_cue = await send_read(http, Request("POST", "/search", CUE_SEARCH), keys)
             await forget_notes(http, keys)
-            for read in reads:
+            by_call = await send_read(http, Request("POST", "/search", CALL_SEARCH), keys)
+            for read in sorted(reads, key=lambda read: "tool calls" not in read["name"]):
+                if (
+                    "tool calls" not in read["name"]
+                ):  # no release searched the call, which now has a share in every score
+                    await http.delete("/sessions/home-table/messages/m1", headers={"X-API-Key": keys["forget"]})
                 response = await send_read(http, Request(*read["request"]), keys)
                 pair = read["response"], response
                 old, new = map(remove_turn_dates, pair) if read["name"] in undated else pair
@@ -84,5 +90,6 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
     assert "] Noted: I live in Porto" not in with_notes["context"]
     has_cues = commit in list_releases_since("9d582502")
     assert (by_cue["results"][0]["text"] == "[health] I use a wheelchair") == has_cues
+    assert by_call["results"][0]["text"] == "[called book_table]\n  seats = 4"
     assert reads
     assert differences == [], "\n".join(differences)

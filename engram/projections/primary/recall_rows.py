@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from engram.chat_formats.tool_use import list_calls
 from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.private_exchanges import mark_private_replies
@@ -10,11 +11,16 @@ from engram.projections.primary.rows import MessageRow, RecallDelta
 ORDINAL_END: Final = 2**62
 
 
+def is_indexed(message: MessageRow) -> bool:
+    """Return whether a message has a row in a recall index."""
+    return bool(message.text or list_calls(message))
+
+
 def recall_page(connection: Connection, session_key: int, first: int, end: int) -> list[MessageRow]:
-    """Return the messages with the ordinals [first, end), except for those without a text."""
+    """Return the messages with the ordinals [first, end), except for those without a text or a call."""
     with queries.snapshot(connection):
         messages = queries.messages_between(connection, session_key, first, end, queries.NO_LIMIT)
-        return mark_private_replies(connection, session_key, [message for message in messages if message.text])
+        return mark_private_replies(connection, session_key, list(filter(is_indexed, messages)))
 
 
 def recall_delta(connection: Connection, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:

@@ -4,7 +4,7 @@
    derives the search query from it (`find_question` locates a question in pasted text).
 2. `facts`, `knowledge` and `summaries` each read a list section (`sections` says how to add one), and `profile` reads the notes.
 3. `message_recall` searches. From the indexes alone, `relevance` filters the hits and `memory_selection` adds related messages.
-   `guess_ranking` orders all others, after the `long_answers`.
+   `guess_ranking` orders all others, after the `long_answers`. `actions` keeps calls with their results.
 4. Once the texts are read, `admission` decides what may be shown of every line, by what `evidence_reader` has found.
 5. `assembly` collects the `candidates`: `memories`, `guess_groups` or `turns` cut the admitted messages to length, and
    `noted_messages` marks what is outdated or unclear. `tool_calls` pairs calls with their results.

@@ -30,8 +30,8 @@ async def read_evidence(
     texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
     secrets = Secrets(
         result.standing.secrets,
+        selection.list_proposed(),
         inputs.question,
-        texts,
         result.message_count,
         masks_codes=inputs.request.guess_tokens > 0,
     )

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.observability import tracing
+from engram.projections.primary.recall_rows import is_indexed
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.assembly import admit_candidates
 from engram.recall.context.evidence_reader import read_evidence
@@ -82,7 +83,9 @@ class Recalled(NamedTuple):
     def outside_count(self) -> int:
         """How many messages were searched besides the conversation."""
         sources = self.inputs.sources
-        stored = [message for message in (*sources.opening, *sources.recent) if message.text and message.ordinal >= 0]
+        stored = [
+            message for message in (*sources.opening, *sources.recent) if is_indexed(message) and message.ordinal >= 0
+        ]
         return max(self.result.message_count - len(stored), 0)
 
 

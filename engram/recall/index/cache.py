@@ -253,7 +253,7 @@ def split_delta(delta: RecallDelta) -> Iterator[RecallDelta]:
     chars = 0
     for message in delta.messages:
         messages.append(message)
-        chars += len(message.text)
+        chars += message.characters
         if len(messages) == SLICE_ROWS or chars >= SLICE_CHARS:
             yield RecallDelta(messages, [])
             messages, chars = [], 0
@@ -266,7 +266,7 @@ def split_delta(delta: RecallDelta) -> Iterator[RecallDelta]:
 
 def _is_small_delta(delta: RecallDelta) -> bool:
     messages = delta.messages
-    is_short = sum(len(message.text) for message in messages) <= SMALL_CHARS
+    is_short = sum(message.characters for message in messages) <= SMALL_CHARS
     return is_short and len(messages) <= SMALL_ROWS and len(delta.vectors) <= SMALL_ROWS
 
 

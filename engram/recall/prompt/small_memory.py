@@ -19,6 +19,7 @@ from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import order_chronologically
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.context.selection import guess_ranking
+from engram.recall.context.selection.actions import GUESSED_CALLS_MAX
 from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
@@ -76,6 +77,8 @@ def _select_all(candidates: RankedCandidates, own_sessions: Collection[int]) -> 
     """Return all rows that may be guessed, uncut; none if they cannot fit."""
     timeline = candidates.timeline
     is_eligible = guess_ranking.mark_eligible_rows(candidates, own_sessions)
+    if (timeline.frame.is_action & timeline.frame.has_call).sum() > GUESSED_CALLS_MAX:
+        is_eligible &= ~timeline.frame.is_action  # the question has chosen among them
     if (timeline.term_counts[is_eligible] + guess_ranking.SPEAKER_TOKENS).sum() > BROAD_TOKENS:
         return Selection()
     leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]

@@ -126,7 +126,7 @@ def row_bm25(postings: QueryPostings, rows: ScopeFrame, term_idf: Floats, assist
         * term_idf[postings.slots]
     )
     scores = sum_by_position(postings.rows, gains, len(rows.lengths))
-    scores *= np.where(rows.by_assistant, assistant_weight, 1.0)
+    scores *= np.where(rows.by_assistant & ~rows.is_action, assistant_weight, 1.0)
     return scores
 
 

@@ -24,7 +24,7 @@ class ScopeSample(NamedTuple):
 
 
 class Population(NamedTuple):
-    """A `ScopeSample` for the rows that are ranked."""
+    """What each ranked row counts: by a `ScopeSample`, or less as one of many actions."""
 
     row_weights: Floats
     word_counts: Mapping[str, float]
@@ -41,6 +41,10 @@ class Population(NamedTuple):
             row_counts[slot_by_word[word]] = self.word_counts[word]
         row_total = max(self.row_weights.sum(), row_counts.max(initial=0))
         episode_total = row_total * len(rows.episode_lengths) / len(rows.lengths)
+        if rows.row_weights is not None:  # an episode of actions has far more rows than a chat
+            episode_total = row_total * np.average(
+                1 / np.bincount(rows.episodes)[rows.episodes], weights=rows.row_weights
+            )
         return idf(row_total, row_counts), idf(episode_total, np.minimum(row_counts * episode_shares, episode_total))
 
     def center(self, scores: Floats) -> Floats:

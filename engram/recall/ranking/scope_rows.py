@@ -20,7 +20,9 @@ from engram.recall.index.session import (
     BY_USER,
     EPISODE_GAP_MS,
     FIRST_PERSON,
+    HAS_CALL,
     HAS_INSTRUCTION,
+    HAS_SEVERAL_CALLS,
     IS_PRIVATE,
     IS_QUESTION,
     NUMBERS_BITS,
@@ -42,6 +44,16 @@ NO_ROW: Final = -1
 IS_OPEN_QUESTION: Final = 1 << (PLEA_SHIFT - 1)
 """The assistant asks something, and the user has not answered. No index stores this flag."""
 
+IS_ACTION: Final = 1 << (PLEA_SHIFT - 2)
+"""As `ScopeFrame.is_action`. No index stores this flag, nor the next."""
+
+NEEDS_LABEL: Final = 1 << (PLEA_SHIFT - 3)
+"""A call or a result whose place does not tell which other it belongs to."""
+
+ACTIONS_WEIGHT_SHARE: Final = 1 / 8
+ACTIONS_WEIGHT_MIN: Final = 64
+"""All actions together count as this share of the other rows, or as so many rows."""
+
 HASH_BUCKETS: Final = 2**16
 
 Numbers = npt.NDArray[np.integer]
@@ -61,6 +73,7 @@ class ScopeFrame:
     whens_ms: npt.NDArray[np.int64]
     shapes: Uint32s
     """Equal for rows that repeat one another."""
+    call_ids: npt.NDArray[np.uint64]
     sizes: Sequence[int]
     """Rows of each session."""
 
@@ -68,6 +81,31 @@ class ScopeFrame:
     def by_assistant(self) -> Booleans:
         """Which rows an assistant said."""
         return _has_flag(self.flags, BY_ASSISTANT)
+
+    @cached_property
+    def has_call(self) -> Booleans:
+        """Which rows call a tool."""
+        return _has_flag(self.flags, HAS_CALL)
+
+    @cached_property
+    def is_action(self) -> Booleans:
+        """Which rows are calls or their results. An answer for which the provider ran a tool is none."""
+        if not self.has_call.any():  # some apps store their documents with the role `tool`
+            return self.has_call
+        is_action: Booleans = (self.call_ids != 0) | (self.has_call & ~self.by_assistant)
+        return is_action & ~_has_flag(self.flags, BY_USER)
+
+    @cached_property
+    def has_actions(self) -> bool:
+        """Whether any row is one."""
+        return bool(self.is_action.any())
+
+    @cached_property
+    def row_weights(self) -> npt.NDArray[np.float64] | None:
+        """What each row counts in the scope's statistics; None: all count 1. Many actions would make the user's words common."""
+        action_count = int(np.count_nonzero(self.is_action))
+        total = max(ACTIONS_WEIGHT_MIN, ACTIONS_WEIGHT_SHARE * (len(self.flags) - action_count))
+        return np.where(self.is_action, total / action_count, 1.0) if action_count > total else None
 
     @cached_property
     def is_self_statement(self) -> Booleans:
@@ -117,11 +155,22 @@ class ScopeFrame:
 
     @cached_property
     def exchange_flags(self) -> Uint32s:
-        """The flags, with `OFF_THE_RECORD` also on replies, and with `IS_OPEN_QUESTION`."""
+        """The flags, with `OFF_THE_RECORD` also on replies, and with those that no index stores."""
         is_open = self.by_assistant & _has_flag(self.flags, IS_QUESTION) & (self.follow_ups == NO_ROW)
         flags = np.where(is_open, self.flags | IS_OPEN_QUESTION, self.flags)
         inherited = np.where(self.requests == NO_ROW, 0, self.flags[self.requests] & OFF_THE_RECORD)
+        if self.has_actions:
+            inherited = inherited | IS_ACTION * self.is_action | NEEDS_LABEL * self._mark_scattered_actions()
         return (flags | inherited).astype(np.uint32)
+
+    def _mark_scattered_actions(self) -> Booleans:
+        """Return all actions but the single calls that their results follow at once."""
+        is_single = self.flags & (HAS_CALL | HAS_SEVERAL_CALLS) == HAS_CALL
+        is_result = (self.call_ids != 0) & ~self.has_call
+        next_ids = self.call_ids[1:]
+        is_pair = is_single[:-1] & is_result[1:] & (next_ids & self.call_ids[:-1] == next_ids)
+        is_paired: Booleans = np.append(is_pair, False) | np.append(False, is_pair)
+        return self.is_action & ~is_paired
 
     @cached_property
     def private_rows(self) -> Numbers:
@@ -131,7 +180,9 @@ class ScopeFrame:
     @cached_property
     def mean_length(self) -> float:
         """Terms of a row."""
-        return mean_row_length(self.lengths)
+        if self.row_weights is None:
+            return mean_row_length(self.lengths)
+        return max(float(np.average(self.lengths, weights=self.row_weights)), 1.0)
 
     @cached_property
     def mean_episode_length(self) -> float:
@@ -171,6 +222,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
             turns=only.turns,
             whens_ms=rows.whens_ms,
             shapes=rows.shapes,
+            call_ids=rows.call_ids,
             sizes=[len(only)],
         )
     session_rows = [index.rows for index in indexes]
@@ -184,6 +236,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
         turns=neighbour_turns.TalkTurns(*map(np.concatenate, zip(*(index.turns for index in indexes), strict=True))),
         whens_ms=np.concatenate([each.whens_ms for each in session_rows]),
         shapes=np.concatenate([each.shapes for each in session_rows]),
+        call_ids=np.concatenate([each.call_ids for each in session_rows]),
         sizes=[len(index) for index in indexes],
     )
 

@@ -74,11 +74,14 @@ def find_standing_keys(
     has_secret = (timeline.frame.flags & HAS_SECRET != 0) & (timeline.term_counts <= DOCUMENT_TERMS)
     is_on_record = is_own & (timeline.frame.flags & (OFF_THE_RECORD | IS_PRIVATE) == 0)
     instructions = _find_instructions(timeline, is_on_record)
+    # A key that an agent sends with every call must not push out the user's own secrets.
+    is_action = timeline.frame.is_action
+    secrets = [_take_latest(timeline.frame, is_own & has_secret & kind, ROWS_MAX) for kind in (~is_action, is_action)]
     return StandingKeys(
         instructions=instructions,
         replies=_find_replies(timeline, [*filter(instructions.get, instructions), *noted]),
         pleas=_find_pleas(timeline, is_on_record),
-        secrets=[timeline.find_key(row) for row in _take_latest(timeline.frame, is_own & has_secret, ROWS_MAX)],
+        secrets=[timeline.find_key(row) for rows in secrets for row in rows],
     )
 
 

@@ -9,6 +9,9 @@ from engram.recall.text.text_cache import cache_by_text
 
 MASK: Final = "[hidden]"
 
+SECRETS_MAX: Final = 64
+"""A message with more is withheld: masking takes a pass for each."""
+
 CODE_CHARACTERS_MIN: Final = 4
 NEAR_CHARACTERS: Final = 60
 WORD_CHARACTERS_MAX: Final = 4_096

@@ -629,6 +629,7 @@ export interface HitView {
   times?: number;
   explain?: HitExplained | null;
   private?: boolean;
+  call?: string | null;
 }
 
 export interface ImportRefusal {

@@ -18,7 +18,7 @@ Besides relevance and the budget, only these rules keep something out of a conte
 | `guessed_wish` | guesses | Any instruction is cut out, and its short answer is left out. |
 | `secret` | memories, summaries, instructions, notes, guessed passages | The value of a [secret](rules.md#secrets-and-codes) is masked. |
 | `code` | weakly related memories, summaries | So is what may be a code. |
-| `exchange` | memories, but not whole turns | A request comes with its short answer or its refusal, and a long answer with up to four short exchanges after it. |
+| `exchange` | memories, but not whole turns | A request comes with its short answer or its refusal, a tool's result with its [call](rules.md#actions), and a long answer with up to four short exchanges after it. |
 | `plea` | all but files and whole turns | A [request not to mention something](rules.md#requests-not-to-mention-something) is added. |
 
 No rule changes the running conversation, pinned facts, statements, or passages that match.

@@ -11,32 +11,39 @@ question clearly, or matches and the question names what it is: "my Stripe key".
 nor an English one that asks how or why, or is about "a password". A message whose secret cannot be cut out is
 withheld, as `private`. A sentence with a secret is no standing instruction.
 
+In a tool call, any value is a secret if its name says so: `password`, `api_key`, `token`. A call's secret is shown only
+if the question names what it is, and a search masks it in the call.
+
 **Codes** are other words with a digit and at least four characters. They are masked in summaries, and in memories of
 up to 4 000 characters that have little to do with the question, but not with `recall=strict`. A dose, an amount, a
 date, a version or an order number stays, if its form, its unit or a word of its sentence shows what it is.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from engram.chat_formats.tool_use import list_calls
 from engram.inference.secret_detection import (
     TYPED_CHARACTERS_MAX,
     find_secrets,
     is_about_secrets_in_general,
+    names_credential,
     names_secret,
 )
-from engram.projections.primary.rows import MessageKey, MessageRow
+from engram.projections.primary.rows import MessageRow, message_key
 from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
-from engram.recall.index.session import HAS_SECRET
+from engram.recall.index.session import BY_USER, HAS_CALL, HAS_SECRET
 from engram.recall.ranking.clear_requests import is_clear_request
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.search_types import SearchHit
-from engram.recall.text.masking import mask_codes, mask_secrets
+from engram.recall.text.call_secrets import list_call_secrets
+from engram.recall.text.call_text import describe_calls
+from engram.recall.text.masking import SECRETS_MAX, mask_codes, mask_secrets
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.terms import count_terms, hash_terms, split_words
 from engram.recall.text.text_cache import cache_by_text
@@ -47,8 +54,7 @@ CODES_CHARACTERS_MAX: Final = 4_000
 COMPARED_CHARACTERS_MAX: Final = 4_000
 """So much of a message is searched for the question's words."""
 
-SECRETS_MAX: Final = 64
-"""A message with more is withheld: masking takes a pass for each."""
+_SECRET_CALL: Final = HAS_CALL | HAS_SECRET
 
 _is_plain: Final = re.compile(r"\d++|[^\W\d]++").fullmatch
 """Such a secret can be in another conversation by chance."""
@@ -60,17 +66,24 @@ class Secrets:
     def __init__(
         self,
         messages: Sequence[MessageRow],
+        proposed: Sequence[SearchHit],
         question: ContextQuery | None,
-        texts: Mapping[MessageKey, str],
         message_count: int,
         *,
         masks_codes: bool,
     ) -> None:
-        """`texts` are those of the proposed messages, which were chosen among `message_count`."""
-        self._known = {
+        """The `proposed` messages were chosen among `message_count`."""
+        calls = {(row.session_key, describe_calls(list_calls(row))) for row in messages}
+        calls |= {
+            (hit.message.session_key, hit.message.text) for hit in proposed if hit.flags & _SECRET_CALL == _SECRET_CALL
+        }
+        self._by_call = {text: list_call_secrets(text) for _, text in calls}
+        of_calls = {(key, secret) for key, text in calls for secret in self._by_call[text][:SECRETS_MAX]}
+        self._of_calls = {secret for _, secret in of_calls}
+        self._known = of_calls | {
             (row.session_key, secret) for row in messages for secret in _list_secrets(row.text)[:SECRETS_MAX]
         }
-        self._texts = texts
+        self._texts = {message_key(hit.message): hit.message.text for hit in proposed}
         self._message_count = message_count
         self._masks_codes = masks_codes
         self._question = "" if question is None else f"{question.offer} {question.own_text}".strip()
@@ -93,12 +106,17 @@ class Secrets:
         """Mask the secrets of a line, unless the question asks for them."""
         own = self._find_own_secrets(line)
         secrets = {*own, *self._find_repeats(line)}
-        if not secrets or self._asks_for_secret(_detach_later_message(line)):
+        if secrets and self._asks_for_secret(_detach_later_message(line)):
+            # "Did you log in to the portal?" matches the call clearly, and does not ask for its password.
+            if line.flags & BY_USER or names_credential(self._question):
+                return None
+            secrets &= self._of_calls
+        if not secrets:
             return None
         if line.hit is not None and (len(own) > SECRETS_MAX or any(secret not in line.text for secret in own)):
             return Withhold()
         text = mask_secrets(line.text, secrets)
-        if own and len(line.text) <= TYPED_CHARACTERS_MAX:
+        if own and len(line.text) <= TYPED_CHARACTERS_MAX and not line.flags & HAS_CALL:
             text = mask_codes(text)  # one label may stand for several values
         return None if text == line.text else Mask(text)
 
@@ -120,6 +138,8 @@ class Secrets:
         return None if text == line.text or self._needs_codes(_detach_later_message(line)) else Mask(text)
 
     def _find_own_secrets(self, line: Line) -> Sequence[str]:
+        if line.flags & _SECRET_CALL == _SECRET_CALL:
+            return self._by_call.get(line.text) or list_call_secrets(line.text)
         if line.hit is not None:
             return _list_secrets(line.text) if line.flags & HAS_SECRET else ()
         # A summary or a passage joins short texts, in each of which a label counts more.

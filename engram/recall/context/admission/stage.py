@@ -13,6 +13,7 @@ from engram.recall.context.admission.rules import PLEA_SUBJECTS, admit
 from engram.recall.context.layout.response_items import ContextPiece, replace_text
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.selection.guess_groups import Guess
+from engram.recall.ranking.scope_rows import IS_ACTION
 from engram.recall.search_types import SearchHit
 
 PIECE_KINDS: Final[Mapping[SectionName, PieceKind]] = {
@@ -151,11 +152,15 @@ class Admission:
         return Guess(lead, request, [hit for hit in later if hit is not None])
 
     def _admit_companions(self, hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit]) -> list[SearchHit]:
-        """One that is a whole match, too, comes in that form: the question may ask for its secret."""
+        """A whole message or an action that is a match, too, comes in that form: the question may ask for its secret."""
         admitted: list[SearchHit | None] = []
         for hit in hits:
             memory = memories.get(message_key(hit.message))
-            if memory is not None and memory.reason != "guess" and not memory.left_out_tokens:
+            if (
+                memory is not None
+                and memory.reason != "guess"
+                and (hit.flags & IS_ACTION or not memory.left_out_tokens)
+            ):
                 admitted.append(memory)
             elif hit.reason == "plea":
                 admitted.append(self._admit_hit("plea", hit, hit))

@@ -8,11 +8,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageKey
+from engram.recall.context.selection.actions import select_rest_of_action
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
 from engram.recall.context.selection.memories import is_uninformative
 from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
 from engram.recall.ranking.candidates import SelectedRow
-from engram.recall.ranking.scope_rows import NO_ROW
+from engram.recall.ranking.scope_rows import IS_ACTION, NO_ROW
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.search_types import SearchHit
 from engram.recall.text.requests import asks_for_something
@@ -34,6 +35,10 @@ def select_partners(proposed: Iterable[SelectedRow], timeline: Timeline) -> list
     """Return the partners of the proposed rows, each with one of those as its anchor. From the indexes alone."""
     partners: list[SelectedRow] = []
     for row in dict.fromkeys(each.row for each in proposed):
+        if timeline.frame.has_actions:
+            partners += select_rest_of_action(row, timeline)
+        if timeline.frame.is_action[row]:
+            continue
         if timeline.by_user[row]:
             partners += _select_for_request(row, timeline)
         elif timeline.frame.by_assistant[row] and timeline.term_count(row) >= LONG_ANSWER_TERMS_MIN:
@@ -91,6 +96,8 @@ def group_partners(hits: Sequence[SearchHit], texts: Mapping[MessageKey, str]) -
 
 
 def _is_needed(hit: SearchHit, anchor_text: str) -> bool:
+    if hit.flags & IS_ACTION:
+        return True
     if hit.reason == "answer":
         return bool(hit.flags & MAY_REFUSE) or asks_for_something(anchor_text)
     if hit.reason == "request":

@@ -16,7 +16,7 @@ For "What do I have today?", the user's latest twelve messages that name a time 
 These messages, and the answers to them, are never guessed, but can be matches:
 
 * those outside the user's own sessions, so the context of an agent without a user has no guessed messages;
-* system messages, results of tools, and pasted texts of more than 2 000 words besides the commonest.
+* system messages, results of tools (but a short one comes with its [call](rules.md#actions)), and pasted texts of more than 2 000 words besides the commonest.
 
 [Admission](rules.md#admission) holds back a few more.
 """
@@ -26,6 +26,7 @@ from typing import Final
 
 import numpy as np
 
+from engram.recall.context.selection.actions import mark_guessed_calls
 from engram.recall.context.selection.exchanges import find_short_question
 from engram.recall.index.session import IS_QUESTION, MENTIONS_TIME, STARTS_EPISODE
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
@@ -114,6 +115,7 @@ def rank_guesses(
     values[rows] = _score_rows(candidates, rows, terms[rows])
     if looks_ahead:
         values[_find_appointments(candidates.timeline, rows)] += np.ptp(values)
+    values[frame.is_action] -= np.ptp(values)
     # Admission withholds these. They come last, so that they take nobody's room, and are still reported if all fits.
     values[frame.private_rows] = values.min() - 1
     best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
@@ -158,13 +160,18 @@ def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
 
 
 def mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
-    """Return which rows may be guessed: none of another user or of a tool, and no pasted document."""
+    """Return which rows may be guessed: none of another user or of a tool, no pasted document, and few calls."""
     timeline = candidates.timeline
-    is_eligible: Booleans = (timeline.by_user | timeline.frame.by_assistant) & timeline.session_mask(own_sessions)
+    frame = timeline.frame
+    is_eligible: Booleans = (timeline.by_user | frame.by_assistant | frame.has_call) & timeline.session_mask(
+        own_sessions
+    )
     is_eligible[list(candidates.conversation)] = False
     is_eligible &= timeline.term_counts <= DOCUMENT_TERMS
-    requests = timeline.frame.requests
+    requests = frame.requests
     is_eligible &= is_eligible[requests] | (requests == NO_ROW)  # an answer may repeat its request
+    if frame.has_actions:
+        is_eligible &= ~frame.is_action | mark_guessed_calls(candidates, is_eligible)
     return is_eligible
 
 

@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.ranking.scope_rows import IS_ACTION
 from engram.recall.search_types import SearchHit
+from engram.recall.text.call_text import HEADING
 from engram.recall.text.corrections import is_separate_statement
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import compute_specificity, is_small_talk, needs_previous_turns
@@ -17,6 +19,10 @@ ACKNOWLEDGEMENT_SPECIFICITY_MAX: Final = 7.0
 
 OPEN_QUESTION_SPECIFICITY_MAX: Final = 1.5
 """An assistant's question that is less specific explains no reply: "How can I help?"."""
+
+HEADINGS_MAX: Final = 24
+BODY_CHARACTERS_MIN: Final = 80
+"""So many calls or results of a message keep at least so much. Further ones are cut as one text."""
 
 BUDGET_OVERFILL_FACTOR: Final = 1.5
 """Once the memories would fill the budget this many times, further long ones are left out: they would not fit, and cutting takes time."""
@@ -56,15 +62,36 @@ def cut_to_passage(
     """Return a hit whose text is cut to what matches the question, if it is too long."""
     if len(hit.message.text) <= characters_max:
         return hit
-    text = finder.extract_passage(hit.message.text, characters_max)
+    if hit.flags & IS_ACTION:
+        text = _cut_action(hit.message.text, characters_max, finder)
+    else:
+        text = finder.extract_passage(hit.message.text, characters_max)
     message = hit.message._replace(text=text, tokens=count_tokens(text))
     return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
+
+
+def _cut_action(text: str, characters_max: int, finder: PassageFinder) -> str:
+    """Cut each call or result of a message by itself, so that it keeps its heading."""
+    pieces = HEADING.split(text, HEADINGS_MAX)
+    bodies = pieces[::2]
+    long_count = sum(len(body) > BODY_CHARACTERS_MIN for body in bodies)
+    share = max(characters_max // max(long_count, 1), BODY_CHARACTERS_MIN)
+    pieces[::2] = [_cut_body(body, share, finder) for body in bodies]
+    return "".join(pieces).rstrip()
+
+
+def _cut_body(body: str, characters_max: int, finder: PassageFinder) -> str:
+    """Keep the first lines, which have the short arguments, and a passage of the rest."""
+    if len(body) <= characters_max:
+        return body
+    start = body.rfind("\n", 0, characters_max // 3) + 1
+    return f"{body[:start]}{finder.extract_passage(body[start:], characters_max - start)}\n"
 
 
 def is_uninformative(hit: SearchHit, previous: SearchHit | None) -> bool:
     """Return whether a memory is a pleasantry or an acknowledgement; `previous` is the message before it, if that is selected."""
     text = hit.message.text
-    if hit.characters_max is None:
+    if hit.characters_max is None or hit.flags & IS_ACTION:
         return False
     if hit.reason == "request":
         return hit.message.role == "assistant" and compute_specificity(text) < OPEN_QUESTION_SPECIFICITY_MAX

@@ -18,6 +18,12 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from engram.recall.context.selection.actions import (
+    CALL_CHARACTERS,
+    ActionBudget,
+    select_actions_of_exchange,
+    select_rest_of_action,
+)
 from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.guess_ranking import (
     CORRECTION_TERMS_MAX,
@@ -141,9 +147,9 @@ class MemorySelector(NamedTuple):
     def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
-        may_be_whole = is_eligible
+        may_be_whole = is_eligible & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
-            may_be_whole = is_eligible & timeline.period_mask(self.question.period)
+            may_be_whole &= timeline.period_mask(self.question.period)
         guesses = rank_guesses(candidates, is_eligible, self.guess_tokens, looks_ahead=self.question.looks_ahead)
         return selection._replace(
             long_answers=add_neighbours(rank_long_answers(candidates, may_be_whole), timeline, is_eligible),
@@ -166,6 +172,8 @@ class MemorySelector(NamedTuple):
         elif self.question.may_resume and not self._has_confident_match(candidates):
             by_time = self._select_from_previous_conversation(candidates.timeline, is_own_row)
         exchanges = [list(self._expand_match_to_exchange(match, candidates, is_own_row)) for match in matches]
+        if candidates.timeline.frame.has_actions:
+            matches, exchanges = self._add_actions(matches, exchanges, candidates)
         leading = sum(match.rank <= LEADING_RANKS for match in matches)
         # A row that matches is selected as a match, also if a better one brings it along first.
         matching = {exchange[0].row: exchange[0] for exchange in exchanges}
@@ -180,6 +188,26 @@ class MemorySelector(NamedTuple):
             if is_new and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merge_selections(each, matching.get(each.row))
         return selected
+
+    def _add_actions(
+        self, matches: Sequence[RelevantMatch], exchanges: Sequence[list[SelectedRow]], candidates: RankedCandidates
+    ) -> tuple[list[RelevantMatch], list[list[SelectedRow]]]:
+        """Return the matches and their exchanges, with as many whole actions as their share allows."""
+        timeline = candidates.timeline
+        budget = ActionBudget(candidates, min(self.guess_tokens or self.max_tokens, self.max_tokens))
+        kept: dict[RelevantMatch, list[SelectedRow]] = {}
+        for match, exchange in zip(matches, exchanges, strict=True):
+            if match.row in candidates.conversation:
+                kept[match] = exchange
+            elif timeline.frame.is_action[match.row]:
+                action = [exchange[0], *select_rest_of_action(match.row, timeline)]
+                around = [each for each in exchange if each.reason in {"request", "answer"} or match.rank == 1]
+                if budget.take(rows := [*action, *around]):
+                    kept[match] = rows
+            else:
+                actions = select_actions_of_exchange(match.row, candidates) if match.rank <= LEADING_RANKS else ()
+                kept[match] = [*exchange, *chain(*filter(budget.take, actions))]
+        return list(kept), list(kept.values())
 
     def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
         """Return the first rows, as many as can be read quickly: each may be a whole document."""
@@ -271,7 +299,10 @@ class MemorySelector(NamedTuple):
         exchange = timeline.find_exchange(row)
         is_request = exchange.request == row
         request_characters, answer_characters = self._passage_length_limits(match, candidates)
-        yield SelectedRow(row, "match", None, request_characters if is_request else answer_characters)
+        characters = request_characters if is_request else answer_characters
+        if timeline.frame.has_call[row]:
+            characters = max(characters, min(CALL_CHARACTERS, self.max_tokens))
+        yield SelectedRow(row, "match", None, characters)
         is_reply = is_request and timeline.term_count(row) <= REPLY_TERMS_MAX
         request = timeline.find_preceding_question(row) if is_reply else exchange.request
         if request is not None and request != row:

@@ -60,9 +60,26 @@ class RelevantMatch(NamedTuple):
 
 
 def find_relevant_matches(candidates: RankedCandidates, *, is_personal: bool) -> list[RelevantMatch]:
-    """Return the candidates that are related to the question, the best first."""
+    """Return the candidates that are related to the question, the best first.
+
+    An action has to stand out among all rows, and the more so the more actions there are.
+    What was said is judged as if there were no actions.
+    """
     frame = candidates.timeline.frame
-    base = FIT_BASE + PER_LOG_MESSAGES * math.log(min(len(frame.flags), MESSAGES_MAX))
+    matches = _find_related(candidates, len(frame.flags), is_personal=is_personal)
+    if not frame.has_actions:
+        return matches
+    said = candidates._replace(ranked=[each for each in candidates.ranked if not frame.is_action[each.row]])
+    action_count = int(frame.is_action.sum())
+    fit_min = PER_LOG_MESSAGES * math.log(action_count)
+    matches = [match for match in matches if frame.is_action[match.row] and match.fit >= fit_min]
+    matches += _find_related(said, max(len(frame.flags) - action_count, 1), is_personal=is_personal)
+    return sorted(matches, key=lambda match: (match.rank, -match.fit))
+
+
+def _find_related(candidates: RankedCandidates, row_count: int, *, is_personal: bool) -> list[RelevantMatch]:
+    frame = candidates.timeline.frame
+    base = FIT_BASE + PER_LOG_MESSAGES * math.log(min(row_count, MESSAGES_MAX))
     best = next((each.fit for each in candidates.ranked if _counts_toward_rank(each, candidates)), 0.0)
     floor = min(max(BEST_SHARE * best, BEST_BOUND_MIN if best >= SUBJECT_FIT else 0.0), BEST_BOUND_MAX)
     if candidates.names_speaker and frame.has_talk:

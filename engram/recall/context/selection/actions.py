@@ -1,0 +1,110 @@
+"""Keeps a tool's call and its results together, and within their share. From the indexes alone. Pure.
+
+## Actions
+
+* A call is found by the words of its name and of its arguments, up to 262 144 characters in a message. It has no
+  vector, and does not help to choose the sessions of a scope that is too wide.
+* A result comes with its call, and a message with calls brings up to eight results. Parallel calls share a label with
+  their results. A long call is cut to the passage that matches.
+* The two best matches bring up to eight actions of their exchange.
+* Apart from the first, actions take about a quarter of the room for memories, or what the user's messages leave.
+  In a search they take a third of the hits, while other messages share a word with the query.
+* Up to eight calls are guessed, if their results are short. They come after all other guesses.
+* Whole turns, summaries and notes have no calls.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from engram.recall.index.session import HAS_CALL
+from engram.recall.ranking.call_pairs import find_call, find_results
+from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
+from engram.recall.ranking.rank import Booleans, top_k_positions
+from engram.recall.ranking.timeline import Timeline
+
+RESULTS_MAX: Final = 8
+EXCHANGE_ACTIONS_MAX: Final = 8
+
+CALL_CHARACTERS: Final = 1_200
+RESULT_CHARACTERS: Final = 400
+
+SHARE: Final = 1 / 4
+
+LINE_TOKENS: Final = 12
+TOKENS_PER_TERM: Final = 2
+CHARACTERS_PER_TOKEN: Final = 3
+"""For the cost of a row before its text is read."""
+
+GUESSED_CALLS_MAX: Final = 8
+GUESSED_RESULT_TERMS_MAX: Final = 20
+"""So short a result says how a call ended. A longer one is a stranger's text, which only a match may bring."""
+
+
+def select_rest_of_action(row: int, timeline: Timeline) -> list[SelectedRow]:
+    """Return the call and the results that belong to a row, with that as their anchor."""
+    call = row if timeline.frame.flags.item(row) & HAS_CALL else find_call(row, timeline)
+    if call is None:
+        return []
+    results = find_results(call, timeline)[:RESULTS_MAX]
+    rows = [
+        SelectedRow(call, "request", row, CALL_CHARACTERS),
+        *(SelectedRow(result, "answer", row, RESULT_CHARACTERS) for result in results),
+    ]
+    return [each for each in rows if each.row != row]
+
+
+def select_actions_of_exchange(row: int, candidates: RankedCandidates) -> Iterator[list[SelectedRow]]:
+    """Yield the actions between a request and the next that match best, with a row of that exchange as their anchor."""
+    timeline = candidates.timeline
+    frame = timeline.frame
+    session = timeline.find_session_rows(row)
+    is_inside = frame.is_action & (frame.requests == frame.requests[row])
+    rows = session.start + np.flatnonzero(is_inside[session.start : session.stop])
+    taken: set[int] = set()
+    for best in rows[top_k_positions(candidates.scope.scores[rows], EXCHANGE_ACTIONS_MAX)].tolist():
+        if best not in taken:
+            own = SelectedRow(best, "answer", row, CALL_CHARACTERS if frame.has_call[best] else RESULT_CHARACTERS)
+            action = [
+                own,
+                *(replace(each, reason="answer", anchor=row) for each in select_rest_of_action(best, timeline)),
+            ]
+            taken.update(each.row for each in action)
+            yield action
+
+
+def mark_guessed_calls(candidates: RankedCandidates, is_eligible: Booleans) -> Booleans:
+    """Return which of the eligible calls may be guessed."""
+    timeline = candidates.timeline
+    calls = np.flatnonzero(is_eligible & timeline.frame.is_action & timeline.frame.has_call)
+    is_guessed = np.zeros_like(is_eligible)
+    for call in calls[top_k_positions(candidates.scope.scores[calls], GUESSED_CALLS_MAX)].tolist():
+        is_guessed[call] = (timeline.term_counts[find_results(call, timeline)] <= GUESSED_RESULT_TERMS_MAX).all()
+    return is_guessed
+
+
+class ActionBudget:
+    """The tokens that actions may take, of the room for one context's memories."""
+
+    def __init__(self, candidates: RankedCandidates, room: int) -> None:
+        timeline = candidates.timeline
+        user_tokens = (LINE_TOKENS + TOKENS_PER_TERM * timeline.term_counts[candidates.by_user]).sum()
+        self._timeline = timeline
+        self._remaining_tokens = max(SHARE * room, room - float(user_tokens))
+        self._rows: set[int] = set()
+
+    def take(self, rows: Iterable[SelectedRow]) -> bool:
+        """Count the rows if they all fit or are the first, and return whether they do."""
+        new = {each.row: each for each in rows if each.row not in self._rows}
+        tokens = sum(map(self._estimate_tokens, new.values()))
+        if new and self._rows and tokens > self._remaining_tokens:
+            return False
+        self._rows.update(new)
+        self._remaining_tokens -= tokens
+        return True
+
+    def _estimate_tokens(self, selected: SelectedRow) -> float:
+        whole = TOKENS_PER_TERM * self._timeline.term_count(selected.row)
+        return LINE_TOKENS + min(whole, (selected.characters_max or 0) / CHARACTERS_PER_TOKEN)
