@@ -6,7 +6,7 @@ from itertools import count, product
 
 import pytest
 
-from tests.recall.context.users import NOW, memory_items
+from tests.recall.context.users import CHORES, NOW, memory_items
 
 pytestmark = pytest.mark.node
 
@@ -223,3 +223,26 @@ def test_many_calls_on_a_subject_leave_room_for_what_the_user_said(user):
 
     assert all(text in in_prompt and text in in_context for text in (*said, "[called find_flight]"))
     assert said[0] in hits
+    assert all(chore in in_prompt for chore in CHORES[::2])
+
+
+def test_actions_do_not_use_up_the_number_of_matches(user):
+    said = [
+        f"For the conference in spring, the flight to Lisbon must {need}, says the office."
+        for need in ("be direct", "have wifi", "leave late", "allow dogs")
+    ]
+    for day, text in enumerate(said, start=2):
+        user.store_conversation(f"02-{day:02}", text)
+    for day, town in enumerate(map("".join, product("bcdf", "aeiou", "z")), start=1):
+        act(
+            user,
+            f"Try {town}",
+            step(("find", {"query": f"cheap Ryanair flight to Lisbon {town}"}, "none")),
+            day=f"03-{day:02}",
+        )
+
+    text = user.context("Find my cheap Ryanair flight to Lisbon", recall="strict", max_tokens=8000, max_matches=10)[
+        "context"
+    ]
+
+    assert all(each in text for each in (*said, "[called find]"))

@@ -6,7 +6,7 @@
   vector, and does not help to choose the sessions of a scope that is too wide.
 * A result comes with its call, and a message with calls brings up to eight results. Parallel calls share a label with
   their results. A long call is cut to the passage that matches.
-* The two best matches bring up to eight actions of their exchange.
+* The best match brings up to eight actions of its exchange, and the second best four.
 * Apart from the first, actions take about a quarter of the room for memories, or what the user's messages leave.
   In a search they take a third of the hits, while other messages share a word with the query.
 * Up to eight calls are guessed, if their results are short. They come after all other guesses.
@@ -56,7 +56,7 @@ def select_rest_of_action(row: int, timeline: Timeline) -> list[SelectedRow]:
     return [each for each in rows if each.row != row]
 
 
-def select_actions_of_exchange(row: int, candidates: RankedCandidates) -> Iterator[list[SelectedRow]]:
+def select_actions_of_exchange(row: int, rank: int, candidates: RankedCandidates) -> Iterator[list[SelectedRow]]:
     """Yield the actions between a request and the next that match best, with a row of that exchange as their anchor."""
     timeline = candidates.timeline
     frame = timeline.frame
@@ -64,7 +64,7 @@ def select_actions_of_exchange(row: int, candidates: RankedCandidates) -> Iterat
     is_inside = frame.is_action & (frame.requests == frame.requests[row])
     rows = session.start + np.flatnonzero(is_inside[session.start : session.stop])
     taken: set[int] = set()
-    for best in rows[top_k_positions(candidates.scope.scores[rows], EXCHANGE_ACTIONS_MAX)].tolist():
+    for best in rows[top_k_positions(candidates.scope.scores[rows], EXCHANGE_ACTIONS_MAX // rank)].tolist():
         if best not in taken:
             own = SelectedRow(best, "answer", row, CALL_CHARACTERS if frame.has_call[best] else RESULT_CHARACTERS)
             action = [

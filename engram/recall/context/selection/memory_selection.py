@@ -205,7 +205,9 @@ class MemorySelector(NamedTuple):
                 if budget.take(rows := [*action, *around]):
                     kept[match] = rows
             else:
-                actions = select_actions_of_exchange(match.row, candidates) if match.rank <= LEADING_RANKS else ()
+                actions = (
+                    select_actions_of_exchange(match.row, match.rank, candidates) if match.rank <= LEADING_RANKS else ()
+                )
                 kept[match] = [*exchange, *chain(*filter(budget.take, actions))]
         return list(kept), list(kept.values())
 
