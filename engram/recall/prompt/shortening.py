@@ -9,7 +9,7 @@ import msgspec
 
 from engram.chat_formats.anthropic_blocks import list_parts, parse_call_arguments
 from engram.chat_formats.attachments import extract_attachments
-from engram.chat_formats.parse import parse_message
+from engram.chat_formats.parse import join_texts, parse_message
 from engram.chat_formats.provider_tools import is_provider_result
 from engram.chat_formats.render import Message, restore_sanitized
 from engram.errors import InvalidError
@@ -110,7 +110,7 @@ def read_result_text(content: object) -> str:
     if isinstance(content, str):
         return content
     try:
-        return parse_message({"role": "function", "content": content}).text
+        return join_texts(content, "content") if isinstance(content, list) else ""
     except InvalidError:  # an import may have stored any JSON
         return ""
 

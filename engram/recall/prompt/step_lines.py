@@ -6,8 +6,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import parse_call_arguments, to_anthropic_blocks
+from engram.chat_formats.anthropic_blocks import to_anthropic_blocks
 from engram.chat_formats.render import Message, restore_sanitized
+from engram.chat_formats.tool_use import ToolCall, list_calls
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing.call_ids import read_item_ids
 from engram.recall.prompt.shortening import WHOLE_RESULT_CHARACTERS, has_media, list_ids, read_result_text
@@ -19,9 +20,6 @@ WORDS_CHARACTERS: Final = 100
 VALUE_CHARACTERS: Final = 100
 ARGUMENTS_CHARACTERS: Final = 160
 VALUES_MAX: Final = 40
-
-_ARGUMENT_FIELDS: Final = ("arguments", "input", "action", "actions", "operation", "queries", "code")
-"""Where the kinds of calls of the Responses API have what they were called with."""
 
 
 class Phrase(NamedTuple):
@@ -87,8 +85,8 @@ def _read_item(message: MessageRow, item: Message) -> LineParts:
         return LineParts(results=[result])
     if item.get("type") == "reasoning":
         return LineParts()
-    arguments = parse_call_arguments(next(filter(None, map(item.get, _ARGUMENT_FIELDS)), None))
-    call = Phrase(call_id, _format_call(item.get("name") or item.get("type"), arguments))
+    name, arguments, _ = next(iter(list_calls(message)), ToolCall(str(item.get("type")), {}, None))
+    call = Phrase(call_id, _format_call(name, arguments))
     return LineParts(calls=[call], results=[] if call_ids else [result])  # else the provider has run it
 
 

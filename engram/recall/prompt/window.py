@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from engram.chat_formats.tool_use import list_calls
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
 from engram.recall.context.recent_messages import select_recent_messages
 from engram.recall.prompt.chat import Chat
-from engram.recall.prompt.step_lines import read_line_parts
 
 STEP_SHARE: Final = 1 / 3
 """Of the room. A smaller step shows more of the chat, but each move is billed as if the whole window were new."""
@@ -31,6 +31,7 @@ RUN_SHARE_MIN: Final = 1 / 4
 """Of the messages or of the tokens: with so many calls and results, a chat is an agent's run."""
 
 LATEST_SHARE: Final = 1 / 4
+"""Of the room: so much of a run's end is taken to be shown, and is not searched for guesses."""
 
 
 class Window(NamedTuple):
@@ -88,7 +89,7 @@ def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     action_costs = [
         chat.tokens_from[position] - chat.tokens_from[position + 1]
         for position, message in enumerate(chat.messages)
-        if speaker_role(message) == "tool" or (message.original is not None and read_line_parts(message).calls)
+        if speaker_role(message) == "tool" or list_calls(message)
     ]
     has_many = len(action_costs) > len(chat.messages) * RUN_SHARE_MIN
     return has_many or sum(action_costs) > chat.tokens_from[0] * RUN_SHARE_MIN
