@@ -1,6 +1,6 @@
 """Reads the tool calls and results of a stored message, whatever its format. Pure."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.chat_formats.anthropic_blocks import Block, list_parts, parse_call_arguments, to_anthropic_blocks
@@ -33,6 +33,13 @@ def list_calls(message: StoredMessage) -> Sequence[ToolCall]:
         for block in to_anthropic_blocks(sent)
         if block["type"] == "tool_use" or is_provider_call(block)
     ]
+
+
+def list_argument_fields(sent: Message) -> Iterator[tuple[Message, str]]:
+    """Yield each object in a message that has a call's arguments, with their key, so that they can be replaced."""
+    functions = [sent, *(call.get("function") or {} for call in sent.get("tool_calls") or ())]
+    yield from ((function, "arguments") for function in functions if "arguments" in function)
+    yield from ((part, "input") for part in list_parts(sent) if part.get("type") == "tool_use" and "input" in part)
 
 
 def list_result_ids(message: StoredMessage) -> Sequence[str]:

@@ -108,10 +108,12 @@ class ChatTurnReader(NamedTuple):
         if turn := find_open_turn(recent):
             return StoredTurn(session, turn[0], turn[1:], is_complete=True)
         ordinals = await loader.reads.request_ordinals(session, recent[0].ordinal + 1)
-        for question in await loader.reads.messages_at([(session.session_key, each) for each in ordinals[-1:]]):
-            replies = [message for message in recent if message.ordinal != question.ordinal]
-            return StoredTurn(session, question, replies, is_complete=len(replies) < len(recent))
-        return None
+        found = await loader.reads.messages_at([(session.session_key, each) for each in ordinals[-1:]])
+        if not found:
+            return None
+        [question] = found
+        replies = [message for message in recent if message.ordinal != question.ordinal]
+        return StoredTurn(session, question, replies, is_complete=len(replies) < len(recent))
 
     async def list_erasures(self, session: SessionRow, after: int, up_to: int) -> Sequence[ErasingEntry]:
         """Return the erasures between two log indexes. Where those are unknown, one is assumed."""

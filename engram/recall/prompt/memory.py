@@ -100,12 +100,10 @@ class MemoryPacker(NamedTuple):
         """Return the room that a compacted run has to leave. Only files and a long answer make it depend on the question."""
         tokens_max = int(chat.room * MEMORY_SHARE_MAX)
         certain = self._select_certain(tokens_max)
-        recall_tokens = min(
-            int(subtract_task(run, chat.room) * RUN_SHARE), CUT_TOKENS_MAX, RUN_TOKENS_PER_MESSAGE * outside_count
-        )
-        return min(
-            self._measure_sections(certain, tokens_max) + max(recall_tokens, _count_answers(certain)), tokens_max
-        )
+        share_tokens = int(subtract_task(run, chat.room) * RUN_SHARE)
+        recall_tokens = min(share_tokens, CUT_TOKENS_MAX, RUN_TOKENS_PER_MESSAGE * outside_count)
+        section_tokens = self._measure_sections(certain, tokens_max)
+        return min(section_tokens + max(recall_tokens, _count_answers(certain)), tokens_max)
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens."""

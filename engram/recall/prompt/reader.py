@@ -92,7 +92,10 @@ class _PromptReader(NamedTuple):
 
         # Append the replies since the question.
         packed = await self._run(partial(packer.pack, start))
-        return recalled, packed or await self._compact(await self._read_run(), recalled, packer, start)
+        if packed is None:
+            run = await self._read_run()
+            packed = await self._compact(run, recalled, packer, start)
+        return recalled, packed
 
     async def pack_run(self) -> tuple[Recalled, PackedPrompt]:
         """Return the prompt of a run that did not fit when its question was asked."""

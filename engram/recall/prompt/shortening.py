@@ -12,6 +12,7 @@ from engram.chat_formats.attachments import extract_attachments
 from engram.chat_formats.parse import join_texts, parse_message
 from engram.chat_formats.provider_tools import is_provider_result
 from engram.chat_formats.render import Message, restore_sanitized
+from engram.chat_formats.tool_use import list_argument_fields
 from engram.errors import InvalidError
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
@@ -97,7 +98,7 @@ def shorten_arguments(message: MessageRow) -> MessageRow:
         return value if len(text) <= WHOLE_ARGUMENT_CHARACTERS else _add_mark(text[:ARGUMENT_START_CHARACTERS], message)
 
     sent = restore_sanitized(message)
-    for holder, key in _list_argument_fields(sent):
+    for holder, key in list_argument_fields(sent):
         arguments = parse_call_arguments(holder[key])
         shortened = {name: shorten(value) for name, value in arguments.items()}
         if shortened != arguments:
@@ -175,9 +176,3 @@ def _list_result_fields(sent: Message) -> Iterator[_Field]:
     else:
         fields = [(part, "content") for part in list_parts(sent) if part.get("type") == "tool_result"]
     return ((holder, key) for holder, key in fields if isinstance(holder.get(key), str | list))
-
-
-def _list_argument_fields(sent: Message) -> Iterator[_Field]:
-    functions = [sent, *(call.get("function") or {} for call in sent.get("tool_calls") or ())]
-    yield from ((function, "arguments") for function in functions if "arguments" in function)
-    yield from ((part, "input") for part in list_parts(sent) if part.get("type") == "tool_use" and "input" in part)

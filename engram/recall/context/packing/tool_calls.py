@@ -14,6 +14,7 @@ from engram.chat_formats.anthropic_blocks import has_unbound_thinking, strip_thi
 from engram.chat_formats.attachments import extract_attachments
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
+from engram.chat_formats.tool_use import list_argument_fields
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
@@ -157,15 +158,13 @@ def _strip_attachments(message: MessageRow) -> MessageRow:
 def _strip_long_arguments(message: MessageRow) -> MessageRow:
     """Return a message without long arguments of its tool calls: a call that writes a file has the whole file in them."""
     api_message = restore_sanitized(message)
-    for function in (api_message, *(call.get("function") or {} for call in api_message.get("tool_calls") or ())):
-        if isinstance(arguments := function.get("arguments"), str) and len(arguments) > ARGUMENTS_CHARACTERS:
-            function["arguments"] = msgspec.json.encode(ARGUMENTS_LEFT_OUT).decode()
-        elif isinstance(arguments, dict) and len(msgspec.json.encode(arguments)) > ARGUMENTS_CHARACTERS:
-            function["arguments"] = ARGUMENTS_LEFT_OUT
-    content = api_message.get("content")
-    for part in content if isinstance(content, list) else ():
-        if part.get("type") == "tool_use" and len(msgspec.json.encode(part.get("input"))) > ARGUMENTS_CHARACTERS:
-            part["input"] = ARGUMENTS_LEFT_OUT
+    for holder, key in list_argument_fields(api_message):
+        arguments = holder[key]
+        if key == "arguments" and isinstance(arguments, str):
+            if len(arguments) > ARGUMENTS_CHARACTERS:
+                holder[key] = msgspec.json.encode(ARGUMENTS_LEFT_OUT).decode()
+        elif len(msgspec.json.encode(arguments)) > ARGUMENTS_CHARACTERS:
+            holder[key] = ARGUMENTS_LEFT_OUT
     return replace_original(message, api_message)
 
 
