@@ -211,11 +211,14 @@ def test_a_compacted_prompt_is_the_same_as_of_its_moment_without_what_was_erased
 
 
 @pytest.mark.parametrize("steps", [60, 400])
-def test_an_endless_conversation_keeps_no_old_private_turn(user: User, steps: int) -> None:
-    user.add("Look up my hepatitis.", private=True)
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_an_endless_conversation_keeps_no_old_private_turn(user: User, steps: int, *, is_erased: bool) -> None:
+    question = user.add("Look up my hepatitis.", private=True)
     user.add_all([*write_step("openai", [("search", {"for": "hepatitis"}, "ok")]), ("assistant", "Hepatitis heals.")])
     user.add(TASK)
     user.add_all([*write_reads("openai", range(steps), 4), *PAUSE])
+    if is_erased:
+        user.session().forget(question)
 
     text = show(user.prompt(max_tokens=3_000))
 

@@ -29,10 +29,6 @@ SELECT ordinal FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND ordina
 END ORDER BY ordinal
 """
 
-_PRIVATE_ORDINALS: Final = """
-SELECT ordinal FROM messages INDEXED BY messages_private WHERE session_key = ? AND ordinal < ? AND private = 1 ORDER BY ordinal
-"""
-
 _FIRST_ROLES: Final = "SELECT role FROM messages WHERE session_key = ? AND ordinal < ? ORDER BY ordinal LIMIT ?"
 
 _TOKENS_BEFORE: Final = """
@@ -128,11 +124,6 @@ def count_tokens_before(connection: Connection, _horizon: int, session_key: int,
 def list_request_ordinals(connection: Connection, session_key: int, first: int, end: int) -> list[int]:
     """Return where turns begin: at a user's words or pictures, and at a system message after the assistant's."""
     return [ordinal for (ordinal,) in connection.execute(_REQUEST_ORDINALS, (session_key, first, end))]
-
-
-def list_private_ordinals(connection: Connection, _horizon: int, session_key: int, end: int) -> list[int]:
-    """Return the ordinals of the messages before `end` that are marked as private."""
-    return [ordinal for (ordinal,) in connection.execute(_PRIVATE_ORDINALS, (session_key, end))]
 
 
 def read_opening_messages(connection: Connection, _horizon: int, session_key: int, end: int) -> list[MessageRow]:

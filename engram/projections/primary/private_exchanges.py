@@ -36,6 +36,18 @@ _USER_TEXT_BETWEEN: Final = f"""
 SELECT 1 FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal < ? AND {HAS_USER_TEXT_SQL} LIMIT 1
 """
 
+_PRIVATE_ORDINALS: Final = """
+SELECT ordinal FROM messages INDEXED BY messages_private WHERE session_key = ?1 AND ordinal < ?2 AND private = 1
+UNION ALL
+SELECT private_ordinal FROM tombstones INDEXED BY tombstones_private WHERE session_key = ?1 AND private_ordinal < ?2
+ORDER BY 1
+"""
+
+
+def list_private_ordinals(connection: Connection, _horizon: int, session_key: int, end: int) -> list[int]:
+    """Return the ordinals of the marked messages before `end`, also of erased ones."""
+    return [ordinal for (ordinal,) in connection.execute(_PRIVATE_ORDINALS, (session_key, end))]
+
 
 def is_in_private_exchange(connection: Connection, message: MessageRow) -> bool:
     """Return whether a message is private, or part of the reply to a private one, which may be forgotten by now."""
