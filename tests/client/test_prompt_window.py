@@ -116,6 +116,18 @@ def test_an_endless_conversation_drops_an_old_private_message_and_a_named_chat_k
     assert (count_turns(named), MARK in str(named)) == (22, False)
 
 
+@pytest.mark.parametrize("earlier_turns", [0, 1])
+def test_the_reply_to_an_old_private_message_stays_out_when_that_is_erased(user: User, earlier_turns: int) -> None:
+    user.add_all(dictate(earlier_turns))
+    secret = user.add("My memorable word is marmalade.", private=True)
+    user.add_all([("assistant", "I have noted marmalade."), *dictate(20), ("user", "What is a comet?")])
+    user.session().forget(secret)
+
+    prompt = user.prompt()
+
+    assert (count_turns(prompt), "marmalade" in str(prompt)) == (20 + earlier_turns, False)
+
+
 @pytest.mark.slow
 def test_a_count_that_the_operator_has_set_limits_the_window(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port(), {"SHORT_TERM_COUNT": "20"}) as node, Engram(node.url) as engram:

@@ -1,5 +1,6 @@
 """The chat of a prompt: the app's words, the messages up to the question, and what each of them costs. Pure."""
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate, pairwise
@@ -17,7 +18,6 @@ from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.tool_calls import drop_thinking, prepare_for_chat_api
 from engram.recall.context.recent_messages import find_current_task, move_resumed_turns
 from engram.recall.context.request import PromptRequest
-from engram.session_ids import is_default_session
 
 FRAME_TOKENS: Final = 24
 """What a conversation costs besides its messages: its heading, the mark of a cut, and turns that are filled in."""
@@ -26,9 +26,6 @@ LABEL_TOKENS: Final = 9
 """What a date or the mark of a gap costs."""
 
 PREFIX_TOKENS: Final = 3
-
-PRIVATE_MESSAGES_MAX: Final = 40
-"""A default session never ends, so it shows a private message only while that is among its last so many."""
 
 WINDOW_COUNT_MAX: Final = 10_000
 """Stands for `SHORT_TERM_COUNT` where that is not set, to bound the work for a very large budget."""
@@ -58,6 +55,8 @@ class History(NamedTuple):
     earlier_tokens: int = 0
     """Of the texts before them."""
     is_complete: bool = True
+    private_marks: Sequence[int] = ()
+    """Ordinals of the private messages whose turns are too old to be shown, also of erased ones."""
 
 
 class Chat(NamedTuple):
@@ -73,6 +72,7 @@ class Chat(NamedTuple):
     """About how many tokens the session has before each message. Later turns do not change them."""
     is_complete: bool
     """Whether the session has no earlier messages."""
+    private_marks: Sequence[int]
     private: Sequence[MessageRow]
     """Those that are left out for their mark."""
     gaps: Collection[int]
@@ -106,8 +106,7 @@ def prepare_chat(
     opening_tokens = sum(count_messages(opening, {}, max_tokens, tokens))
 
     ordered, _ = move_resumed_turns(stored)
-    is_endless = sources.session is not None and is_default_session(sources.session.session_id)
-    private = _find_old_private_messages(ordered) if is_endless else {}
+    private = _find_private_turns(ordered, history) if history.private_marks else {}
     gaps = {later.ordinal for earlier, later in pairwise(ordered) if earlier.ordinal in private}
     messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
 
@@ -124,6 +123,7 @@ def prepare_chat(
         tokens_from=[*accumulate(reversed(costs), initial=0)][::-1],
         offsets=[offsets[message.ordinal] for message in messages],
         is_complete=history.is_complete,
+        private_marks=history.private_marks,
         private=list(private.values()),
         gaps=gaps,
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
@@ -170,12 +170,16 @@ def _build_system_message(text: str, sources: ContextSources, max_tokens: int, t
     return message
 
 
-def _find_old_private_messages(messages: Sequence[MessageRow]) -> dict[int, MessageRow]:
-    """Return the private messages before the latest ones, each with the rest of its turn, by their ordinals."""
+def _find_private_turns(messages: Sequence[MessageRow], history: History) -> dict[int, MessageRow]:
+    """Return the marked messages, each with the rest of its turn, by their ordinals."""
+    marks = set(history.private_marks)
+    stored = [message.ordinal for message in history.messages]
+    first = 0 if history.is_complete else stored[0]
+    after_marks = {stored[bisect_right(stored, mark)] for mark in marks if mark >= first}
     private: dict[int, MessageRow] = {}
     is_private = False
-    for position, message in enumerate(messages[:-1]):
-        if message.private and position < len(messages) - PRIVATE_MESSAGES_MAX:
+    for message in messages[:-1]:
+        if message.ordinal in marks or (message.ordinal in after_marks and not has_user_text(message)):
             is_private = True
         elif has_user_text(message):
             is_private = False

@@ -13,15 +13,31 @@ from engram.recall.context.conversation_reader import (
 )
 from engram.recall.context.inputs import ContextSources
 from engram.recall.prompt.chat import History
+from engram.session_ids import is_default_session
 
 COUNTED_SHARE: Final = 1 / 4
 """A message counts as this share of the budget at most: a longer one may be shortened, so that older ones fit."""
+
+PRIVATE_MESSAGES_MAX: Final = 40
+"""A default session never ends, so it shows a private message only while that is among its last so many."""
 
 
 async def read_history(
     reads: MessageReads, sources: ContextSources, question: MessageRow | None, max_tokens: int, messages_max: int
 ) -> History:
     """Return the latest messages up to the question: all of them, or enough to exceed one of the limits."""
+    history = await _read_messages(reads, sources, question, max_tokens, messages_max)
+    latest = history.messages[-PRIVATE_MESSAGES_MAX:]
+    if not latest or sources.session is None or not is_default_session(sources.session.session_id):
+        return history
+    unread_count = PRIVATE_MESSAGES_MAX - len(latest)
+    marks = await reads.private_ordinals(sources.session.session_key, latest[0].ordinal - unread_count)
+    return history._replace(private_marks=marks)
+
+
+async def _read_messages(
+    reads: MessageReads, sources: ContextSources, question: MessageRow | None, max_tokens: int, messages_max: int
+) -> History:
     page: Sequence[MessageRow] = sources.latest
     if question is not None:
         page = [*(message for message in page if message.ordinal < question.ordinal), question]

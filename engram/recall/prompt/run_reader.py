@@ -8,7 +8,7 @@ from typing import Final
 
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.conversation_reader import MessageReads
-from engram.recall.prompt.chat import PRIVATE_MESSAGES_MAX, WINDOW_COUNT_MAX, Chat
+from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat
 from engram.recall.prompt.outlines import Outline, Outliner
 from engram.recall.prompt.run import BATCH_SHARE, Run, split_into_steps
 from engram.session_ids import is_default_session
@@ -39,9 +39,7 @@ async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, ch
     earlier = await _read_exchanges(read_page, [ordinal for ordinal in requests if ordinal < start], start)
     outlines = [each for each in (*earlier, *latest) if each.ordinal in ordinals]
 
-    is_endless = is_default_session(session.session_id)
-    marks_end = chat.messages[-1].ordinal + 1 - PRIVATE_MESSAGES_MAX
-    marks = await reads.private_ordinals(session.session_key, marks_end) if is_endless else []
+    marks = chat.private_marks
     read_ordinals = [each.ordinal for each in outlines]
     private = {each for each in read_ordinals[:-1] if marks and _is_in_private_turn(each, marks, all_requests)}
 
@@ -50,6 +48,7 @@ async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, ch
     if len(requests) < len(all_requests):
         gaps.update(read_ordinals[:1])
     steps = split_into_steps((each for each in outlines if each.ordinal not in private), gaps)
+    is_endless = is_default_session(session.session_id)
     return Run(steps, anchor, task=requests[0] if requests and not is_endless else None)
 
 
