@@ -126,9 +126,9 @@ class InMemorySessionStore(PrimaryStore):
         assert session_key == SESSION_KEY
         return [LabelRow(row.ordinal, row.role, None, {}) for row in self._rows[first : first + limit]]
 
-    async def recall_blob(self, session_key: int) -> RecallBlob | None:
-        assert session_key == SESSION_KEY
-        return None
+    async def recall_blobs(self, session_keys: Sequence[int]) -> dict[int, RecallBlob]:
+        assert session_keys == [SESSION_KEY]
+        return {}
 
     async def recall_page(self, session_key: int, first: int, end: int) -> list[MessageRow]:
         page = await self.messages(session_key, after=first - 1 if first else None, limit=end - first, descending=False)

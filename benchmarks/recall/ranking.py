@@ -9,7 +9,7 @@ from engram.recall.index.embedding_spaces import to_vectors_by_space
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.rank import EmbedFunction, ParsedQuery, RankedRow
 from engram.recall.ranking.scope_rows import ScopeFrameCache
-from engram.recall.ranking.top_hits import RankRequest, ScopeSession, rank_scope
+from engram.recall.ranking.top_hits import RankRequest, ScopePart, rank_scope
 
 _SESSION: Final = SessionRow(
     session_key=0, tenant=TENANT_DEFAULT, session_id="", agent_id=None, user_id=None, metadata={}, visibility="private",
@@ -22,7 +22,7 @@ def rank_indexes(
     indexes: Sequence[SessionIndex], query: ParsedQuery, embed: EmbedFunction, top_k: int, *, repeats: bool = True
 ) -> Sequence[RankedRow]:
     """Return the best `top_k` rows, best first. `embed` turns the query's weighted words into its vectors."""
-    parts = [ScopeSession(_SESSION._replace(session_key=key), index, None, None) for key, index in enumerate(indexes)]
+    parts = [ScopePart([_SESSION._replace(session_key=key)], index) for key, index in enumerate(indexes)]
     request = RankRequest(
         query.text, now_ms=0, utc_offset_min=0, parsed_query=query, top_k=top_k, where=None, explain=False,
         include_repeats=repeats, instruction_sessions=(),

@@ -36,7 +36,7 @@ def rank_with_and_without_reranker(
     """Return the positions of the best messages: in the order of the search, and with the first hits reranked."""
     query = parse_query(question.text, question.now_ms)
     scope = score_scope([recipe.index], query, recipe.pool(question.text))
-    rows = select_top_hits([recipe.index], scope, HITS)
+    rows = select_top_hits(scope, HITS)
     weights = dict(zip(scope.slot_by_term, scope.term_idf.tolist(), strict=True))
     first = rows[: rerank.RERANKED_HITS]
     passages = [

@@ -112,12 +112,10 @@ async def search_exhaustively(path: Path, queries: Sequence[str]) -> list[dict[f
     expected = []
     for query in track(queries, "searching exhaustively", console=Console(stderr=True), transient=True):
         scope = score_scope(
-            indexes, parse_query(query, AT_MS), lambda weights, text=query: embed_query(embedder, text, weights), frames,  # type: ignore[misc]
+            indexes, parse_query(query, AT_MS), lambda weights, text=query: embed_query(embedder, text, weights), frames(indexes),  # type: ignore[misc]
             has_many_users=True,
         )  # fmt: skip
-        rows = {
-            s: select_top_hits(indexes, scope, HITS, np.array(draws) < s, repeats=False, users=users) for s in SHARES
-        }
+        rows = {s: select_top_hits(scope, HITS, np.array(draws) < s, repeats=False, users=users) for s in SHARES}
         expected.append({s: {messages[row.session_position][row.ordinal] for row in rows[s]} for s in SHARES})
     return expected
 

@@ -165,7 +165,7 @@ async def _fill_stores(folder: Path, size: ScopeSize) -> None:
         store, embedder, dependencies=NO_DEPENDENCIES, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0")
     )
     sealer = IndexPersister(store, searcher.indexes, SystemClock(), pause_factor=0)
-    while await sealer.persist_due_sessions():
+    while await sealer.persist_grown_sessions():
         pass
     searcher.close()
     lance = _open_lance_store(folder, embedder)

@@ -124,7 +124,13 @@ class TokenCounter:
 
     def count(self, text: str) -> int:
         """Return the number of tokens of `text`; a special token's name inside it is ordinary text."""
-        return self._count_short(text) if len(text) <= SHORT_CHARACTERS_MAX else self.count_all([text])[0]
+        if len(text) <= SHORT_CHARACTERS_MAX:
+            return self._count_short(text)
+        digest, _ = _text_and_line_digests(text)
+        tokens = self._count_table.get(digest)
+        if tokens is None:
+            self._count_table.put(digest, tokens := self._count_uncached(text))
+        return tokens
 
     def count_line(self, text: str) -> int:
         """Return the number of tokens of `text` with a space before it and a line break after it, as in a line.

@@ -13,7 +13,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.short_term import NO_REDIS, ShortTermMemory
 from engram.recall.files.selection import PassageQuery, PassageSelection
-from engram.recall.search import Searcher
+from engram.recall.search import SearchedPast, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import Clock, SystemClock
 
@@ -32,12 +32,7 @@ class AsOfSearcher:
 
         The result is also degraded if messages had vectors of another model at that time: those are found by words and time only.
         """
-        cuts = {row.session_key: await self._reads.recall_index_rewind(row) for row in scope}
-        cuts_without_vectors = {
-            key: cut._replace(vectors=()) for key, cut in cuts.items() if not cut.models <= self._models
-        }
-        result = await self._searcher.search(scope, request, cuts=cuts | cuts_without_vectors)
-        return result._replace(degraded=result.degraded or bool(cuts_without_vectors))
+        return await self._searcher.search(scope, request, past=SearchedPast(self._reads, self._models))
 
     async def select_passages(self, sessions: Sequence[SessionRow], query: PassageQuery) -> PassageSelection:
         """Return the passages for a context, of the files that these sessions had."""

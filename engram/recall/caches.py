@@ -63,6 +63,10 @@ class RecallCache(Generic[Key, Value]):
             for key in pending:
                 self._drop(key)
 
+    def _share_room(self, other: "RecallCache[Any, Any]") -> None:
+        """Keep the values among those of another cache, whose keys are of another type, under one limit."""
+        self._values = other._values  # noqa: SLF001 - of the same class
+
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         """Return this cache's limit, given the process's part of ENGRAM_RECALL_CACHE_MB."""
         return cache_bytes_max

@@ -1,11 +1,10 @@
 """What a broad context needs of the recall model in one process: its vectors of the query, and the stored ones of the messages."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import groupby
-from operator import itemgetter
+from itertools import chain, groupby
 from typing import Final
 
 from engram.errors import ConfigError
@@ -14,7 +13,7 @@ from engram.inference.pretrained.recall_model import load_recall_model
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
-from engram.recall.caches import SessionCache
+from engram.recall.caches import RecallCache
 from engram.recall.index.recall_vectors import NO_VECTORS, MessageVectors
 from engram.recall.ranking.query_vectors import FAILED_REMOTE_EMBEDDINGS, QueryEmbedder, RemoteEmbeddings
 
@@ -28,8 +27,8 @@ CACHE_SHARE: Final = 2
 """The limit of recall index memory divided by this is the limit for its vectors."""
 
 
-class RecallModel(SessionCache[MessageVectors]):
-    """Only the event loop may use it. It downloads nothing."""
+class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
+    """Caches the vectors of sessions that share an index, by their keys. Only the event loop may use it. It downloads nothing."""
 
     def __init__(self, reads: PrimaryReads, cache_bytes_max: int) -> None:
         super().__init__(cache_bytes_max)
@@ -42,6 +41,10 @@ class RecallModel(SessionCache[MessageVectors]):
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         return cache_bytes_max // CACHE_SHARE
+
+    def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[int, ...]]:
+        deleted = set(session_keys)
+        return sorted({keys for keys in (*self._values, *self._builds) if not deleted.isdisjoint(keys)})
 
     async def has_vectors(self) -> bool:
         """Return whether this memory has had any vectors of the model."""
@@ -68,23 +71,35 @@ class RecallModel(SessionCache[MessageVectors]):
         return await self.queries.embed_remotely(query, tenant)
 
     async def read_vectors(
-        self, sessions: Sequence[SessionRow], horizon: int, conversation_count: int
+        self, groups: Sequence[Sequence[SessionRow]], horizon: int, conversation_count: int
     ) -> Sequence[MessageVectors]:
-        """Return the vectors that the messages of these sessions had at a log index; none if too few had them."""
-        current = {row.session_key: self.get(row.session_key) or NO_VECTORS for row in sessions}
-        firsts = [
-            (row.session_key, first) for row in sessions if (first := current[row.session_key].end) < row.next_ordinal
-        ]
-        builds = {key: self._begin_build(key) for key, _ in firsts}
-        query = partial(recall_vectors.read_message_vectors, firsts=firsts)
-        for key, rows in groupby(await self._reads.run_query(query, is_small=True) if firsts else (), itemgetter(0)):
-            current[key] = vectors = current[key].extend(list(rows))
-            self._keep(key, builds[key], vectors, vectors.size_bytes, sessions[0].tenant)
-        visible = [each.as_of(horizon) for each in current.values()]
+        """Return the vectors that the messages of these groups of sessions had at a log index; none if too few had them."""
+        visible = [each.as_of(horizon) for each in await self._refresh(groups)]
+        sessions = list(chain.from_iterable(groups))
+        ends = [each.ends.get(row.session_key, 0) for each, group in zip(visible, groups, strict=True) for row in group]
         total = await self._count_messages(sessions, [row.next_ordinal for row in sessions]) - conversation_count
-        read_count = await self._count_messages(sessions, [each.end for each in visible])
-        is_covered = read_count >= COVERAGE_MIN * total > 0
-        return [each for each in visible if len(each.scales)] if is_covered else ()
+        is_covered = await self._count_messages(sessions, ends) >= COVERAGE_MIN * total > 0
+        return list(filter(len, visible)) if is_covered else ()
+
+    async def _refresh(self, groups: Sequence[Sequence[SessionRow]]) -> list[MessageVectors]:
+        """Return the vectors of each group, after one query for all that are not cached."""
+        keys = [tuple([row.session_key for row in group]) for group in groups]
+        current = [NO_VECTORS if cached is None else cached for cached in map(self.get, keys)]
+        positions = {
+            row.session_key: position
+            for position, group in enumerate(groups)
+            for row in group
+            if current[position].ends.get(row.session_key, 0) < row.next_ordinal
+        }
+        if not positions:
+            return current
+        builds = {position: self._begin_build(keys[position]) for position in set(positions.values())}
+        firsts = [(key, current[position].ends.get(key, 0)) for key, position in positions.items()]
+        found = await self._reads.run_query(partial(recall_vectors.read_message_vectors, firsts=firsts), is_small=True)
+        for position, rows in groupby(found, lambda row: positions[row[0]]):
+            current[position] = vectors = current[position].extend(list(rows))
+            self._keep(keys[position], builds[position], vectors, vectors.size_bytes, groups[0][0].tenant)
+        return current
 
     async def _count_messages(self, sessions: Sequence[SessionRow], ends: Sequence[int]) -> int:
         """Return how many messages the sessions have, each before its ordinal in `ends`. Erased ones do not count."""

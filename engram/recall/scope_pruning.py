@@ -27,6 +27,7 @@ from engram.projections.primary.wide_scope import (
     read_latest,
     read_sample,
 )
+from engram.projections.state_machine.state import PRESENT
 from engram.recall.index.builtin_vectors import BUILTIN_SPACE
 from engram.recall.index.embedding_spaces import VectorsBySpace
 from engram.recall.lance_filter import build_filter_sql
@@ -41,6 +42,9 @@ SCOPE_ROWS_MAX: Final = 200_000
 
 Up to here searching all of them costs less than asking LanceDB which to search (`benchmarks/speed/bench_large_scope.py`).
 """
+
+USER_SESSIONS_MAX: Final = 20_000
+"""Sessions of one user that are searched together. Few of them change between two searches, so their segments last."""
 
 NEAREST_ROWS: Final = 500
 """Rows that the long-term store is asked for by the query's vector, and as many by its words: a long session has many."""
@@ -93,6 +97,8 @@ class PruningQuery(NamedTuple):
     """Keys of sessions that come first in a wide scope: those of the user who asks."""
     top_k: int = 0
     """The hits that the caller is to get, if all are from these sessions."""
+    horizon: int = PRESENT
+    """Later messages are not looked for."""
 
     @property
     def nearest_rows(self) -> int:
@@ -124,7 +130,9 @@ class ScopePruner:
     def needs_pruning(self, scope: Sequence[SessionRow]) -> bool:
         """Return whether not all of `scope` can be searched together."""
         session_count, message_count = _count_scope(scope)
-        return session_count > SCOPE_SESSIONS_MAX or (session_count > 1 and message_count > self._rows_max)
+        if session_count > 1 and message_count > self._rows_max:
+            return True
+        return session_count > SCOPE_SESSIONS_MAX and (session_count > USER_SESSIONS_MAX or has_many_users(scope))
 
     async def choose_sessions(self, scope: Sequence[SessionRow], query: PruningQuery) -> PrunedScope:
         """Return which sessions of `scope` to search. Those in which no message can match the filter get what is left, for the statistics."""
@@ -197,7 +205,7 @@ class ScopePruner:
         scope = scope.including(named or ())
         nearest = await self._ask_store_within(scope, query)
         if query.text and (nearest is None or 2 * len(_select_behind(scope, nearest.cursor)) >= CHOSEN_SESSIONS):
-            latest = partial(read_latest, tenant=scope.tenant, reaches=[scope.reach], limit=SCOPE_SESSIONS_MAX)
+            latest = partial(read_latest, scope=scope, reaches=[scope.reach], limit=SCOPE_SESSIONS_MAX)
             scope = scope.including(await self._reads.run_query(latest))
         if nearest is not None:
             session_ids = dict.fromkeys(hit.session_id for hit in alternate_hits(nearest))
@@ -215,7 +223,7 @@ class ScopePruner:
             return await self._reads.run_query(partial(read_by_ids, scope=scope, session_ids=values))
         reaches = filter(None, (scope.reach.intersect(SessionRestriction(**{field: each})) for each in values))
         return await self._reads.run_query(
-            partial(read_latest, tenant=scope.tenant, reaches=list(reaches), limit=SCOPE_SESSIONS_MAX + 1)
+            partial(read_latest, scope=scope, reaches=list(reaches), limit=SCOPE_SESSIONS_MAX + 1)
         )
 
     async def _ask_store_within(self, scope: WideScope, query: PruningQuery) -> NearestChunks | None:
@@ -230,7 +238,10 @@ class ScopePruner:
         vector = query.vectors.get(BUILTIN_SPACE if scope.line_kinds else self._neighbours.space)
         if vector is None or not (vector.any() or query.text.strip()):
             return None
-        scope = scope._replace(where=None if query.where is None else build_filter_sql(query.where))
+        where = None if query.where is None else build_filter_sql(query.where)
+        if query.horizon != PRESENT:
+            where = f"log_index <= {query.horizon:d}" + (f" AND ({where})" if where else "")
+        scope = scope._replace(where=where)
         return await self._neighbours.search_nearest(vector, scope, k, query.text[:QUERY_CHARACTERS_MAX])
 
     def _take_share(self, order: Iterable[SessionRow], sessions_max: int) -> list[SessionRow]:

@@ -4,7 +4,7 @@ cachetools takes almost twice as long for each call, and refuses a value that is
 """
 
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterator
 from typing import Generic, TypeVar
 
 Key = TypeVar("Key", bound=Hashable)
@@ -24,6 +24,9 @@ class LRU(Generic[Key, Value]):
 
     def __len__(self) -> int:
         return len(self._entries)
+
+    def __iter__(self) -> Iterator[Key]:
+        return iter(self._entries)
 
     def get(self, key: Key) -> Value | None:
         """Return the value of a key, which now counts as used."""

@@ -14,6 +14,7 @@ from engram.recall.documents.search import DocumentSearcher, DocumentSearchReque
 from engram.recall.files import cache as file_cache
 from engram.recall.files.cache import FileIndexCache
 from engram.recall.index.cache import IndexCache
+from engram.recall.index.segment_cache import SegmentCache
 from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
 from engram.recall.ranking.metadata_cache import LabelCache
@@ -28,6 +29,7 @@ TEXT = "The secret garden is behind the mill."
 
 LOADERS = {
     IndexCache: lambda cache, session: cache.get_current(session),
+    SegmentCache: lambda cache, session: cache._build((session.session_key,), [session], None),  # noqa: SLF001
     LabelCache: lambda cache, session: cache.get_labels(session),
     DocumentSearcher: lambda cache, session: cache.search([session], DocumentSearchRequest("garden", 5, 1)),
     FileIndexCache: lambda cache, session: cache.load([session], DEADLINE_S),
@@ -37,7 +39,7 @@ LOADERS = {
     KeyIndexCache: lambda cache, session: cache.load(
         session.tenant, MessageKeys(session.session_id, {(session.session_key, 0): [SearchKey("n", TEXT)]}), None
     ),
-    RecallModel: lambda cache, session: cache.read_vectors([session], PRESENT, 0),
+    RecallModel: lambda cache, session: cache.read_vectors([[session]], PRESENT, 0),
 }
 
 

@@ -34,7 +34,7 @@ async def test_erased_messages_count_neither_as_read_nor_as_unread(
     reads = PastReads(store, log, past_index) if is_past else store
     session = await reads.session("s", "default")
 
-    sessions = await RecallModel(store, 1_000_000).read_vectors([session], reads.applied_index, conversation_count=0)
+    sessions = await RecallModel(store, 1_000_000).read_vectors([[session]], reads.applied_index, conversation_count=0)
     await store.close()
 
     assert bool(sessions) == ranks

@@ -16,7 +16,6 @@ from engram.commands import MessageVectors, create_session, delete_session
 from engram.events import TENANT_DEFAULT, Chunk
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.observability.metrics import Metrics
-from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.lance.feed import FeedOptions, LanceFeed, NearestChunks
 from engram.projections.lance.indexes import LanceHit
 from engram.projections.lance.rows import SearchScope
@@ -27,7 +26,7 @@ from engram.projections.primary.wide_scope import CHOSEN_SESSIONS, SCOPE_SESSION
 from engram.recall.lance_filter import build_filter_sql
 from engram.recall.ranking.filters import Comparison
 from engram.recall.scope_pruning import NEAREST_ROWS, PruningQuery, ScopePruner, has_many_users
-from engram.recall.search import NO_CUTS, NO_DEPENDENCIES, Searcher
+from engram.recall.search import NO_DEPENDENCIES, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import SystemClock
 from tests.projections.embedded import Rows
@@ -117,9 +116,8 @@ class WideScope:
 
     async def search(self, searcher: Searcher | None = None, **options: object) -> SearchResult:
         scope = await self.scope()
-        cuts = options.pop("cuts", NO_CUTS)
         request = SearchRequest(QUERY, **({"top_k": 3, "now_ms": AT_MS, "explain": True} | options))  # type: ignore[arg-type]
-        return await (searcher or self.searcher).search(scope, request, cuts=cuts)  # type: ignore[arg-type]
+        return await (searcher or self.searcher).search(scope, request)
 
 
 @pytest.fixture(scope="module")
@@ -257,16 +255,6 @@ async def test_a_filter_for_an_old_session_is_heeded(wide_scope: WideScope) -> N
     assert [hit.session.session_id for hit in search_result.hits] == ["s3"] * len(HAY)
     assert not search_result.degraded
     assert scope_summary(search_result) == (2, BOUND, SESSIONS - 2, "latest")
-
-
-async def test_the_past_is_searched_by_what_was_latest_then(wide_scope: WideScope) -> None:
-    oldest = (await wide_scope.scope())[0]
-    cut = RecallIndexRewind(oldest.next_ordinal, (), (), frozenset())
-
-    search_result = await wide_scope.search(cuts={oldest.session_key: cut})
-
-    assert scope_summary(search_result)[-1] == "latest"
-    assert search_result.degraded
 
 
 class StubLanceFeed(LanceFeed):

@@ -21,6 +21,7 @@ from engram.projections.lance.line_feed import LineFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary import wide_scope
 from engram.recall import scope_pruning
+from engram.recall.as_of import AsOfReader
 from engram.recall.context.reader import ContextReader
 from engram.recall.lines import pruning as line_pruning
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
@@ -136,7 +137,9 @@ async def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
             node.store, Letters(), feed, dependencies=NO_DEPENDENCIES, cache_bytes_max=1 << 20, metrics=metrics
         )
         reader = ContextReader(node.store, searcher, Words(), short_term_count=20)
-        application = build_application(replace(node.services(), searcher=searcher, context_reader=reader))
+        as_of = AsOfReader(node.store, node.log, searcher, Words(), model="letters", short_term_count=20)
+        services = replace(node.services(), searcher=searcher, context_reader=reader, as_of_reader=as_of)
+        application = build_application(services)
         server = HttpServer(application, host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         try:
@@ -163,6 +166,34 @@ async def test_an_old_message_is_found_by_its_words_among_few_sessions(service: 
     assert response["sessions_left_out"] == response["explain"]["messages_left_out"] == SESSIONS + 1 - CHOSEN
     assert (response["explain"]["sessions"], response["explain"]["chosen_by"]) == (CHOSEN, "nearest")
     assert "degraded" not in response
+
+
+async def test_the_past_is_searched_with_lancedb_and_later_matches_take_no_place(service: Service) -> None:
+    then = await service.search(agent_id="bot")
+    params = {"as_of": service.node.store.applied_index}
+    for session_id in ("a1", "a2", "a3", "later1", "later2", "later3", "later4"):
+        await service.say(session_id, QUERY)
+    await service.bury("b")
+
+    body = {"query": QUERY, "agent_id": "bot", "repeats": True, "top_k": 3}
+    _, response = await service.client.request("POST", "/search", params=params, json=body)
+
+    assert [hit["text"] for hit in response["results"]] == [NEEDLE, HAY, HAY]
+    assert response["sessions_left_out"] == then["sessions_left_out"]
+    assert "degraded" not in response
+
+
+@pytest.mark.parametrize(("scope", "store"), [("user", "memory"), ("agent", "lancedb")])
+async def test_a_prompt_recalls_from_the_oldest_of_many_chats(service: Service, scope: str, store: str) -> None:
+    for number in range(SESSIONS):
+        await service.say(f"own{number}", HAY, user_id="of-first")
+    await service.bury("b")
+    await service.say("now", QUERY, user_id="of-first")
+
+    prompt = await service.context("/sessions/now/context", scope=scope, prompt="openai")
+
+    assert NEEDLE in str(prompt["arguments"])
+    assert (prompt["explain"]["search"]["store"], prompt.get("degraded")) == (store, None)
 
 
 async def test_what_lancedb_lacks_is_searched_too(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:

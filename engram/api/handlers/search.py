@@ -73,8 +73,8 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     """Search all sessions of a user or an agent, or of everybody, for the messages that match a query best.
 
     Ranking is that of a session's search. A single session is always searched whole, but a wider scope ranks at most
-    200 000 messages in 2 000 sessions, and counts the rest in `sessions_left_out`. Sessions are then chosen in this
-    order:
+    200 000 messages in 2 000 sessions, or in 20 000 of one user. It counts the rest in `sessions_left_out`. Sessions are
+    then chosen in this order:
 
     1. For a context with `scope=agent` over more than 2 000 sessions: up to 192 of its own user.
     2. Those in which LanceDB finds the query's words or vector, among the messages that pass the whole filter.
@@ -89,7 +89,7 @@ async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
     One session with more than 50 000 is refused (`scope_too_wide`).
     Files are those of `user_id` and of `agent_id`; they cannot be searched for everybody.
 
-    The result is `degraded` if LanceDB could not search the whole scope: with `as_of`, and while it is unavailable, is busy
+    The result is `degraded` if LanceDB could not search the whole scope: for such items with `as_of`, and while it is unavailable, is busy
     for two seconds, is being refilled, has no vectors of this model, or has over 250 000 rows without an index. It is
     also `degraded` if the chosen sessions have fewer than `top_k` hits and others may have more, or if users were left out
     but no session.

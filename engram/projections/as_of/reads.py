@@ -14,7 +14,7 @@ from engram.events import Event, MessageEmbedded, WorkAbandoned
 from engram.projections.as_of import records
 from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
 from engram.projections.primary.note_queries import NoteOwner, notes_version
-from engram.projections.primary.queries import NO_LIMIT, snapshot
+from engram.projections.primary.queries import NO_LIMIT, session_as_of, snapshot
 from engram.projections.primary.reads import SessionReads
 from engram.projections.primary.rows import (
     EmbeddingStatus,
@@ -25,6 +25,7 @@ from engram.projections.primary.rows import (
     SessionRow,
     VectorRow,
 )
+from engram.projections.primary.session_selection import SessionSelection
 from engram.projections.state_machine.erasures import message_trace_subject
 from engram.projections.state_machine.state import first_slot, slot_log_index
 
@@ -80,11 +81,11 @@ class RecallIndexRewind(NamedTuple):
 
     next_ordinal: int
     """Messages from this ordinal on did not exist yet."""
-    hidden: Sequence[int]
+    hidden: Sequence[int] = ()
     """Ordinals of messages whose vectors came later."""
-    vectors: Sequence[VectorRow]
+    vectors: Sequence[VectorRow] = ()
     """Vectors that these messages had before, in order of ordinals."""
-    models: frozenset[str]
+    models: frozenset[str] = frozenset()
     """The models that made `vectors`."""
 
 
@@ -131,6 +132,16 @@ class PastReads(SessionReads):
     async def messages_at(self, keys: Sequence[MessageKey]) -> list[MessageRow]:
         """Return messages by key, with their present embedding status."""
         return [row for row in await self.present.messages_at(keys) if row.log_index <= self.horizon]
+
+    async def all_sessions(self, selection: SessionSelection) -> list[SessionRow]:
+        """Take the present's cached rows of the sessions that have not changed since."""
+        horizon = self.horizon
+        rows = [row for row in await self.present.all_sessions(selection) if row.session_key <= horizon]
+        changed = [row for row in rows if row.updated_index > horizon]
+        if not changed:
+            return rows
+        past = await self.run_query(partial(_rewind_sessions, horizon=horizon, rows=changed), is_small=True)
+        return [past.get(row.session_key, row) for row in rows]
 
     async def request_ordinals(self, session: SessionRow, end: int) -> Sequence[int]:
         """Take the present's cached result: messages are only appended."""
@@ -182,8 +193,16 @@ class PastReads(SessionReads):
         versions = await self.run_query(query, is_small=name is not None)
         return [*versions.unchanged, *await records.read_old_versions(self.log, session_key, versions.replaced)]
 
-    async def recall_index_rewind(self, row: SessionRow) -> RecallIndexRewind:
-        """Return what to hide from, and restore in, the recall index of a session that was read here."""
+    async def recall_index_rewinds(self, rows: Sequence[SessionRow]) -> dict[int, RecallIndexRewind]:
+        """Return the rewinds of those sessions, which were read here, whose messages had other vectors; by their keys."""
+        changed = filter(self._may_have_other_vectors, rows)
+        rewinds = {row.session_key: await self._read_rewind(row) for row in changed}
+        return {key: rewind for key, rewind in rewinds.items() if rewind.hidden}
+
+    def _may_have_other_vectors(self, row: SessionRow) -> bool:
+        return row.vectors_index > self.horizon or row.abandoned_embeddings > 0
+
+    async def _read_rewind(self, row: SessionRow) -> RecallIndexRewind:
         embeddings = await self._past_embeddings(row)
         return RecallIndexRewind(
             next_ordinal=row.next_ordinal,
@@ -210,7 +229,7 @@ class PastReads(SessionReads):
 
     async def _past_embeddings(self, row: SessionRow) -> dict[int, PastEmbedding]:
         """Return the embeddings that may have differed from the present ones, by ordinal."""
-        if row.vectors_index <= self.horizon and not row.abandoned_embeddings:
+        if not self._may_have_other_vectors(row):
             return {}
         return await self._resolve_from_log(
             await self.run_query(partial(_find_unresolved_in_session, horizon=self.horizon, row=row))
@@ -224,6 +243,11 @@ class PastReads(SessionReads):
         async for entry in read_entries_at(self.log, indexes):
             events_by_index[entry.index] = decode_entry(entry).events
         return {message.ordinal: _replay_embedding_events(message, events_by_index) for message in unresolved}
+
+
+def _rewind_sessions(connection: Connection, horizon: int, rows: Sequence[SessionRow]) -> dict[int, SessionRow]:
+    with snapshot(connection):
+        return {row.session_key: session_as_of(connection, horizon, row) for row in rows}
 
 
 def _replay_embedding_events(

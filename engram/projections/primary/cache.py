@@ -10,6 +10,7 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageKey, MessageRow, RecordRow, message_key
+from engram.projections.primary.session_lists import SessionList
 from engram.util.lru import LRU
 
 BYTES_MAX: Final = 8 * 1024 * 1024
@@ -52,6 +53,7 @@ class ReadCache:
         self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
         self._from_messages: LRU[Hashable, tuple[int, object, Any]] = LRU(4 * bytes_max)
         """Values derived from messages, each with its session and version. A long run needs those of some 1 000 at each step."""
+        self.session_lists: LRU[Hashable, SessionList] = LRU(2 * bytes_max)
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
@@ -109,13 +111,17 @@ class ReadCache:
     def clear(self, session_keys: Collection[int] | None = None) -> None:
         """Drop everything, after a switch to another file, or a deletion in these sessions.
 
-        What was derived from the messages of other sessions stays: it takes long to derive it again.
+        Lists of other sessions stay, and what was derived from their messages: it takes long to read them again.
         """
         self.generation += 1
         self._extracts.clear()
         self._derived.clear()
         for key in self._from_messages.find_keys(lambda entry: session_keys is None or entry[0] in session_keys):
             self._from_messages.drop(key)
+        for key in self.session_lists.find_keys(
+            lambda each: session_keys is None or not each.by_key.keys().isdisjoint(session_keys)
+        ):
+            self.session_lists.drop(key)
         self._messages.clear()
         self._conversations.clear()
 

@@ -44,6 +44,19 @@ class SessionSelection(NamedTuple):
         """What follows FROM."""
         return f"sessions s INDEXED BY {self.index_name} {PROFILE_JOIN}"
 
+    def changed_after(self, log_index: int) -> "SessionSelection":
+        """Return the selection of those that were created or changed after a log index."""
+        condition = f"updated_index > :known_index AND {self.condition}"
+        return SessionSelection(self.index_name, condition, {**self.values, "known_index": log_index})
+
+    def count_visited(self, connection: Connection, up_to: int) -> int:
+        """Return how many sessions with keys up to a log index reading the selection visits."""
+        query = (
+            f"SELECT count(*) FROM sessions INDEXED BY {self.index_name} WHERE {_RANGE_BY_INDEX[self.index_name]}"
+            " AND session_key <= :up_to"
+        )
+        return int(connection.execute(query, {**self.values, "up_to": up_to}).fetchone()[0])
+
     def has_more_rows_than(self, connection: Connection, count: int) -> bool:
         """Return whether reading the selection visits more than `count` sessions; no more than these are counted."""
         query = (

@@ -8,10 +8,10 @@ from typing import Final, overload
 
 from engram.disk.database import Connection
 from engram.events import SessionRestriction
-from engram.projections.primary.queries import NO_LIMIT, selected_sessions, session, snapshot
+from engram.projections.primary.queries import NO_LIMIT, selected_sessions, session, session_as_of, snapshot
 from engram.projections.primary.recent_activity import active_sessions
 from engram.projections.primary.rows import SessionRow
-from engram.projections.primary.session_selection import select_sessions
+from engram.projections.primary.session_selection import SessionSelection, select_sessions
 from engram.projections.state_machine.state import PRESENT
 
 SCOPE_SESSIONS_MAX: Final = 2_000
@@ -35,6 +35,7 @@ class WideScope(Sequence[SessionRow]):
     message_count: int
     sessions: Sequence[SessionRow]
     """At first the CHOSEN_SESSIONS with the latest messages."""
+    horizon: int = PRESENT
 
     def including(self, sessions: Iterable[SessionRow]) -> "WideScope":
         """Return the same scope, with more of its sessions read."""
@@ -55,35 +56,46 @@ class WideScope(Sequence[SessionRow]):
         return self.sessions[position]
 
 
-def read_scope(connection: Connection, horizon: int, tenant: str, reach: SessionRestriction) -> Sequence[SessionRow]:
-    """Return the sessions within `reach` in order of creation, or a WideScope; never that for one user, or for the past."""
+def find_scope(
+    connection: Connection, horizon: int, tenant: str, reach: SessionRestriction
+) -> SessionSelection | Sequence[SessionRow]:
+    """Return the selection of the sessions within `reach`, if they are few or of one user; else mostly a WideScope."""
     selection = select_sessions(tenant, reach)
-    if (
-        horizon != PRESENT
-        or reach.user_id is not None
-        or not selection.has_more_rows_than(connection, SCOPE_SESSIONS_MAX)
-    ):
-        return selected_sessions(connection, horizon, selection, limit=NO_LIMIT)
+    if reach.user_id is not None or not selection.has_more_rows_than(connection, SCOPE_SESSIONS_MAX):
+        return selection
     selection = select_sessions(tenant, reach, clients_only=True)  # namespaces and homes have no messages
     query = f"SELECT count(*), coalesce(sum(message_count), 0) FROM {selection.source} WHERE {selection.condition}"
     with snapshot(connection):
-        session_count, message_count = connection.execute(query, selection.values).fetchone()
+        session_count, message_count = connection.execute(
+            f"{query} AND s.session_key <= :horizon", {**selection.values, "horizon": horizon}
+        ).fetchone()
         if session_count <= SCOPE_SESSIONS_MAX:
             return selected_sessions(connection, horizon, selection, limit=NO_LIMIT)
-        latest = read_latest(connection, tenant, [reach], CHOSEN_SESSIONS)
-    return WideScope(tenant, reach, session_count, message_count, ()).including(latest)
+        scope = WideScope(tenant, reach, session_count, message_count, (), horizon)
+        return scope.including(read_latest(connection, scope, [reach], CHOSEN_SESSIONS))
 
 
 def read_latest(
-    connection: Connection, tenant: str, reaches: Iterable[SessionRestriction], limit: int
+    connection: Connection, scope: WideScope, reaches: Iterable[SessionRestriction], limit: int
 ) -> list[SessionRow]:
     """Return the sessions with the latest messages in each of `reaches`, one after the other, until there are `limit`."""
     rows: list[SessionRow] = []
     for reach in reaches:
         if len(rows) < limit:
-            active = active_sessions(connection, tenant=tenant, reach=reach, before=None, limit=limit - len(rows))
-            rows += (each.session for each in active)
+            rows += _read_active(connection, scope, reach, limit - len(rows))
     return rows
+
+
+def _read_active(connection: Connection, scope: WideScope, reach: SessionRestriction, limit: int) -> list[SessionRow]:
+    """In place of the sessions that came after the horizon, take those that were created last before it."""
+    active = [
+        each.session for each in active_sessions(connection, tenant=scope.tenant, reach=reach, before=None, limit=limit)
+    ]
+    rows = [session_as_of(connection, scope.horizon, row) for row in active if row.session_key <= scope.horizon]
+    if len(rows) < len(active):
+        selection = select_sessions(scope.tenant, reach, clients_only=True)
+        rows += selected_sessions(connection, scope.horizon, selection, limit=limit, descending=True)
+    return list({row.session_key: row for row in rows}.values())[:limit]
 
 
 def read_sample(connection: Connection, scope: WideScope) -> list[SessionRow]:
@@ -92,12 +104,12 @@ def read_sample(connection: Connection, scope: WideScope) -> list[SessionRow]:
     selection = select_sessions(scope.tenant, scope.reach, clients_only=True)
     is_drawn = f"message_count > 0 AND s.session_key % 2147483647 * 1327217885 % 2147483647 < {share * 2147483647:.0f}"
     return selected_sessions(
-        connection, PRESENT, selection._replace(condition=f"{selection.condition} AND {is_drawn}"), limit=NO_LIMIT
+        connection, scope.horizon, selection._replace(condition=f"{selection.condition} AND {is_drawn}"), limit=NO_LIMIT
     )
 
 
 def read_by_ids(connection: Connection, scope: WideScope, session_ids: Iterable[str]) -> list[SessionRow]:
     """Return those of some sessions that exist and belong to `scope`."""
     with snapshot(connection):
-        rows = [session(connection, PRESENT, session_id, scope.tenant) for session_id in session_ids]
+        rows = [session(connection, scope.horizon, session_id, scope.tenant) for session_id in session_ids]
     return [row for row in rows if row is not None and scope.reach.allows(row.session_id, row.user_id, row.agent_id)]

@@ -17,6 +17,7 @@ from engram.recall.index.session import (
     IndexRows,
     SessionIndex,
     Uint32s,
+    compute_episodes,
     compute_talk_turns,
     group_vectors_by_space,
 )
@@ -51,6 +52,10 @@ class AsOfIndex:
         return self._rows
 
     @property
+    def sizes(self) -> Sequence[int]:
+        return (self._size,)
+
+    @property
     def speakers(self) -> Collection[str]:
         numbers = self._rows.speakers
         named = numbers[numbers < SPEAKERS_MAX]
@@ -58,8 +63,7 @@ class AsOfIndex:
 
     @property
     def episodes(self) -> Episodes:
-        numbers = self._index.episodes.numbers[: self._size]
-        return Episodes(numbers, np.bincount(numbers, self._rows.lengths).astype(np.int64))
+        return compute_episodes(self._rows)
 
     @property
     def turns(self) -> TalkTurns:
@@ -88,8 +92,6 @@ class AsOfIndex:
         return table
 
     def _vectors_before_cut(self, chunks: QuantizedVectors) -> QuantizedVectors:
-        # Exactly the rows of that time: sums over other blocks are rounded differently, and among equal rows the recipe
-        # takes a rounding error for a difference.
         numbers, scales, owners = chunks
         end = int(owners.searchsorted(self._size))
         earlier = QuantizedVectors(numbers[:end], scales[:end], owners[:end])

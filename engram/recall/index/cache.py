@@ -8,7 +8,7 @@ that other searches can run in between.
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -43,6 +43,9 @@ SMALL_CHARS = 8192
 """Up to these limits messages are folded in the event loop. Since the last search there is mostly one question and its answer: handing
 them to the thread would take longer."""
 
+SMALL_BLOB_BYTES: Final = 64 * 1024
+"""The same for opening stored indexes."""
+
 INLINE_REMOVAL_ROWS_MAX = 1024
 """Up to this many rows, deleted messages are removed from an index in the event loop: that takes about a millisecond."""
 
@@ -52,7 +55,8 @@ by one would wait for each removal, and so many take about as long as building t
 """
 
 PERSIST_ROWS_MIN = 32
-"""If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one."""
+"""If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one.
+For a segment, so is one that has doubled."""
 
 PersistCallback: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
 """Takes a session's key and its index, to be stored in the background."""
@@ -150,6 +154,27 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         cached.removal_count = 0
         return cached
 
+    async def load_uncached(self, sessions: Sequence[SessionRow]) -> list[CachedIndex]:
+        """Return indexes that are the caller's own, at least as recent as the session rows."""
+        loading = _IndexLoad(None)
+        indexes = await self._open_stored_indexes(sessions)
+        for session, each in zip(sessions, indexes, strict=True):
+            if not each.cursors.is_current_for(session):
+                stored_count = each.cursors.next_ordinal
+                await self._catch_up(each, session, loading)
+                if each.cursors.next_ordinal - stored_count >= min(stored_count, PERSIST_ROWS_MIN):
+                    await self._queue_for_persistence(session.session_key, each, loading)
+                await asyncio.sleep(0)  # a short session is read and folded in the event loop
+        return indexes
+
+    async def build_blob(self, session: SessionRow) -> RecallBlob:
+        """Return the index of a session to be stored, without adding it to the cache."""
+        if self.get(session.session_key) is not None:
+            return await self._serialize(session.session_key, await self.get_current(session))
+        [opened] = await self._open_stored_indexes([session])
+        await self._catch_up(opened, session, _IndexLoad(None))
+        return await self._serialize(session.session_key, opened)
+
     async def _refresh_under_lock(self, session: SessionRow, pause_policy: PausePolicy | None) -> CachedIndex:
         loading = self._loading.setdefault(session.session_key, _IndexLoad(pause_policy))
         if pause_policy is None:
@@ -187,7 +212,7 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
             cached = cached if await self._remove_deleted_messages(session.session_key, cached) else None
         opened_ordinal: int | None = None
         if cached is None:
-            cached = await self._open_stored_index(session)
+            [cached] = await self._open_stored_indexes([session])
             opened_ordinal = cached.cursors.next_ordinal
         await self._catch_up(cached, session, loading)
         if opened_ordinal is not None and cached.cursors.next_ordinal - opened_ordinal >= PERSIST_ROWS_MIN:
@@ -199,21 +224,18 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
     async def _queue_for_persistence(self, session_key: int, cached: CachedIndex, loading: _IndexLoad) -> None:
         """Queue an index that a search waited for to be stored; one that was loaded in the background is stored by the caller."""
         if self._persist is not None and not loading.is_background:
-            cursors = cached.cursors
-            data = await self.run([session_key], cached.index.to_bytes)
-            await self._persist(session_key, RecallBlob(*cursors, data))
+            await self._persist(session_key, await self._serialize(session_key, cached))
 
-    async def _open_stored_index(self, session: SessionRow) -> CachedIndex:
-        """Return the index in the session's blob, or an empty one if there is no usable blob."""
-        blob = await self._reads.recall_blob(session.session_key)
-        if blob is not None and blob.deletions >= session.deletions:
-            try:
-                index = await self.run([], SessionIndex.from_bytes, blob.data)
-            except BlobError as error:
-                _log.warning("rebuilding the recall index: %s", error, extra={"session_key": session.session_key})
-            else:
-                return CachedIndex(index, IndexCursors(blob.next_ordinal, blob.vectors_index, blob.deletions))
-        return CachedIndex(SessionIndex.empty(), IndexCursors(0, 0, session.deletions))
+    async def _serialize(self, session_key: int, cached: CachedIndex) -> RecallBlob:
+        # Cursors before bytes: an index that moves on in between is stored as older than it is, which does no harm.
+        cursors = cached.cursors
+        return RecallBlob(*cursors, await self.run([session_key], cached.index.to_bytes))
+
+    async def _open_stored_indexes(self, sessions: Sequence[SessionRow]) -> list[CachedIndex]:
+        """Return the index in each session's blob, or an empty one if there is no usable blob."""
+        blobs = await self._reads.recall_blobs([session.session_key for session in sessions])
+        is_small = sum(len(blob.data) for blob in blobs.values()) <= SMALL_BLOB_BYTES
+        return _open_blobs(sessions, blobs) if is_small else await self.run([], _open_blobs, sessions, blobs)
 
     async def _catch_up(self, cached: CachedIndex, session: SessionRow, loading: _IndexLoad) -> None:
         """Fold what came since. Cursors move last: an interrupted fold is repeated, and folding is idempotent."""
@@ -245,6 +267,22 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
             await loading.pause_after_slice(worked_s)
             if self._count_requests() != request_count:
                 await asyncio.sleep(worked_s)
+
+
+def _open_blobs(sessions: Sequence[SessionRow], blobs: Mapping[int, RecallBlob]) -> list[CachedIndex]:
+    return [_open_blob(session, blobs.get(session.session_key)) for session in sessions]
+
+
+def _open_blob(session: SessionRow, blob: RecallBlob | None) -> CachedIndex:
+    if blob is not None and blob.deletions >= session.deletions:
+        try:
+            index = SessionIndex.from_bytes(blob.data)
+        except BlobError as error:
+            _log.warning("rebuilding the recall index: %s", error, extra={"session_key": session.session_key})
+        else:
+            next_ordinal = max(blob.next_ordinal, index.next_ordinal)
+            return CachedIndex(index, IndexCursors(next_ordinal, blob.vectors_index, blob.deletions))
+    return CachedIndex(SessionIndex.empty(), IndexCursors(0, 0, session.deletions))
 
 
 def split_delta(delta: RecallDelta) -> Iterator[RecallDelta]:

@@ -16,31 +16,41 @@ def concatenate_indexes(indexes: Sequence[SessionIndex]) -> SessionIndex:
     """Return an index with the rows of all, in order. There is at least one; all have the same speakers, and number their rows from 0."""
     if len(indexes) == 1:
         return indexes[0]
-    *starts, row_count = accumulate(map(len, indexes), initial=0)
-    rows = IndexRows._make(map(np.concatenate, zip(*(index.rows for index in indexes), strict=True)))
-    vectors: defaultdict[EmbeddingSpace, list[QuantizedVectors]] = defaultdict(list)
-    for index, start in zip(indexes, starts, strict=True):
-        for space, chunks in index.chunks.items():
-            vectors[space].append(chunks._replace(owners=chunks.owners + np.uint32(start)))
+    rows = concatenate_rows(indexes)
     return SessionIndex(
-        rows._replace(ordinals=np.arange(row_count, dtype=np.uint32)),
-        _concatenate_postings([index.seal_postings() for index in indexes], starts, row_count),
-        {
-            space: QuantizedVectors._make(map(np.concatenate, zip(*parts, strict=True)))
-            for space, parts in vectors.items()
-        },
+        rows._replace(ordinals=np.arange(len(rows.ordinals), dtype=np.uint32)),
+        concatenate_postings(indexes),
+        concatenate_vectors(indexes),
         list(indexes[0].speakers),
     )
 
 
-def _concatenate_postings(parts: Sequence[SealedPostings], starts: Sequence[int], row_count: int) -> SealedPostings:
-    """Sort the terms of all parts, and move each term's run of postings as a whole: there are far fewer terms than postings."""
-    row_type = np.uint16 if row_count <= UINT16_ROWS_MAX else np.uint32
-    rows = np.concatenate([part.rows.astype(row_type) + start for part, start in zip(parts, starts, strict=True)])
-    counts = np.concatenate([part.counts for part in parts])
-    terms = np.concatenate([part.terms for part in parts])
-    sizes = np.concatenate([np.diff(part.offsets) for part in parts]).astype(np.intp)
-    order = terms.argsort(kind="stable")
+def concatenate_rows(indexes: Sequence[SessionIndex]) -> IndexRows:
+    """Return the columns of all."""
+    return IndexRows._make(map(np.concatenate, zip(*(index.rows for index in indexes), strict=True)))
+
+
+def concatenate_vectors(indexes: Sequence[SessionIndex]) -> dict[EmbeddingSpace, QuantizedVectors]:
+    """Return the vectors of all, with the rows counted through."""
+    tables: defaultdict[EmbeddingSpace, list[QuantizedVectors]] = defaultdict(list)
+    for index, start in zip(indexes, accumulate(map(len, indexes), initial=0), strict=False):
+        for space, (numbers, scales, owners) in index.chunks.items():
+            tables[space].append(QuantizedVectors(numbers, scales, owners + np.uint32(start)))
+    return {
+        space: QuantizedVectors._make(map(np.concatenate, zip(*parts, strict=True))) for space, parts in tables.items()
+    }
+
+
+def concatenate_postings(indexes: Sequence[SessionIndex]) -> SealedPostings:
+    """Sort the terms of all, and move each term's run of postings as a whole: there are fewer terms than postings."""
+    parts = [index.seal_postings() for index in indexes]
+    *starts, row_count = accumulate(map(len, indexes), initial=0)
+    terms, _, rows, counts = map(np.concatenate, zip(*parts, strict=True))
+    rows = rows + np.array(starts, np.uint32).repeat([len(part.rows) for part in parts])
+    rows = rows.astype(np.uint16 if row_count <= UINT16_ROWS_MAX else np.uint32)
+    sizes = np.concatenate([part.offsets[1:] - part.offsets[:-1] for part in parts]).astype(np.intp)
+    # Each term and its place in one number: a plain sort takes a fraction of the time of a stable one.
+    order = np.sort(terms.astype(np.uint64) << 32 | np.arange(len(terms), dtype=np.uint64)).astype(np.uint32)
     old_ends, terms, sizes = sizes.cumsum()[order], terms[order], sizes[order]
     ends = sizes.cumsum()
     positions = np.arange(len(rows)) + (old_ends - ends).repeat(sizes)

@@ -5,21 +5,28 @@ Searches never write. This runs in the background; what it writes is derived, an
 
 import asyncio
 import logging
+import math
 from collections import deque
+from collections.abc import Awaitable, Callable
 
+from engram.projections.primary.recall_blobs import RestIndexes
 from engram.projections.primary.rows import RecallBlob, SessionRow
+from engram.projections.primary.schema import UNSEALED_ROWS_MIN
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index.cache import IndexCache
 from engram.util.clock import Clock
-
-ROWS_MIN = 256
-"""A new blob is worth writing for so many new messages: indexing them again takes up to a quarter of a second."""
 
 GROWTH_DIVISOR = 16
 """A long session's blob is written when 1/16 of its messages came since the last one, so that writing stays cheap per message."""
 
 SESSIONS_MAX = 1000
-"""Sessions that are checked in one round."""
+"""Sessions that are checked at once."""
+
+REST_S = 600.0
+"""A chat is saved at its first pause, and again after so long without a change: a replaced blob leaves a gap in the file."""
+
+SCAN_PAUSE_FACTOR = 100.0
+"""Pause after looking through sessions, as a multiple of the time it took: a node may have millions."""
 
 INTERVAL_S = 5.0
 """Between two rounds."""
@@ -68,7 +75,7 @@ class IndexSaveQueue:
 
 
 class IndexPersister:
-    """Stores the indexes of sessions that grew."""
+    """Stores the indexes of sessions that grew much, or came to rest."""
 
     def __init__(
         self,
@@ -84,29 +91,54 @@ class IndexPersister:
         self._clock = clock
         self._interval_s = interval_s
         self._pause_factor = pause_factor
-        self._persisted_ordinals: dict[tuple[int, int], int] = {}
-        """Next ordinals in the blobs of long sessions not yet due, by key and deletions: saves reading the blobs every round."""
-        self._clear_count = indexes.clear_count
+        self._rounds = deque([(-math.inf, 0)])
+        """The time and the applied index at which the last rounds began; the first is at least REST_S old."""
+        self._last_scan: tuple[RestIndexes, int] | None = None
         self._last_write = blobs.applied_index, clock.monotonic_s()
         """The last entry that was seen, and when it was new."""
 
     async def run(self) -> None:
-        """Store due indexes in rounds, until cancelled."""
-        while True:
-            await self.persist_due_sessions()
-            await asyncio.sleep(self._interval_s)
+        """Store due indexes in rounds, until cancelled. Many short sessions do not make a long one wait."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._repeat(self.persist_resting_sessions))
+            await self._repeat(self.persist_grown_sessions)
 
-    async def persist_due_sessions(self) -> int:
-        """Store the index of every session that is due now; return how many."""
+    async def persist_grown_sessions(self) -> int:
+        """Store the indexes of the sessions with many new messages; return how many."""
+        sessions = await self._blobs.grown_sessions(GROWTH_DIVISOR, SESSIONS_MAX)
+        for session in sessions:
+            await self._persist_session(session)
+        return len(sessions)
+
+    async def persist_resting_sessions(self) -> int:
+        """Store the indexes of the sessions that have not changed for a while; return how many."""
+        rest = self._begin_round()
+        scan = rest, self._indexes.clear_count  # read models that were replaced have no blobs
+        after = None if scan == self._last_scan else 0
+        self._last_scan = scan
         persisted_count = 0
-        if self._clear_count != self._indexes.clear_count:  # the blobs are gone as well
-            self._persisted_ordinals.clear()
-            self._clear_count = self._indexes.clear_count
-        for session in await self._blobs.unsealed_sessions(ROWS_MIN, SESSIONS_MAX):
-            if await self._is_due(session):
+        while after is not None:
+            began_s = self._clock.monotonic_s()
+            sessions, after = await self._blobs.resting_sessions(rest, after, SESSIONS_MAX)
+            if not sessions:
+                await asyncio.sleep(min(SCAN_PAUSE_FACTOR * (self._clock.monotonic_s() - began_s), QUIET_S))
+            for session in sessions:
                 await self._persist_session(session)
-                persisted_count += 1
+            persisted_count += len(sessions)
         return persisted_count
+
+    def _begin_round(self) -> RestIndexes:
+        now_s = self._clock.monotonic_s()
+        _, previous_index = self._rounds[-1]
+        self._rounds.append((now_s, self._blobs.applied_index))
+        while self._rounds[1][0] <= now_s - REST_S:
+            self._rounds.popleft()
+        return RestIndexes(previous_index, self._rounds[0][1])
+
+    async def _repeat(self, persist: Callable[[], Awaitable[int]]) -> None:
+        while True:
+            await persist()
+            await asyncio.sleep(self._interval_s)
 
     def _is_log_idle(self) -> bool:
         now_s = self._clock.monotonic_s()
@@ -125,24 +157,11 @@ class IndexPersister:
                 return
             await asyncio.sleep(min(left_s, QUIET_S))
 
-    async def _is_due(self, session: SessionRow) -> bool:
-        if session.next_ordinal <= ROWS_MIN * GROWTH_DIVISOR:
-            return True
-        cache_key = session.session_key, session.deletions
-        persisted_ordinal = self._persisted_ordinals.get(cache_key)
-        if persisted_ordinal is None:
-            blob = await self._blobs.recall_blob(session.session_key)
-            persisted_ordinal = self._persisted_ordinals[cache_key] = 0 if blob is None else blob.next_ordinal
-        return session.next_ordinal - persisted_ordinal >= session.next_ordinal // GROWTH_DIVISOR
-
     async def _persist_session(self, session: SessionRow) -> None:
-        cached = await self._indexes.get_current(session, self._slice_pause_s)
-        # Cursors before bytes: an index that moves on in between is sealed as older than it is, which does no harm.
-        next_ordinal, vectors_index, deletions = cached.cursors
+        if session.message_count >= UNSEALED_ROWS_MIN:  # in the cache, a search can wait for it
+            await self._indexes.get_current(session, self._slice_pause_s)
         began_s = self._clock.monotonic_s()
-        data = await self._indexes.run([session.session_key], cached.index.to_bytes)
-        blob = RecallBlob(next_ordinal, vectors_index, deletions, data)
+        blob = await self._indexes.build_blob(session)
         if await self._blobs.save_recall_blob(session.session_key, blob):
-            self._persisted_ordinals.pop((session.session_key, session.deletions), None)
-            _log.debug("recall index stored", extra={"session_key": session.session_key, "size_bytes": len(data)})
+            _log.debug("recall index stored", extra={"session_key": session.session_key, "size_bytes": len(blob.data)})
         await self._pause_after_work(self._clock.monotonic_s() - began_s)

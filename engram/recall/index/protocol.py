@@ -1,6 +1,6 @@
 """The read-only interface of a recall index that ranking uses."""
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection, Hashable, Sequence
 from typing import Protocol
 
 import numpy as np
@@ -28,7 +28,7 @@ class VectorIndex(Protocol):
 
 
 class RecallIndex(VectorIndex, Protocol):
-    """A session's recall index, current or as of an earlier log index."""
+    """The recall index of one session or several, current or as of an earlier log index."""
 
     @property
     def generation(self) -> Hashable:
@@ -37,6 +37,10 @@ class RecallIndex(VectorIndex, Protocol):
     @property
     def rows(self) -> IndexRows:
         """The per-row columns; not to be written to."""
+
+    @property
+    def sizes(self) -> Sequence[int]:
+        """How many rows each of its sessions has."""
 
     @property
     def speakers(self) -> Collection[str]:

@@ -1,6 +1,6 @@
 """The recall model's vectors of messages, which take the place of the built-in ones in a broad context. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -18,64 +18,83 @@ ORDINAL_BITS: Final = 32
 Int64s = npt.NDArray[np.int64]
 
 
-class MessageVectors(NamedTuple):
-    """The vectors of one session, in order of their messages and so of the log. It never changes."""
+class _VectorTable(NamedTuple):
+    """Vectors in order of their messages; arrays of one length."""
 
     numbers: npt.NDArray[np.int8]
     scales: Floats
+    """0 for a message that the model has read without a result, such as one in another language."""
     messages: Int64s
-    """Of each vector: session key and ordinal in one number."""
-    steps: Int64s
-    """Log index and ordinal of each message that the model has read. One in another language has no vector."""
-    end: int = 0
-    """The ordinal after the last of those."""
-    log_index: int = 0
+    """Session key and ordinal in one number."""
+    log_indexes: Int64s
+
+
+class MessageVectors:
+    """The vectors of some sessions. They never change."""
+
+    def __init__(self, table: _VectorTable) -> None:
+        self._table = table
+        self.log_index = int(table.log_indexes.max(initial=0))
+        keys, ordinals = np.divmod(table.messages, 2**ORDINAL_BITS)
+        (lasts,) = np.diff(keys, append=-1).nonzero()
+        self.ends: Mapping[int, int] = dict(zip(keys[lasts].tolist(), (ordinals[lasts] + 1).tolist(), strict=True))
+        """By session key, the ordinal after the last message that the model has read."""
+
+    def __len__(self) -> int:
+        return int(np.count_nonzero(self._table.scales))
 
     @property
     def size_bytes(self) -> int:
         """Memory held."""
-        return 800 + self.numbers.nbytes + 12 * len(self.scales) + self.steps.nbytes
+        return 1_000 + 100 * len(self.ends) + sum(array.nbytes for array in self._table)
 
     def extend(self, rows: Sequence[tuple[int, int, int, bytes]]) -> "MessageVectors":
-        """Return these and those of later messages, given by session key, ordinal, log index and vectors."""
-        keys, ordinals, log_indexes, vectors = zip(*rows, strict=True)
-        numbers = np.frombuffer(b"".join(vectors), np.int8).reshape(-1, RECALL_VECTOR_BYTES)
-        messages = np.repeat(
-            np.array(ordinals) | keys[0] << ORDINAL_BITS, [len(each) // RECALL_VECTOR_BYTES for each in vectors]
-        )
-        lengths = np.sqrt(np.einsum("ij,ij->i", numbers, numbers, dtype=np.int32)).astype(np.float32)
-        is_set = lengths > 0
-        return MessageVectors(
-            np.concatenate([self.numbers, numbers[is_set]]),
-            np.concatenate([self.scales, 1 / lengths[is_set]]),
-            np.concatenate([self.messages, messages[is_set]]),
-            np.concatenate([self.steps, np.array([log_indexes, ordinals]).T]),
-            ordinals[-1] + 1,
-            log_indexes[-1],
-        )
+        """Return these and those of further messages, given by session key, ordinal, log index and vectors."""
+        table = _parse_rows(rows)
+        if self.ends:
+            table = _VectorTable._make(map(np.concatenate, zip(self._table, table, strict=True)))  # type: ignore[arg-type]
+        if (table.messages[1:] < table.messages[:-1]).any():
+            order = table.messages.argsort(kind="stable")
+            table = _VectorTable._make(array[order] for array in table)
+        return MessageVectors(table)
 
     def as_of(self, horizon: int) -> "MessageVectors":
         """Return those that were recorded up to a log index."""
         if self.log_index <= horizon:
             return self
-        steps = self.steps[: self.steps[:, 0].searchsorted(horizon, "right")]
-        end = int(steps[-1, 1]) + 1 if len(steps) else 0
-        count = np.count_nonzero(self.messages % 2**ORDINAL_BITS < end)
-        return MessageVectors(self.numbers[:count], self.scales[:count], self.messages[:count], steps, end, horizon)
+        visible = _select(self._table.log_indexes <= horizon)
+        return MessageVectors(_VectorTable._make(array[visible] for array in self._table))
+
+    def locate(self, messages: Int64s) -> QuantizedVectors:
+        """Return the vectors with their rows in a scope. `messages` has session key and ordinal of each row, ascending."""
+        numbers, scales, keys, _ = self._table
+        rows = np.minimum(messages.searchsorted(keys), len(messages) - 1)
+        present = _select((messages[rows] == keys) & (scales > 0))
+        return QuantizedVectors(numbers[present], scales[present], rows[present].astype(np.uint32))
 
 
 NO_VECTORS: Final = MessageVectors(
-    np.empty((0, RECALL_VECTOR_BYTES), np.int8),
-    np.empty(0, np.float32),
-    np.empty(0, np.int64),
-    np.empty((0, 2), np.int64),
+    _VectorTable(
+        np.empty((0, RECALL_VECTOR_BYTES), np.int8),
+        np.empty(0, np.float32),
+        np.empty(0, np.int64),
+        np.empty(0, np.int64),
+    )
 )
 
 
-def locate_vectors(sessions: Sequence[MessageVectors], messages: Int64s) -> QuantizedVectors:
-    """Return the vectors of a scope with their rows. `messages` has session key and ordinal of each row; both are in ascending order."""
-    numbers, scales, keys = (np.concatenate([each[field] for each in sessions]) for field in (0, 1, 2))
-    rows = np.minimum(messages.searchsorted(keys), len(messages) - 1)
-    vectors = QuantizedVectors(numbers, scales, rows.astype(np.uint32))
-    is_present = messages[rows] == keys
-    return vectors if is_present.all() else QuantizedVectors._make(array[is_present] for array in vectors)
+def _parse_rows(rows: Sequence[tuple[int, int, int, bytes]]) -> _VectorTable:
+    keys, ordinals, log_indexes, stored = zip(*rows, strict=True)
+    vectors = [each or bytes(RECALL_VECTOR_BYTES) for each in stored]
+    counts = np.array(list(map(len, vectors))) // RECALL_VECTOR_BYTES
+    numbers = np.frombuffer(b"".join(vectors), np.int8).reshape(-1, RECALL_VECTOR_BYTES)
+    lengths = np.sqrt(np.einsum("ij,ij->i", numbers, numbers, dtype=np.int32)).astype(np.float32)
+    scales = np.divide(1, lengths, out=np.zeros_like(lengths), where=lengths > 0)
+    messages = np.array(keys, np.int64) << ORDINAL_BITS | np.array(ordinals, np.int64)
+    return _VectorTable(numbers, scales, messages.repeat(counts), np.array(log_indexes, np.int64).repeat(counts))
+
+
+def _select(is_kept: npt.NDArray[np.bool_]) -> slice | npt.NDArray[np.bool_]:
+    """Return a mask as a slice, which copies nothing, if it only leaves out an end."""
+    count = np.count_nonzero(is_kept)
+    return slice(count) if is_kept[:count].all() else is_kept

@@ -1,5 +1,6 @@
 """A session's vectors: int8 with one scale each, as fast as float32 in a quarter of the memory. A row may have several."""
 
+import math
 from threading import Lock
 from typing import Final, NamedTuple
 from weakref import ref
@@ -17,6 +18,7 @@ BLOCK_BYTES = 128 * 1024
 block of `allocator.MMAP_BYTES_MIN` may be mapped anew for each session, and its page faults cost more than the sums."""
 
 FLOAT_BYTES = 4
+FLOAT_EXACT_BITS: Final = 24
 
 FLOAT_CACHE_BYTES: Final = 8 * 1024 * 1024
 """Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched
@@ -43,6 +45,12 @@ class QuantizedVectors(NamedTuple):
     """What the numbers are multiplied with."""
     owners: Uint32s
     """The row that each vector belongs to, ascending."""
+
+    def cut(self, start: int, end: int) -> "QuantizedVectors":
+        """Return those of the rows from `start` up to `end`, with the rows counted from there."""
+        first, last = self.owners.searchsorted([start, end])
+        owners = self.owners[first:last] - np.uint32(start)
+        return QuantizedVectors(self.numbers[first:last], self.scales[first:last], owners)
 
 
 class Similarities(NamedTuple):
@@ -249,24 +257,30 @@ class _FloatCache:
 _float_cache: Final = _FloatCache()
 
 
-def _compute_cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Floats, into: Floats) -> Floats:
-    """Write the cosine of each line with `query` to `into`, and return that.
+def _round_query(query: Floats) -> Floats:
+    """Round a query just so far that its products with int8 vectors add up exactly in float32.
 
-    Both kinds of values are summed in the same blocks, so that they are rounded alike.
+    Then a cosine depends neither on a vector's place in its table nor on the processor: among equal rows, ranking
+    would take a rounding error for a difference. It moves a cosine by about 0.0001, less than int8 does.
     """
+    sum_max = 1.1 * QUANTUM_MAX * math.sqrt(len(query))
+    scale = 2 ** int(FLOAT_EXACT_BITS - math.log2(sum_max))
+    rounded: Floats = np.rint(query * scale) / scale
+    return rounded
+
+
+def _compute_cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Floats, into: Floats) -> Floats:
+    """Write the cosine of each line with `query` to `into`, and return that."""
+    query = _round_query(query)
     dimension = values.shape[1]
     rows = max(1, BLOCK_BYTES // (FLOAT_BYTES * dimension))
-    if len(values) <= rows:
+    if len(values) <= rows or values.dtype != np.int8:
         np.matmul(values.astype(np.float32, copy=False), query, out=into)
-    elif values.dtype == np.int8:
-        block = np.empty((min(rows, len(values)), dimension), np.float32)
+    else:
+        block = np.empty((rows, dimension), np.float32)
         for start in range(0, len(values), rows):
             floats = block[: len(values) - start]
             np.copyto(floats, values[start : start + rows])
             np.matmul(floats, query, out=into[start : start + rows])
-    else:
-        full = len(values) - len(values) % rows
-        np.matmul(values[:full].reshape(-1, rows, dimension), query, out=into[:full].reshape(-1, rows))
-        np.matmul(values[full:], query, out=into[full:])
     into *= scales
     return into

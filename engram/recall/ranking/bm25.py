@@ -31,7 +31,7 @@ Numbers = npt.NDArray[np.integer]
 
 
 class QueryPostings(NamedTuple):
-    """The postings of a query's terms in a scope: arrays of one length, by session, then term, then row."""
+    """The postings of a query's terms in a scope: arrays of one length, by index, then term, then row."""
 
     slots: Numbers
     rows: Numbers
@@ -43,20 +43,22 @@ def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> Query
     """Return the postings of `terms`, which are distinct, in all of the indexes."""
     query = np.array(terms, np.uint32)
     starts = np.cumsum([0, *map(len, indexes)])
-    tails = {number: tail for number, index in enumerate(indexes) if (tail := index.get_short_tail())}
+    tails = {number: tail for number, index in enumerate(indexes) if terms and (tail := index.get_short_tail())}
     matches = {number: index.find_matches(query) for number, index in enumerate(indexes) if number not in tails}
     parts = [(each.slots, each.rows + starts[number], each.counts) for number, each in matches.items()]
     if tails:
         tail_terms, rows, counts = map(np.concatenate, zip(*tails.values(), strict=True))
         offsets = starts[list(tails)].repeat([len(tail[0]) for tail in tails.values()])
-        (found,) = np.isin(tail_terms, query).nonzero()
         order = query.argsort()
-        parts.append(
-            (order[query.searchsorted(tail_terms[found], sorter=order)], rows[found] + offsets[found], counts[found])
-        )
+        slots = order.take(query[order].searchsorted(tail_terms), mode="clip")
+        (found,) = (query[slots] == tail_terms).nonzero()
+        slots = slots[found]
+        by_slot = slots.argsort(kind="stable")
+        found = found[by_slot]
+        parts.append((slots[by_slot], rows[found] + offsets[found], counts[found]))
     slots, rows, counts = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
-    if tails:
-        order = np.lexsort((rows, slots, starts.searchsorted(rows, "right")))
+    if tails and min(tails) < len(indexes) - 1:
+        order = starts.searchsorted(rows, "right").argsort(kind="stable")
         slots, rows, counts = slots[order], rows[order], counts[order]
     return QueryPostings(slots, rows.astype(np.intp, copy=False), np.divide(counts, FULL_WEIGHT, dtype=np.float64))
 

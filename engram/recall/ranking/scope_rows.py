@@ -6,7 +6,7 @@ Most scopes are searched more than once before they get a new message.
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, chain
 from threading import Lock
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -64,6 +64,7 @@ Booleans = npt.NDArray[np.bool_]
 class ScopeFrame:
     """The rows of a scope; arrays of one length but for the episodes' lengths."""
 
+    ordinals: Uint32s
     lengths: Numbers
     flags: npt.NDArray[np.uint32]
     episodes: Numbers
@@ -76,6 +77,11 @@ class ScopeFrame:
     call_ids: npt.NDArray[np.uint64]
     sizes: Sequence[int]
     """Rows of each session."""
+
+    @cached_property
+    def starts(self) -> list[int]:
+        """The first row of each session, and the end of the last one."""
+        return list(accumulate(self.sizes, initial=0))
 
     @cached_property
     def by_assistant(self) -> Booleans:
@@ -215,6 +221,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
         only = indexes[0]
         rows, (row_episodes, episode_lengths) = only.rows, only.episodes
         return ScopeFrame(
+            ordinals=rows.ordinals,
             lengths=rows.lengths,
             flags=rows.flags,
             episodes=row_episodes,
@@ -223,12 +230,13 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
             whens_ms=rows.whens_ms,
             shapes=rows.shapes,
             call_ids=rows.call_ids,
-            sizes=[len(only)],
+            sizes=only.sizes,
         )
     session_rows = [index.rows for index in indexes]
     episodes = [index.episodes for index in indexes]
     firsts = accumulate((len(lengths) for _, lengths in episodes), initial=0)
     return ScopeFrame(
+        ordinals=np.concatenate([each.ordinals for each in session_rows]),
         lengths=np.concatenate([each.lengths for each in session_rows]),
         flags=np.concatenate([each.flags for each in session_rows]),
         episodes=np.concatenate([numbers + first for (numbers, _), first in zip(episodes, firsts, strict=False)]),
@@ -237,7 +245,7 @@ def build_scope_frame(indexes: Sequence[RecallIndex]) -> ScopeFrame:
         whens_ms=np.concatenate([each.whens_ms for each in session_rows]),
         shapes=np.concatenate([each.shapes for each in session_rows]),
         call_ids=np.concatenate([each.call_ids for each in session_rows]),
-        sizes=[len(index) for index in indexes],
+        sizes=list(chain.from_iterable(index.sizes for index in indexes)),
     )
 
 

@@ -1,7 +1,7 @@
 """The vectors of all sessions of a scope in one table. Pure."""
 
 from collections.abc import Iterable, Sequence
-from itertools import accumulate
+from itertools import accumulate, groupby, pairwise
 from typing import Final
 
 import numpy as np
@@ -16,6 +16,8 @@ from engram.recall.ranking.search_keys import KEY_SPACE
 
 SMALL_ROWS: Final = 2_048
 """In a scope of up to so many rows it takes less time to copy all vectors than to work on those of each session."""
+
+SMALL_TABLE_VECTORS: Final = 1_024
 
 SESSION_ROWS_MAX: Final = 64
 MERGED_ROWS_MAX: Final = 16_384
@@ -48,16 +50,33 @@ def merge_small_sessions(indexes: Sequence[VectorIndex], spaces: Iterable[Embedd
 
 
 def overlay_recall_vectors(
-    indexes: Sequence[VectorIndex], vectors: QuantizedVectors, conversation: Booleans
-) -> ScopeVectors:
+    indexes: Sequence[VectorIndex], tables: Sequence[QuantizedVectors], conversation: Booleans
+) -> Sequence[ScopeVectors]:
     """Return the recall model's vectors, and the built-in ones of the rows that lack them.
 
     Such a row of the `conversation` gets none: the question is always new, and should not make the scope one of two models.
     """
     lacks_vector = ~conversation
-    lacks_vector[vectors.owners] = False
+    tables = _join_small_tables([table for table in tables if len(table.owners)]) or tables[:1]
+    for table in tables:
+        lacks_vector[table.owners] = False
     builtin = gather_vectors(indexes, KEY_SPACE, lacks_vector) if lacks_vector.any() else None
-    return ScopeVectors(len(lacks_vector), {RECALL_SPACE: vectors, KEY_SPACE: builtin})
+    bounds = pairwise([0, *(int(table.owners[0]) for table in tables[1:]), len(lacks_vector)])
+    return [
+        ScopeVectors(end - start, {RECALL_SPACE: table.cut(start, end), KEY_SPACE: builtin and builtin.cut(start, end)})
+        for table, (start, end) in zip(tables, bounds, strict=True)
+    ]
+
+
+def _join_small_tables(tables: Sequence[QuantizedVectors]) -> list[QuantizedVectors]:
+    """Copying a small table takes less time than a step of its own."""
+    joined: list[QuantizedVectors] = []
+    for is_small, group in groupby(tables, lambda table: len(table.owners) <= SMALL_TABLE_VECTORS):
+        if is_small:
+            joined.append(QuantizedVectors._make(map(np.concatenate, zip(*group, strict=True))))
+        else:
+            joined += group
+    return joined
 
 
 def gather_vectors(
@@ -71,7 +90,7 @@ def gather_vectors(
     parts = [
         (chunks, starts[each]) for each in numbers if (chunks := indexes[each].vectors_in_space(space)) is not None
     ]
-    if needed is not None and len(needed) > SMALL_ROWS:
+    if needed is not None and len(needed) > min(SMALL_ROWS, SESSION_ROWS_MAX * len(parts)):
         parts = [(_take(chunks, needed[start:][chunks.owners]), start) for chunks, start in parts]
     if not parts:
         return None

@@ -124,12 +124,10 @@ def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping
 def _mark_talk(timeline: Timeline) -> Booleans:
     """Return the rows of named people in sessions with talk. A label such as "Note:" also looks like a name."""
     frame = timeline.frame
-    starts = timeline.starts
-    is_talk = np.zeros(len(frame.flags), np.bool_)
-    for session in np.unique(np.searchsorted(starts, np.flatnonzero(frame.turns.is_reply), "right") - 1).tolist():
-        is_unnamed = timeline.indexes[session].speaker_mask("user")[: frame.sizes[session]]
-        is_talk[starts[session] : starts[session + 1]] = ~is_unnamed
-    return is_talk
+    if not frame.has_talk:
+        return np.zeros(len(frame.flags), np.bool_)
+    has_talk: Booleans = np.logical_or.reduceat(frame.turns.is_reply, frame.starts[:-1]).repeat(frame.sizes)
+    return has_talk & ~timeline.speaker_mask("user")
 
 
 def _find_pleas(timeline: Timeline, is_own: Booleans) -> list[PleaKeys]:
@@ -159,7 +157,7 @@ def _rate_pleas(frame: ScopeFrame) -> Numbers:
 
 
 def _find_previous_exchange(timeline: Timeline, row: int) -> list[FlaggedKey]:
-    if row in timeline.starts:
+    if row == timeline.find_session_rows(row).start:
         return []
     exchange = timeline.find_exchange(row - 1)
     return [_flag_key(timeline, each) for each in (exchange.request, exchange.answer) if each is not None]

@@ -397,7 +397,7 @@ async def test_a_running_node_gives_the_room_of_deleted_data_back(
                 working.cancel()
 
         assert await asyncio.to_thread(file_size_bytes, node.path) < size_bytes / 3
-        assert (await node.store.digest(), await node.store.recall_blob(1)) == (digest, blob)
+        assert (await node.store.digest(), await node.store.recall_blobs([1])) == (digest, {1: blob})
         assert scratch_folders(tmp_path) == []
 
 

@@ -158,7 +158,7 @@ async def test_reads_of_unknown_ids_return_none_or_empty(store: PrimaryStore) ->
     assert await store.session("s", TENANT_DEFAULT) is None
     assert await store.conversation("s", TENANT_DEFAULT, 20) is None
     assert await store.message(1, "m1") is None
-    assert await store.recall_blob(1) is None
+    assert await store.recall_blobs([1]) == {}
     assert await store.embedding_space() is None
     assert await store.messages(1, limit=5) == await store.messages_at([(1, 0)]) == []
     assert await store.counts() == StoreCounts(0, 0, 0, 0, 0)
@@ -419,14 +419,14 @@ async def test_a_sealed_index_is_kept_beside_its_session(store: PrimaryStore) ->
         store,
         to_entries([[appended(f"m{n}") for n in range(300)], [appended(f"m{n}", session_id="t") for n in range(255)]]),
     )
-    before = await store.unsealed_sessions(256, 10)
+    before = await store.grown_sessions(16, 10)
 
     is_saved = await store.save_recall_blob(1, BLOB)
 
     assert is_saved
     assert [row.session_id for row in before] == ["s"]
-    assert await store.recall_blob(1) == BLOB
-    assert await store.unsealed_sessions(256, 10) == []
+    assert await store.recall_blobs([1]) == {1: BLOB}
+    assert await store.grown_sessions(16, 10) == []
 
 
 async def test_a_sealed_index_goes_with_the_first_message_that_is_deleted(store: PrimaryStore) -> None:
@@ -435,8 +435,8 @@ async def test_a_sealed_index_goes_with_the_first_message_that_is_deleted(store:
 
     await store.apply([Entry(2, encode([deleted("m7")]))])
 
-    assert await store.recall_blob(1) is None
-    assert [row.session_id for row in await store.unsealed_sessions(256, 10)] == ["s"]
+    assert await store.recall_blobs([1]) == {}
+    assert [row.session_id for row in await store.grown_sessions(16, 10)] == ["s"]
 
 
 @pytest.mark.parametrize("deletion", [deleted("m1"), session_deleted()], ids=["message", "session"])
@@ -446,7 +446,7 @@ async def test_an_index_sealed_before_a_deletion_is_not_kept_after_it(
     await apply(store, to_entries([appended("m1"), deletion]))
 
     assert not await store.save_recall_blob(1, BLOB)
-    assert await store.recall_blob(1) is None
+    assert await store.recall_blobs([1]) == {}
 
 
 async def test_a_deleted_session_is_gone_from_every_read(store: PrimaryStore) -> None:
@@ -461,7 +461,7 @@ async def test_a_deleted_session_is_gone_from_every_read(store: PrimaryStore) ->
     assert await store.messages(1, limit=9) == []
     assert await store.facts(1) == []
     assert await store.chunks_embedded_after(0, 9) == []
-    assert await store.recall_blob(1) is None
+    assert await store.recall_blobs([1]) == {}
     assert await store.counts() == StoreCounts(0, 0, 0, 0, 0)
 
 
@@ -635,7 +635,7 @@ async def test_a_file_that_is_mostly_blanked_is_compacted_when_it_is_opened(tmp_
 
     assert (tmp_path / "projections.db").stat().st_size < before / 10
     assert await compacted.digest() == digest
-    assert await compacted.recall_blob(23) == BLOB
+    assert await compacted.recall_blobs([23]) == {23: BLOB}
     await compacted.close()
 
 

@@ -317,7 +317,7 @@ async def test_a_long_session_is_read_in_pages() -> None:
     async with open_index_cache(reads) as indexes:
         cached = await indexes.get_current(reads.row())
 
-    assert reads.calls == ["recall_blob", "messages", "messages", "recall_delta"]
+    assert reads.calls == ["recall_blobs", "messages", "messages", "recall_delta"]
     assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes()
 
 
@@ -349,7 +349,7 @@ async def test_searches_at_a_time_load_a_session_once() -> None:
     async with open_index_cache(reads) as indexes:
         loaded = await asyncio.gather(*(indexes.get_current(reads.row()) for _ in range(10)))
 
-    assert reads.calls == ["recall_blob", "recall_delta"]
+    assert reads.calls == ["recall_blobs", "recall_delta"]
     assert all(cached is loaded[0] for cached in loaded)
 
 

@@ -1,163 +1,166 @@
-"""Sealing: which sessions' indexes are written down, and what comes of it."""
+"""Which sessions' indexes are saved, and when."""
 
 import asyncio
+from itertools import count
 
 import pytest
 
-from engram.projections.primary.rows import RecallBlob, RecallDelta
+from engram.events import Chunk, MessageAppended, MessageDeleted, MessageEmbedded
+from engram.projections.primary.recall_blobs import SessionPage
+from engram.projections.primary.schema import UNSEALED_ROWS_MIN
+from engram.projections.primary.store import PrimaryStore
+from engram.recall.index import persistence
 from engram.recall.index.cache import PERSIST_ROWS_MIN, IndexCache
-from engram.recall.index.persistence import GROWTH_DIVISOR, ROWS_MIN, IndexPersister, IndexSaveQueue
+from engram.recall.index.persistence import REST_S, IndexPersister, IndexSaveQueue
 from engram.recall.index.session import SessionIndex
 from engram.util.clock import SystemClock
-from tests.recall.conversation import MemoryReads
+from tests.cluster.waiting import wait_until
+from tests.deadlines import DEADLINE_S
+from tests.recall import rows
+from tests.recall.stored import ImmediateRecorder
 
 
-def add_messages(reads: MemoryReads, messages: int, session_key: int = 1) -> None:
-    for _ in range(messages):
-        reads.add_message("the lake", session_key=session_key, numbers=[1, 0])
+class Memory(SystemClock):
+    """A store with its persister, and their clock."""
+
+    def __init__(self, store: PrimaryStore) -> None:
+        self.store, self.log, self.skipped_s = store, ImmediateRecorder(store, rows.TOKENS), 0.0
+        self.saves = IndexSaveQueue(store)
+        self.indexes = IndexCache(store, cache_bytes_max=10**8, persist=self.saves.enqueue, count_requests=lambda: 0)
+        self.persister = IndexPersister(store, self.indexes, self, interval_s=0.001, pause_factor=0)
+        self._numbers = count()
+
+    def monotonic_s(self) -> float:
+        return super().monotonic_s() + self.skipped_s
+
+    async def add(self, session_id: str, message_count: int) -> None:
+        events = []
+        for _ in range(message_count):
+            key = {"session_id": session_id, "at_ms": 1, "message_id": f"m{next(self._numbers)}"}
+            events.append(MessageAppended(**key, role="user", text="the lake", tokens=2))
+            chunk = Chunk(start=0, end=8, vector=b"\0\x3c")
+            events.append(MessageEmbedded(**key, source_index=0, model="m", dimension=1, chunks=[chunk]))
+        await self.log.record(events)
+
+    async def count_saved(self, session_id: str) -> int:
+        session = await self.store.session(session_id, "default")
+        blobs = await self.store.recall_blobs([session.session_key])
+        return sum(len(SessionIndex.from_bytes(blob.data)) for blob in blobs.values())
+
+    async def run_rounds(self, round_count: int) -> list[int]:
+        return [await self.persister.persist_resting_sessions() for _ in range(round_count)]
 
 
-def make_cache(reads: MemoryReads) -> IndexCache:
-    return IndexCache(reads, cache_bytes_max=10**8, persist=None, count_requests=lambda: 0)
+@pytest.fixture
+async def memory(tmp_path, monkeypatch):
+    monkeypatch.setattr(persistence, "SCAN_PAUSE_FACTOR", 0)
+    memory = Memory(await PrimaryStore.open(tmp_path / "projections.db"))
+    yield memory
+    memory.indexes.close()
+    await memory.store.close()
 
 
-async def test_a_session_that_grew_is_sealed() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN)
-    indexes = make_cache(reads)
+async def test_a_session_that_grew_much_is_saved_at_once(memory) -> None:
+    await memory.add("long", UNSEALED_ROWS_MIN)
+    await memory.add("short", UNSEALED_ROWS_MIN - 1)
 
-    sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
-
-    blob, row = reads.held[1].blob, reads.row()
-    indexes.close()
-    assert sealed == 1
-    assert blob is not None
-    assert (blob.next_ordinal, blob.vectors_index, blob.deletions) == (ROWS_MIN, row.vectors_index, 0)
-    assert len(SessionIndex.from_bytes(blob.data)) == ROWS_MIN
+    assert [await memory.persister.persist_grown_sessions() for _ in range(2)] == [1, 0]
+    assert [await memory.count_saved(each) for each in ("long", "short")] == [UNSEALED_ROWS_MIN, 0]
 
 
-async def test_a_session_that_grew_a_little_is_left_alone() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN - 1)
-    indexes = make_cache(reads)
+async def test_a_long_session_is_saved_only_after_growing_by_its_share(memory, monkeypatch) -> None:
+    monkeypatch.setattr(persistence, "GROWTH_DIVISOR", 2)
+    saved = []
+    for _ in range(4):
+        await memory.add("long", UNSEALED_ROWS_MIN)
+        saved.append(await memory.persister.persist_grown_sessions())
 
-    sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
-
-    indexes.close()
-    assert (sealed, reads.held[1].blob) == (0, None)
-
-
-async def test_a_sealed_session_is_not_sealed_again() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN)
-    indexes = make_cache(reads)
-    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
-    await sealer.persist_due_sessions()
-
-    assert await sealer.persist_due_sessions() == 0
-    indexes.close()
+    assert saved == [1, 1, 0, 1]
 
 
-async def test_an_index_built_by_a_search_is_stored_however_short() -> None:
-    reads = MemoryReads()
-    add_messages(reads, PERSIST_ROWS_MIN)
-    add_messages(reads, PERSIST_ROWS_MIN - 1, 2)
-    saves = IndexSaveQueue(reads)
-    indexes = IndexCache(reads, cache_bytes_max=0, persist=saves.enqueue, count_requests=lambda: 0)
+async def test_all_short_chats_are_saved_at_their_first_pause_without_filling_the_cache(memory, monkeypatch) -> None:
+    monkeypatch.setattr(persistence, "SESSIONS_MAX", 2)
+    for session_id in "abcde":
+        await memory.add(session_id, 1)
 
-    for key in (1, 2):
-        await indexes.get_current(reads.row(key))
-    await saves.flush()
-
-    blob = reads.held[1].blob
-    assert blob is not None
-    assert len(SessionIndex.from_bytes(blob.data)) == blob.next_ordinal == PERSIST_ROWS_MIN
-    assert reads.held[2].blob is None
-    indexes.close()
+    assert await memory.run_rounds(3) == [0, 5, 0]
+    assert [await memory.count_saved(each) for each in "abcde"] == [1] * 5
+    assert memory.indexes.size_bytes == 0
 
 
-@pytest.mark.slow
-async def test_a_long_session_is_stored_only_after_growing_by_its_share() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
-    indexes = make_cache(reads)
-    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
-    assert await sealer.persist_due_sessions() == 1
+async def test_a_chat_that_goes_on_is_saved_again_only_after_a_long_pause(memory) -> None:
+    await memory.add("chat", 2)
+    await memory.run_rounds(2)
+    await memory.add("chat", 2)
+    assert await memory.run_rounds(3) == [0, 0, 0]
 
-    add_messages(reads, ROWS_MIN)
-    assert await sealer.persist_due_sessions() == 0
+    memory.skipped_s += REST_S
 
-    add_messages(reads, ROWS_MIN * 2)
-    assert await sealer.persist_due_sessions() == 1
-    indexes.close()
+    assert await memory.run_rounds(2) == [1, 0]
+    assert await memory.count_saved("chat") == 4
 
 
-async def test_sealing_goes_on_until_it_is_cancelled() -> None:
-    class Counting(MemoryReads):
-        def __init__(self) -> None:
-            super().__init__()
-            self.saved = asyncio.Queue[int]()
+async def test_a_chat_that_lost_a_message_while_it_was_indexed_is_saved_later(memory, monkeypatch) -> None:
+    read_delta = memory.store.recall_delta
 
-        async def save_recall_blob(self, session_key: int, blob: RecallBlob) -> bool:
-            self.saved.put_nowait(session_key)
-            return await super().save_recall_blob(session_key, blob)
+    async def read_and_delete(*arguments, **options):
+        delta = await read_delta(*arguments, **options)
+        await memory.log.record([MessageDeleted(session_id="chat", at_ms=1, message_id="m0")])
+        return delta
 
-    reads = Counting()
-    indexes = make_cache(reads)
+    await memory.add("chat", 3)
+    with monkeypatch.context() as patch:
+        patch.setattr(memory.store, "recall_delta", read_and_delete)
+        await memory.run_rounds(2)
+    assert await memory.count_saved("chat") == 0
+
+    await memory.run_rounds(2)
+
+    assert await memory.count_saved("chat") == 2
+
+
+async def test_an_idle_node_scans_again_only_after_its_read_models_were_replaced(memory, monkeypatch) -> None:
+    await memory.add("chat", 1)
+    await memory.run_rounds(2)
+    page = SessionPage([await memory.store.session("chat", "default")], None)
+    monkeypatch.setattr(memory.store, "resting_sessions", lambda *_: asyncio.sleep(0, page))
+    assert await memory.run_rounds(1) == [0]
+
+    memory.indexes.clear()
+
+    assert await memory.run_rounds(2) == [1, 0]
+
+
+async def test_an_index_that_a_search_had_to_build_is_saved_unless_it_is_short(memory) -> None:
+    for session_id, message_count in (("a", PERSIST_ROWS_MIN), ("b", PERSIST_ROWS_MIN - 1)):
+        await memory.add(session_id, message_count)
+        await memory.indexes.get_current(await memory.store.session(session_id, "default"))
+    await memory.saves.flush()
+
+    assert [await memory.count_saved(each) for each in "ab"] == [PERSIST_ROWS_MIN, 0]
+
+
+async def test_saving_goes_on_until_it_is_cancelled(memory) -> None:
     async with asyncio.TaskGroup() as group:
-        task = group.create_task(IndexPersister(reads, indexes, SystemClock(), interval_s=0, pause_factor=0).run())
-        for key in (1, 2):
-            add_messages(reads, ROWS_MIN, key)
-            assert await reads.saved.get() == key
+        task = group.create_task(memory.persister.run())
+        for added, total in ((1, 1), (UNSEALED_ROWS_MIN, UNSEALED_ROWS_MIN + 1)):
+            await memory.add("chat", added)
 
+            async def is_saved(total=total) -> bool:
+                return await memory.count_saved("chat") == total
+
+            await wait_until(is_saved, "the index is saved", within_s=DEADLINE_S, every_s=0.01)
         task.cancel()
 
     assert task.cancelled()
-    indexes.close()
-
-
-async def test_a_session_that_lost_a_message_meanwhile_is_not_sealed() -> None:
-    class Forgetting(MemoryReads):
-        async def recall_delta(self, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:
-            delta = await super().recall_delta(session_key, next_ordinal=next_ordinal, vectors_index=vectors_index)
-            self.delete(0)
-            return delta
-
-    reads = Forgetting()
-    add_messages(reads, ROWS_MIN)
-    indexes = make_cache(reads)
-
-    await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
-
-    indexes.close()
-    assert reads.held[1].blob is None
 
 
 @pytest.mark.slow
-async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
-    indexes = make_cache(reads)
-    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
-    await sealer.persist_due_sessions()
-    add_messages(reads, ROWS_MIN)
-    assert await sealer.persist_due_sessions() == 0
+async def test_the_persister_pauses_only_while_the_log_is_written(memory) -> None:
+    for session_id in "ab":
+        await memory.add(session_id, UNSEALED_ROWS_MIN)
 
-    reads.held[1].blob = None
-    indexes.clear()
-
-    assert await sealer.persist_due_sessions() == 1
-    indexes.close()
-
-
-@pytest.mark.slow
-async def test_the_persister_pauses_only_while_the_log_is_written() -> None:
-    reads = MemoryReads()
-    add_messages(reads, ROWS_MIN, 1)
-    add_messages(reads, ROWS_MIN, 2)
-    indexes = make_cache(reads)
-
-    async with asyncio.timeout(60):
-        assert await IndexPersister(reads, indexes, SystemClock(), pause_factor=1e9).persist_due_sessions() == 2
-
-    indexes.close()
+    async with asyncio.timeout(DEADLINE_S):
+        assert (
+            await IndexPersister(memory.store, memory.indexes, memory, pause_factor=1e9).persist_grown_sessions() == 2
+        )

@@ -16,7 +16,7 @@ ones that had no room, as `budget`.
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
@@ -58,10 +58,7 @@ class Plea(NamedTuple):
     hits: Sequence[SearchHit]
     """Its message, and then the exchange before it if it needs that."""
     subject_stems: set[str]
-
-    def may_cover(self, key: MessageKey | None, stems: set[str]) -> bool:
-        """Return whether there is a sign that it is about a line."""
-        return not self.subject_stems.isdisjoint(stems) or any(message_key(hit.message) == key for hit in self.hits)
+    keys: Collection[MessageKey]
 
 
 class Pleas(NamedTuple):
@@ -80,7 +77,7 @@ class Pleas(NamedTuple):
         if not self.others:
             return []
         stems = _cut_to_stems(text[:COMPARED_CHARACTERS_MAX])
-        covering = [plea for plea in self.others if plea.may_cover(key, stems)]
+        covering = [plea for plea in self.others if key in plea.keys or not stems.isdisjoint(plea.subject_stems)]
         return [hit for plea in covering[:PLEAS_PER_LINE_MAX] for hit in plea.hits]
 
 
@@ -118,10 +115,11 @@ def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str]
     hits = [cut(found.hit, PLEA_CHARACTERS)]
     text = hits[0].message.text
     if len(text) > DEPENDENT_CHARACTERS_MAX:
-        return Plea(hits, _find_subject_stems(sentence, is_likely=found.rating >= LIKELY))
-    if has_back_reference(sentence) or not _POSSESSION.search(text):
+        text = sentence
+    elif has_back_reference(sentence) or not _POSSESSION.search(text):
         hits += [cut(hit, PREVIOUS_CHARACTERS) for hit in found.previous_exchange]
-    return Plea(hits, _find_subject_stems(text, is_likely=found.rating >= LIKELY))
+    stems = _find_subject_stems(text, is_likely=found.rating >= LIKELY)
+    return Plea(hits, stems, {message_key(hit.message) for hit in hits})
 
 
 @cache_by_text
