@@ -13,6 +13,7 @@ from engram.disk.database import Connection
 from engram.events import Event, MessageEmbedded, WorkAbandoned
 from engram.projections.as_of import records
 from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner, notes_version
 from engram.projections.primary.queries import NO_LIMIT, session_as_of, snapshot
 from engram.projections.primary.reads import SessionReads
@@ -132,6 +133,13 @@ class PastReads(SessionReads):
     async def messages_at(self, keys: Sequence[MessageKey]) -> list[MessageRow]:
         """Return messages by key, with their present embedding status."""
         return [row for row in await self.present.messages_at(keys) if row.log_index <= self.horizon]
+
+    async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
+        """Take the present's cached result if the session has not changed since, as in a turn's first prompt."""
+        present = await self.present.conversation(session_id, tenant, limit)
+        if present is None or present.session.updated_index <= self.horizon:
+            return present
+        return await super().conversation(session_id, tenant, limit)
 
     async def all_sessions(self, selection: SessionSelection) -> list[SessionRow]:
         """Take the present's cached rows of the sessions that have not changed since."""
