@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from engram.disk.free_space import FreeSpaceGuard
 from engram.errors import CorruptionError
 from engram.events import (
     TENANT_DEFAULT,
@@ -427,6 +428,19 @@ async def test_a_sealed_index_is_kept_beside_its_session(store: PrimaryStore) ->
     assert [row.session_id for row in before] == ["s"]
     assert await store.recall_blobs([1]) == {1: BLOB}
     assert await store.grown_sessions(16, 10) == []
+
+
+async def test_no_index_is_saved_into_the_reserve_of_a_full_disk(tmp_path: Path) -> None:
+    guard = FreeSpaceGuard({"log": tmp_path}, 10**6, free_bytes=lambda _: 1)
+    store = await PrimaryStore.open(tmp_path / "projections.db", space_guard=guard)
+    await apply(store, to_entries([appended("m1")]))
+    saved = [await store.save_recall_blob(1, BLOB)]
+
+    await guard.refresh()
+    saved.append(await store.save_recall_blob(1, BLOB))
+    await store.close()
+
+    assert saved == [True, False]
 
 
 async def test_a_sealed_index_goes_with_the_first_message_that_is_deleted(store: PrimaryStore) -> None:
