@@ -22,7 +22,7 @@ _REVERSED_START_OF_VALUE: Final = re.compile(r"[!#-&*+\--9?-Z^_a-z~\xc0-\u052f]*
 
 _RUN: Final = re.compile(
     r"""(?P<verbatim> https?://\S++ | ```(?:[^`]|`(?!``))*+(?:```)?     # a link or a program is left alone
-          | (?:[A-Za-z]++[,.]?[ ])++ )                                  # and so are plain words, many in one step
+          | (?:[A-Za-z]++[,.]?[ ]){1,64} )                              # and so are plain words, many in one step
       | (?: [!\#-&*+\-\d@-Z_a-z]
           | (?<=\d)[ .,:/'](?=\d)                                       # 7391 0448
           | (?<=\w)[./](?=[a-z])                                        # budget2025.xlsx
