@@ -1,10 +1,12 @@
 """The encoder of BERT's family in numpy, which is fast enough for small models.
 
-Texts are not padded: the tokens of all of them are the rows of one matrix, and only the attention looks at each text by itself.
+The tokens of all texts are the columns of one matrix, and only the attention looks at each text by itself. So the weights
+are the left factor of each product, as their file has them, and BLAS multiplies a few tokens up to twice as fast as rows.
 """
 
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -12,10 +14,13 @@ from numpy.typing import NDArray
 from engram.inference.pretrained.architectures import TENSOR_NAMES, ModelConfig, TensorNames
 from engram.inference.pretrained.tensors import Tensor, TensorFile
 
-RowIndexes = NDArray[np.intp]
+ColumnIndexes = NDArray[np.intp]
 
-FEW_ROWS_MAX = 128
-"""With the weights as the left factor, BLAS multiplies so few rows up to twice as fast."""
+COLUMN_MULTIPLE: Final = 8
+"""The matrix is padded to a multiple of this: BLAS takes extra passes for a remainder, so 13 columns cost more than 16."""
+
+GELU_BLOCK_NUMBERS: Final = 32_768
+"""So many numbers stay in the processor's cache through all steps of GELU."""
 
 
 class Linear:
@@ -23,32 +28,31 @@ class Linear:
 
     def __init__(self, tensors: TensorFile, name: str, out_features: int, in_features: int) -> None:
         self._weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array()
-        self._bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()
+        self._bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()[:, None]
 
-    def __call__(self, rows: Tensor) -> Tensor:
-        if len(rows) <= FEW_ROWS_MAX:
-            return np.add((self._weight @ rows.T).T, self._bias, order="C")  # type: ignore[no-any-return]
-        result = rows @ self._weight.T
+    def __call__(self, columns: Tensor) -> Tensor:
+        result = self._weight @ columns
         result += self._bias
         return result
 
 
 class LayerNorm:
-    """Layer normalization: each row with mean 0 and deviation 1, then scaled and shifted."""
+    """Layer normalization: each column with mean 0 and deviation 1, then scaled and shifted."""
 
     def __init__(self, tensors: TensorFile, name: str, config: ModelConfig) -> None:
-        self._weight = tensors.get_tensor(f"{name}.weight", config.hidden_size).to_array()
-        self._bias = tensors.get_tensor(f"{name}.bias", config.hidden_size).to_array()
+        self._weight = tensors.get_tensor(f"{name}.weight", config.hidden_size).to_array()[:, None]
+        self._bias = tensors.get_tensor(f"{name}.bias", config.hidden_size).to_array()[:, None]
         self._eps = np.float32(config.layer_norm_eps)
 
-    def __call__(self, rows: Tensor) -> Tensor:
-        """Change the rows in place, and return them."""
-        rows -= rows.mean(axis=1, keepdims=True)
-        variance = np.einsum("ij,ij->i", rows, rows)[:, None] / np.float32(rows.shape[1])
-        rows /= np.sqrt(variance + self._eps)
-        rows *= self._weight
-        rows += self._bias
-        return rows
+    def __call__(self, columns: Tensor) -> Tensor:
+        """Change the columns in place, and return them."""
+        size = np.float32(len(columns))
+        columns -= _sum_columns(columns) / size
+        variance = _sum_columns(columns * columns) / size
+        columns *= 1 / np.sqrt(variance + self._eps)
+        columns *= self._weight
+        columns += self._bias
+        return columns
 
 
 class TransformerLayer:
@@ -66,36 +70,34 @@ class TransformerLayer:
         self._output = Linear(tensors, f"{name}.{names.output}", size, config.intermediate_size)
         self._output_norm = LayerNorm(tensors, f"{name}.{names.output_norm}", config)
 
-    def __call__(self, rows: Tensor, texts: Sequence[slice], first_rows: RowIndexes | None = None) -> Tensor:
-        """Return the output for `rows`, of which each text has a slice; with `first_rows`, only for the first row of each text."""
-        query_rows = rows if first_rows is None else rows[first_rows]
-        attended = self._attended(self._attention(rows, texts, query_rows, is_whole=first_rows is None))
-        attended += query_rows
-        query_rows = self._attended_norm(attended)
-        output = self._output(gelu(self._inner(query_rows)))
-        output += query_rows
+    def __call__(self, columns: Tensor, texts: Sequence[slice], first_columns: ColumnIndexes | None = None) -> Tensor:
+        """Return the output for `columns`, of which each text has a slice; with `first_columns`, only for each text's first."""
+        query_columns = columns if first_columns is None else columns[:, first_columns]
+        attended = self._attended(self._attention(columns, texts, query_columns, is_whole=first_columns is None))
+        attended += query_columns
+        query_columns = self._attended_norm(attended)
+        output = self._output(gelu(self._inner(query_columns)))
+        output += query_columns
         return self._output_norm(output)
 
-    def _attention(self, rows: Tensor, texts: Sequence[slice], query_rows: Tensor, *, is_whole: bool) -> Tensor:
-        query, key, value = (
-            self._split_heads(self._queries(query_rows)),
-            self._split_heads(self._keys(rows)),
-            self._split_heads(self._values(rows)),
-        )
-        query /= np.sqrt(np.float32(query.shape[2]))
-        result = np.empty_like(query_rows)
+    def _attention(self, columns: Tensor, texts: Sequence[slice], query_columns: Tensor, *, is_whole: bool) -> Tensor:
+        query = self._split_heads(self._queries(query_columns))
+        key = self._split_heads(self._keys(columns))
+        value = self._split_heads(self._values(columns))
+        query *= 1 / np.sqrt(np.float32(query.shape[1]))
+        result = np.zeros_like(query)  # the padding is in no text, and must stay finite
         for index, text in enumerate(texts):
             query_slice = text if is_whole else slice(index, index + 1)
-            weights = query[:, query_slice] @ key[:, text].swapaxes(1, 2)
-            weights -= weights.max(axis=2, keepdims=True)
+            weights = key[:, :, text].swapaxes(1, 2) @ query[:, :, query_slice]
+            weights -= weights.max(axis=1, keepdims=True)
             np.exp(weights, out=weights)
-            weights /= weights.sum(axis=2, keepdims=True)
-            result[query_slice] = (weights @ value[:, text]).swapaxes(0, 1).reshape(-1, rows.shape[1])
-        return result
+            # Softmax divides last, when there are fewer numbers.
+            np.divide(value[:, :, text] @ weights, _sum_columns(weights), out=result[:, :, query_slice])
+        return result.reshape(query_columns.shape)
 
-    def _split_heads(self, rows: Tensor) -> Tensor:
-        """Return the part of each head."""
-        return rows.reshape(len(rows), self._heads, -1).swapaxes(0, 1)
+    def _split_heads(self, columns: Tensor) -> Tensor:
+        """Return a view by head, feature and token."""
+        return columns.reshape(self._heads, -1, columns.shape[1])
 
 
 class BertEncoder:
@@ -127,9 +129,10 @@ class BertEncoder:
         """Return the outputs for the tokens of each text, one row a token; no text may be empty."""
         if not texts:
             return []
-        rows, slices = self._embed_tokens(texts)
+        columns, slices = self._embed_tokens(texts)
         for layer in self._layers:
-            rows = layer(rows, slices)
+            columns = layer(columns, slices)
+        rows = np.ascontiguousarray(columns.T)
         return [rows[text] for text in slices]
 
     def encode_first_tokens(self, texts: Sequence[Sequence[int]], second_starts: Sequence[int] | None = None) -> Tensor:
@@ -137,11 +140,11 @@ class BertEncoder:
 
         `second_starts`: where in each text a second one begins.
         """
-        rows, slices = self._embed_tokens(texts, second_starts)
+        columns, slices = self._embed_tokens(texts, second_starts)
         *layers, last = self._layers
         for layer in layers:
-            rows = layer(rows, slices)
-        return last(rows, slices, np.array([text.start for text in slices], np.intp))
+            columns = layer(columns, slices)
+        return last(columns, slices, np.array([text.start for text in slices], np.intp)).T
 
     def _embed_tokens(
         self, texts: Sequence[Sequence[int]], second_starts: Sequence[int] | None = None
@@ -152,21 +155,32 @@ class BertEncoder:
         if second_starts is not None:
             for text, second in zip(slices, second_starts, strict=True):
                 rows[text.start + second : text.stop] += self._second_segment_embedding
-        return self._norm(rows), slices
+        padding = -len(rows) % COLUMN_MULTIPLE
+        columns = np.zeros((rows.shape[1], len(rows) + padding), np.float32)
+        columns[:, : len(rows)] = rows.T
+        return self._norm(columns), slices
 
 
-def gelu(rows: Tensor) -> Tensor:
-    """Apply GELU in place, and return the rows: each number times the normal CDF at that number.
+def _sum_columns(matrices: Tensor) -> Tensor:
+    """Return a row with the sum of each column. For short rows BLAS is several times as fast as `sum`."""
+    return np.ones((1, matrices.shape[-2]), np.float32) @ matrices
+
+
+def gelu(numbers: Tensor) -> Tensor:
+    """Apply GELU in place, and return the numbers: each times the normal CDF at that number.
 
     numpy has no error function, so the CDF is approximated by the logistic function of a polynomial. That is off by .0005 at most, which
     changes the cosine of two texts by a millionth.
     """
-    power = rows * rows
-    power *= np.float32(-0.0713548)
-    power -= np.float32(1.5957691)
-    power *= rows
-    with np.errstate(over="ignore"):  # of numbers far below 0 it is infinite, and the result is 0
-        np.exp(power, out=power)
-    power += np.float32(1)
-    rows /= power
-    return rows
+    block_rows = max(1, GELU_BLOCK_NUMBERS // numbers[0].size)
+    for start in range(0, len(numbers), block_rows):
+        block = numbers[start : start + block_rows]
+        power = block * block
+        power *= np.float32(-0.0713548)
+        power -= np.float32(1.5957691)
+        power *= block
+        with np.errstate(over="ignore"):  # of numbers far below 0 it is infinite, and the result is 0
+            np.exp(power, out=power)
+        power += np.float32(1)
+        block /= power
+    return numbers

@@ -66,9 +66,9 @@ class CrossEncoder:
         query_ids = [self._cls_id, *self._encode(query)[1:-1][:QUERY_TOKENS_MAX], *self._separator_ids]
         remaining_tokens = self._tokens_max - len(query_ids) - 1
         pairs = [[*query_ids, *self._encode(text)[1:-1][:remaining_tokens], self._sep_id] for text in texts]
-        inner = self._inner(self._bert.encode_first_tokens(pairs, [len(query_ids)] * len(pairs)))
+        inner = self._inner(self._bert.encode_first_tokens(pairs, [len(query_ids)] * len(pairs)).T)
         logits: Tensor = self._outer(np.maximum(inner, 0) if self._uses_relu else np.tanh(inner))
-        return [float(logit) for logit in logits[:, 0]]
+        return [float(logit) for logit in logits[0]]
 
 
 PRE_CLASSIFIER: Final = "pre_classifier"

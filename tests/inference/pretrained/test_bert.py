@@ -75,6 +75,16 @@ def test_encoder_matches_the_reference_implementation(tmp_path: Path, prefix: st
         np.testing.assert_allclose(rows, reference_outputs(tensors, text), atol=3e-3)
 
 
+@pytest.mark.parametrize("other_tokens", range(1, 10))
+def test_neither_padding_nor_another_text_changes_an_output(tmp_path: Path, other_tokens: int) -> None:
+    bert = loaded(tmp_path, weights())
+    text = [2, *range(9, 15), 3]
+
+    _, rows = bert.encode([[7] * other_tokens, text])
+
+    np.testing.assert_allclose(rows, bert.encode([text])[0], atol=1e-4)
+
+
 def test_gelu_is_near_its_definition_everywhere() -> None:
     numbers = np.linspace(-200, 200, 100_001, dtype=np.float32)
 
