@@ -14,6 +14,9 @@ from engram.util.lru import LRU
 PAGE_SESSIONS: Final = 256
 """Looked at in one step: some milliseconds."""
 
+SMALL_QUERY_SESSIONS_MAX: Final = 16
+"""A query about so few sessions takes less time than handing it to a thread."""
+
 OWNERS_MAX: Final = 10_000
 
 KeyT = TypeVar("KeyT")
@@ -64,7 +67,7 @@ class RecallBacklog:
                 self._changed.update(row[1:] for row in rows)
                 self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
             if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
-                await self.recount(await self._find_sessions_of_large_owners(names))
+                await self._recount(await self._find_sessions_of_large_owners(names))
             return self._text_count + len(self._changed) + (self._scanned_key is not None)
 
     def take_turn(self) -> tuple[int, Owner] | None:
@@ -78,7 +81,12 @@ class RecallBacklog:
 
     async def recount(self, owners: Mapping[int, Owner]) -> None:
         """Count the waiting texts of the sessions with these keys and owners. One that is waiting keeps its place."""
-        counts = await self._store.run_query(partial(recall_vectors.count_pending, session_keys=owners))
+        async with self._lock:  # or a count from the database's thread could overwrite a later one from the loop
+            await self._recount(owners)
+
+    async def _recount(self, owners: Mapping[int, Owner]) -> None:
+        query = partial(recall_vectors.count_pending, session_keys=owners)
+        counts = await self._store.run_query(query, is_small=len(owners) <= SMALL_QUERY_SESSIONS_MAX)
         for session_key, owner in owners.items():
             self._set_count(owner, session_key, counts[session_key])
 
@@ -95,8 +103,11 @@ class RecallBacklog:
             del self._queues[owner.tenant]
 
     async def _find_sessions_of_large_owners(self, names: list[tuple[str, str]]) -> dict[int, Owner]:
-        owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names))
+        is_small = len(names) <= SMALL_QUERY_SESSIONS_MAX
+        owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names), is_small=is_small)
         unknown = {owner for owner in owners.values() if not self._large_owners.get(owner)}
+        if not unknown:
+            return owners
         large = {key: owner for key, owner in owners.items() if owner not in unknown}
         query = partial(recall_vectors.find_large_owners, owners=unknown, tokens_min=BROAD_TOKENS)
         for owner, session_keys in (await self._store.run_query(query)).items():
