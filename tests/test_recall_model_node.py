@@ -12,6 +12,7 @@ from urllib.parse import urlencode
 
 import pytest
 
+from engram.events import RECALL_VECTOR_BYTES
 from engram.inference.builtin_embedder import MODEL as BUILTIN
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from tests.cluster import waiting
@@ -145,6 +146,23 @@ def test_a_new_folder_ranks_only_broad_english_contexts_of_long_histories_by_it(
     assert len(list_vectors(node)) == 1 + len(CHORES)
     assert b"RecallVectorsAdded" not in call(node, "GET", "/export")
     assert "RecallVectorsAdded" not in str(call(node, "GET", "/sessions/past/history?include=refused&order=desc"))
+
+
+def test_a_long_answer_gets_one_vector_and_its_end_is_found_by_its_words(node: ServerProcess) -> None:
+    text = " ".join(CHORES[:14])
+    messages = [
+        {"role": "user", "content": text},
+        {"role": "assistant", "content": f"{text} The locksmith is called Okonkwo."},
+    ]
+
+    call(node, "POST", "/sessions/long/messages", {"messages": messages, "session": {"user_id": "ann"}})
+    settle(node)
+
+    vectors = list_vectors(node, "session_key = (SELECT session_key FROM sessions WHERE session_id = 'long')")
+    assert [len(each) // RECALL_VECTOR_BYTES for each in vectors] == [3, 1]
+    context = read(node, "Who is the locksmith?", max_tokens=2000)
+    assert get_models(context) == {MINILM_NAME}
+    assert "Okonkwo" in context["context"]
 
 
 def test_many_short_messages_are_too_large_to_be_shown_whole_although_their_texts_are_not(node: ServerProcess) -> None:

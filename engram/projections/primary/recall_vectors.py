@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
-from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES
+from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES, Role
 from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
 from engram.projections.state_machine.state import ENTRY_BITS
 
@@ -43,12 +43,12 @@ SELECT session_key, (SELECT count(*) FROM messages m WHERE {_PENDING_MESSAGES})
   + (SELECT count(*) FROM records r INDEXED BY records_by_collection WHERE {_PENDING_RECORDS}) FROM s
 """
 _NEXT_MESSAGES: Final = f"""
-SELECT tenant, session_id, m.slot, message_id, substr(text, 1, ?3), 0
+SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), 0
 FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
 WHERE s.session_key = ?1 ORDER BY m.ordinal LIMIT ?2
 """
 _NEXT_RECORDS: Final = f"""
-SELECT tenant, session_id, r.slot, '', '', (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
+SELECT tenant, session_id, r.slot, '', NULL, '', (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
 FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
 """
 _COUNT_BEFORE: Final = """
@@ -79,6 +79,7 @@ class PendingText(NamedTuple):
     session_id: str
     slot: int
     message_id: str
+    role: Role | None
     text: str
     first_passage: int
 

@@ -6,7 +6,9 @@
   them owners: the user, else the agent, else the session. `engram_recall_vectors_pending` counts what waits.
 * It ranks once it has read three quarters of an owner's messages, or all of their files or notes. Erased messages do not count.
 * It changes only English contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
-* It reads the first 12 800 characters of a message.
+* It reads the first 400 bytes of an assistant's message, cut after a sentence where possible, and the first 12 800 characters of any
+  other message. The rest is found only by its words, so it ranks lower, and a small context can miss it.
+  Stored vectors that cover more of a message still rank.
 * Its vectors are events in the log, so all members, `as_of` and `engram replay` give the same context. A backup has them, and an export
   does not. `explain` names the models that ranked, and a node that lacks the model says `degraded`.
 """
@@ -20,7 +22,7 @@ from types import NoneType
 from typing import Final, NamedTuple, Never
 
 from engram.chat_formats.reasoning import choose_embedded_text
-from engram.events import NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallVectorsAdded
+from engram.events import NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallVectorsAdded, Role
 from engram.inference.chunking import split_text
 from engram.inference.lexicon import get_lexicon
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
@@ -47,6 +49,9 @@ DOWNLOAD_RETRY_S: Final = 3_600.0
 
 MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
 """The rest of a longer message is found by its words."""
+
+ANSWER_BYTES_MAX: Final = 400
+"""Answers are most of a chat's text, and their beginning names their topic. `docs/benchmarks.md` compares other limits."""
 
 PAUSE_FACTOR: Final = 20
 """While the node is fully busy, the model rests so many times as long as it has lacked a core: a low priority spares
@@ -85,6 +90,14 @@ def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
     """Return how long the model rests after a batch, during which the main process used `load` cores."""
     starved_s = max(0.0, batch.took_s - FREE_CORE_SLOWDOWN_MAX * batch.processor_s)
     return min(PAUSE_FACTOR * min(load, 1.0) ** 2 * starved_s, PAUSE_S_MAX)
+
+
+def choose_chunks(text: str, role: Role) -> list[str]:
+    """Return the parts of a message that get a vector each."""
+    text = choose_embedded_text(text)
+    if role == "assistant":
+        return [text[start:end] for start, end in split_text(text, ANSWER_BYTES_MAX)[:1]]
+    return [text[start:end] for start, end in split_text(text, CHUNK_BYTES_MAX)]
 
 
 class RecallVectorWorker:
@@ -185,9 +198,8 @@ class RecallVectorWorker:
 
     async def _read_texts(self, pending: recall_vectors.PendingText) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
-        if pending.message_id:
-            text = choose_embedded_text(pending.text)
-            return "", [text[start:end] for start, end in split_text(text, CHUNK_BYTES_MAX)], True
+        if pending.role is not None:
+            return "", choose_chunks(pending.text, pending.role), True
         for record in await self._store.records_at([pending.slot]):
             if record.collection == NOTES_COLLECTION:
                 return record.name, [format_note_keys(record)], True

@@ -1,4 +1,4 @@
-"""Whose texts the recall model reads next, and when it rests."""
+"""Whose texts the recall model reads next, how much of them, and when it rests."""
 
 from collections import Counter
 from pathlib import Path
@@ -8,8 +8,11 @@ from msgspec.structs import replace
 
 from engram.recall.context.request import BROAD_TOKENS
 from engram.workers.embedding.recall_backlog import RecallBacklog
-from engram.workers.embedding.recall_vectors import EmbeddedBatch, compute_pause_s
+from engram.workers.embedding.recall_vectors import EmbeddedBatch, choose_chunks, compute_pause_s
 from tests.projections.histories import MemoryLog, appended, created, open_store, session_deleted
+from tests.projections.primary.sql_recorder import Recorder
+
+SENTENCE = "Water the tomatoes early in the morning, before it gets hot. "
 
 
 @pytest.fixture
@@ -55,6 +58,41 @@ async def test_a_deleted_session_leaves_the_backlog_at_its_turn(store) -> None:
     await backlog.recount(dict([backlog.take_turn()]))
 
     assert (await backlog.refresh(), backlog.take_turn()) == (0, None)
+
+
+async def test_a_new_message_costs_the_backlog_no_more_for_an_owner_of_many_chats(tmp_path: Path, monkeypatch) -> None:
+    recorder = Recorder()
+    recorder.install(monkeypatch)
+    log = MemoryLog()
+    only_chat = add_chat(log, "default", "ann")
+    many_chats = [add_chat(log, "default", "bob") for _ in range(100)]
+    steps = []
+
+    store = await open_store(tmp_path)
+    try:
+        await store.apply(log.committed)
+        backlog = RecallBacklog(store)
+        await backlog.refresh()
+        recorder.is_counting = True
+        for session_key in (only_chat, many_chats[0]):
+            await store.apply([log.append(appended("new", session_id=str(session_key)))])
+            recorder.steps = 0
+            await backlog.refresh()
+            steps.append(recorder.steps)
+    finally:
+        await store.close()
+
+    assert 0 < steps[1] < 2 * steps[0]
+
+
+@pytest.mark.parametrize("reasoning", ["", f"<think>{'Let me see. ' * 50}</think>"], ids=["plain", "after reasoning"])
+def test_the_model_reads_the_first_sentences_of_an_answer(reasoning: str) -> None:
+    assert choose_chunks(reasoning + SENTENCE * 40, "assistant") == [SENTENCE * 6]
+
+
+@pytest.mark.parametrize("role", ["user", "system", "tool"])
+def test_the_model_reads_all_of_other_messages(role) -> None:
+    assert choose_chunks(SENTENCE * 39, role) == [SENTENCE * 13] * 3
 
 
 @pytest.mark.parametrize(("took_s", "load", "rests"), [(1.2, 1.0, False), (5.0, 0.0, False), (5.0, 1.0, True)])
