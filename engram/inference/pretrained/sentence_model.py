@@ -45,8 +45,8 @@ CHUNK_TOKENS: Final = 256
 QUERY_TOKENS_MAX: Final = 128
 """Of one query. Their outputs are cached, 768 bytes each at a width of 384."""
 
-BATCH_TOKENS_MAX: Final = 512
-"""Tokens that are read at a time: bounds the working memory. More are no faster, since their arrays get new pages each time."""
+BATCH_TOKENS_MAX: Final = 256
+"""Tokens that are read at a time: bounds the working memory. With more, each layer frees its pages and gets new ones."""
 
 _before_spaces = re.compile("(?= )")
 _question_marks = re.compile("[?\u00bf\uff1f\u061f]")
