@@ -9,12 +9,12 @@ from typing import Final
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.embedder import PretrainedEmbedder
-from engram.inference.pretrained.recall_model import load_recall_model
+from engram.inference.pretrained.recall_model import load_recall_model, pool_compactly
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.recall.caches import RecallCache
-from engram.recall.index.recall_vectors import NO_VECTORS, MessageVectors
+from engram.recall.index.recall_vectors import NO_VECTORS, RECALL_SPACE, MessageVectors
 from engram.recall.ranking.query_vectors import FAILED_REMOTE_EMBEDDINGS, QueryEmbedder, RemoteEmbeddings
 
 COVERAGE_MIN: Final = 0.75
@@ -69,6 +69,11 @@ class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
             self._idle_timer.cancel()
         self._idle_timer = asyncio.get_running_loop().call_later(IDLE_S, self._embedder.release_memory)
         return await self.queries.embed_remotely(query, tenant)
+
+    def find_query_vector(self, text: str, tenant: str) -> bytes | None:
+        """Return the vector to store for a text that was a query lately, as a user's message is for its prompt."""
+        tokens = self.queries.get_cached_tokens(RECALL_SPACE, text, tenant)
+        return None if tokens is None else pool_compactly(tokens)
 
     async def read_vectors(
         self, groups: Sequence[Sequence[SessionRow]], horizon: int, conversation_count: int

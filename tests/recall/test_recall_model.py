@@ -1,12 +1,17 @@
 """When the recall model has read enough to rank."""
 
+import asyncio
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from engram.events import RECALL_VECTOR_BYTES, RecallVectorsAdded
+from engram.inference.pretrained.recall_model import embed_compactly
 from engram.projections.as_of.reads import PastReads
+from engram.recall.ranking import query_vectors
 from engram.recall.recall_model import RecallModel
+from tests.inference.pretrained.hub import minilm
 from tests.projections.histories import MemoryLog, appended, deleted, open_store
 
 
@@ -38,3 +43,19 @@ async def test_erased_messages_count_neither_as_read_nor_as_unread(
     await store.close()
 
     assert bool(sessions) == ranks
+
+
+@pytest.mark.slow
+async def test_a_whole_query_has_the_vector_of_its_message_for_its_tenant_alone(monkeypatch) -> None:
+    monkeypatch.setattr(query_vectors, "QUERY_EMBEDDING_TIMEOUT_S", None)
+    text = "I can't find my 2nd-best kettle (the blue one).\nWhere did I put it?"
+    [expected] = embed_compactly(await asyncio.to_thread(minilm), [text])
+    model = RecallModel(None, 1_000_000)
+    assert model.find_query_vector(text, "a") is None
+
+    for query in (text, 10 * text):
+        await model.embed_query(query, "a")
+
+    vector = np.frombuffer(model.find_query_vector(text, "a"), np.int8)
+    assert vector.tolist() == pytest.approx(np.frombuffer(expected, np.int8).tolist(), abs=1)
+    assert model.find_query_vector(text, "b") is model.find_query_vector(10 * text, "a") is None

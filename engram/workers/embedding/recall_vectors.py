@@ -142,7 +142,7 @@ class RecallVectorWorker:
                 await self._prepare_model()
             while await self.count_pending() and (turn := self._backlog.take_turn()):
                 session_key, owner = turn
-                await self._embed_next(session_key)
+                await self._embed_next(session_key, owner.tenant)
                 await self._backlog.recount({session_key: owner})
 
     async def _prepare_model(self) -> None:
@@ -163,7 +163,7 @@ class RecallVectorWorker:
                     _log.info("downloading the recall model", extra={"model": MINILM, "mb": logged_bytes // 10**6})
             await asyncio.sleep(DOWNLOAD_RETRY_S if status is not None and status.error else POLL_S)
 
-    async def _embed_next(self, session_key: int) -> None:
+    async def _embed_next(self, session_key: int, tenant: str) -> None:
         """Give a session its turn: some messages, some notes, or a part of a file."""
         await self._prepare_model()
         query = partial(
@@ -185,7 +185,7 @@ class RecallVectorWorker:
             )  # fmt: skip
             if sum(map(len, groups)) >= BATCH_TEXTS:
                 break
-        if (vectors := await self._embed([text for texts in groups for text in texts])) is None:
+        if (vectors := await self._embed([text for texts in groups for text in texts], tenant)) is None:
             return
         at_ms = self._recorder.next_timestamp_ms()
         entries = [
@@ -207,10 +207,12 @@ class RecallVectorWorker:
             return record.name, [text for _, text in passages], passages[-1][0].is_last
         return "", (), True  # it was deleted, so the fold refuses the event
 
-    async def _embed(self, texts: Sequence[str]) -> dict[str, bytes] | None:
+    async def _embed(self, texts: Sequence[str], tenant: str) -> dict[str, bytes] | None:
         """Return the vector of each text, zeros for one in another language than English; None if the process has ended."""
         vectors = dict.fromkeys(texts, bytes(RECALL_VECTOR_BYTES))
         english = [text for text in vectors if get_lexicon().foreign_language_score(text) < FOREIGN_WORDS_MIN]
+        known = {text: vector for text in english if (vector := self._model.find_query_vector(text, tenant))}
+        english = [text for text in english if text not in known]
         for start in range(0, len(english), BATCH_TEXTS):
             batch, began_s, began_cpu_s = english[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
             if (embedded := await self._process.call(EMBED, batch)) is None:
@@ -218,4 +220,4 @@ class RecallVectorWorker:
             vectors.update(zip(batch, embedded.vectors, strict=True))
             load = (time.process_time() - began_cpu_s) / (time.perf_counter() - began_s)
             await asyncio.sleep(compute_pause_s(embedded, load))
-        return vectors
+        return vectors | known
