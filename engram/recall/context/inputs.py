@@ -115,6 +115,8 @@ class ContextInputs(NamedTuple):
     """As in the request; 0 also if the question is one that gets no guesses."""
     recall_horizon: int = 0
     """The log index that the context is of, if the recall model may rank it; else 0."""
+    matches_only: bool = False
+    """Whether no long answers are needed."""
 
     @property
     def question_text(self) -> str:

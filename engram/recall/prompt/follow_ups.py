@@ -68,7 +68,9 @@ async def _recall_earlier(
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
     inputs = steps.build_inputs(request, until_then)._replace(sources=sources)
     if not followed.is_likely:  # selecting and reading the others takes most of the time
-        inputs = inputs._replace(request=request._replace(max_matches=LEADING_MATCHES), guess_tokens=0)
+        inputs = inputs._replace(
+            request=request._replace(max_matches=LEADING_MATCHES), guess_tokens=0, matches_only=True
+        )
     result = await steps.search(inputs, own.notes)
     # Without its own words it asks for no secret. If it does, its own search finds that.
     present = question._replace(text=inputs.question_text, own_text="", offer="", includes_previous_turns=True)

@@ -113,7 +113,7 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
 
 def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping[MessageKey, MessageKey]:
     rows = timeline.find_rows(requests) if requests else ()
-    answers = {row: timeline.find_exchange(row).answer for row in rows}
+    answers = {row: timeline.find_answer(row) for row in rows}
     return {
         timeline.find_key(row): timeline.find_key(answer)
         for row, answer in answers.items()

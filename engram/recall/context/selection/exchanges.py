@@ -61,7 +61,7 @@ def find_short_question(row: int, timeline: Timeline) -> int | None:
 def _select_for_request(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
     if (question := find_short_question(row, timeline)) is not None:
         yield SelectedRow(question, "request", row, PARTNER_CHARACTERS)
-    answer = timeline.find_exchange(row).answer
+    answer = timeline.find_answer(row)
     if answer is None:
         return
     is_short = timeline.term_count(answer) <= SHORT_ANSWER_TERMS_MAX
@@ -78,7 +78,7 @@ def _select_changes(row: int, timeline: Timeline) -> Iterator[SelectedRow]:
         request = timeline.frame.follow_ups.item(request)
         if request == NO_ROW or timeline.term_count(request) > CHANGE_TERMS_MAX:
             return
-        answer = timeline.find_exchange(request).answer
+        answer = timeline.find_answer(request)
         if answer is not None and timeline.term_count(answer) >= LONG_ANSWER_TERMS_MIN:
             return
         yield SelectedRow(request, "follow_up", row, PARTNER_CHARACTERS)

@@ -273,7 +273,7 @@ class MemorySelector(NamedTuple):
         selected = [SelectedRow(row, "time", None, LONG_CHARACTERS) for row in rows]
         if len(rows) > PERIOD_ANSWERS_MAX and not candidates.is_about_assistant:
             return selected
-        answers = [(timeline.find_exchange(row).answer, row) for row in rows]
+        answers = [(timeline.find_answer(row), row) for row in rows]
         return selected + [SelectedRow(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
 
     def _select_from_previous_conversation(self, timeline: Timeline, is_own_row: Booleans) -> Sequence[SelectedRow]:
@@ -286,7 +286,7 @@ class MemorySelector(NamedTuple):
             : -PREVIOUS_EXCHANGES - 1 : -1
         ].tolist():
             selected.append(SelectedRow(row, "previous_conversation", None, SHORT_CHARACTERS))
-            if (answer := timeline.find_exchange(row).answer) is not None:
+            if (answer := timeline.find_answer(row)) is not None:
                 selected.append(SelectedRow(answer, "previous_conversation", row, SHORT_CHARACTERS))
         return selected
 
@@ -351,7 +351,7 @@ def _select_episode_ending(row: int, candidates: RankedCandidates, is_own_row: B
     last = max((each for each in later if is_own_row[each]), default=None)
     if last is not None and len(later) < ENDING_ROWS_MAX - 1:
         yield _select_neighbour(last, "ending", row, SHORT_CHARACTERS, candidates)
-        if (answer := timeline.find_exchange(last).answer) is not None:
+        if (answer := timeline.find_answer(last)) is not None:
             yield SelectedRow(answer, "ending", row, SHORT_CHARACTERS)
 
 
