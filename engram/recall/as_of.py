@@ -8,8 +8,8 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.as_of.reads import PastReads
 from engram.projections.entries import ReadableLog
 from engram.projections.primary import time_index
+from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
-from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.short_term import NO_REDIS, ShortTermMemory
 from engram.recall.files.selection import PassageQuery, PassageSelection
@@ -60,7 +60,7 @@ class AsOfReader:
 
     def __init__(
         self,
-        reads: PrimaryStore,
+        reads: PrimaryReads,
         log: ReadableLog,
         searcher: Searcher,
         tokens: TokenCounter,

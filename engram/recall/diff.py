@@ -23,8 +23,8 @@ from engram.limits import ResponseSizeLimiter
 from engram.projections.as_of.reads import PastReads
 from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
 from engram.projections.primary import deleted_sessions
+from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow
-from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import DecodedEntry
 from engram.recall.mentions.items import KIND_BY_COLLECTION
 
@@ -100,7 +100,7 @@ class UserDiff(NamedTuple):
 
 
 async def diff_user(
-    reads: PrimaryStore, log: ReadableLog, before: PastReads, after: PastReads, *, user_id: str, tenant: str
+    reads: PrimaryReads, log: ReadableLog, before: PastReads, after: PastReads, *, user_id: str, tenant: str
 ) -> UserDiff:
     """Return what changed in all sessions of a user. The limits of one session apply to all of them together.
 
@@ -137,7 +137,7 @@ async def diff_user(
 
 
 async def diff_session(
-    reads: PrimaryStore, log: ReadableLog, before: PastReads, after: PastReads, *, session_id: str, tenant: str
+    reads: PrimaryReads, log: ReadableLog, before: PastReads, after: PastReads, *, session_id: str, tenant: str
 ) -> SessionDiff:
     """Return what changed in a session after the index of `before`, up to that of `after`.
 
@@ -153,7 +153,7 @@ async def diff_session(
 
 
 async def _diff_session_row(
-    reads: PrimaryStore,
+    reads: PrimaryReads,
     log: ReadableLog,
     before: PastReads,
     after: PastReads,
@@ -199,7 +199,7 @@ async def _diff_session_row(
 
 
 async def diff_documents(
-    reads: PrimaryStore, log: ReadableLog, before: PastReads, after: PastReads, session: SessionRow
+    reads: PrimaryReads, log: ReadableLog, before: PastReads, after: PastReads, session: SessionRow
 ) -> DocumentsDiff:
     """Return which documents of the namespace `session` have another value at the index of `after` than at that of `before`.
 
@@ -211,7 +211,7 @@ async def diff_documents(
 
 
 async def _diff_records(
-    reads: PrimaryStore,
+    reads: PrimaryReads,
     log: ReadableLog,
     before: PastReads,
     after: PastReads,
@@ -260,7 +260,7 @@ def _deletions_up_to(log_index: int, deletions: Mapping[str, int]) -> dict[str, 
 
 
 async def _iter_effective_events(
-    reads: PrimaryStore, log: ReadableLog, session_key: int, after: int, up_to: int
+    reads: PrimaryReads, log: ReadableLog, session_key: int, after: int, up_to: int
 ) -> AsyncIterator[tuple[int, Event]]:
     """Yield the events after `after` that had an effect, also those after `up_to`: the last deletion of an id may be there."""
     change_count = 0
