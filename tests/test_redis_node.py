@@ -202,7 +202,7 @@ def count_reads(metrics: str) -> dict[tuple[str, str], float]:
 
 @pytest.mark.parametrize(
     ("method", "route", "frontends"),
-    [("GET", "chat_context", "0"), ("GET", "chat_context", "1"), ("POST", "prompt", "0")],
+    [("GET", "chat_context", "0"), ("GET", "chat_context", "1"), ("POST", "prompt", "0"), ("POST", "prompt", "1")],
 )
 async def test_a_chat_is_served_from_redis_and_alike_without_it(
     tmp_path: Path, redis: RedisServer, method: str, route: str, frontends: str

@@ -12,8 +12,8 @@ process to record the events. It proxies every other request to the main process
 
 ## Frontend processes
 
-* They answer the common reads and prepare writes of messages, with the same guarantees. The main process handles other writes, documents,
-  statements, notes, imports, exports, streams, reads of the past, linearizable reads, rate-limited tenants and `ENGRAM_OPERATOR_KEY`.
+* They answer prompts and the common reads, and prepare writes of messages, with the same guarantees. The main process handles other writes, documents,
+  statements, notes, imports, exports, streams, reads with `as_of`, linearizable reads, rate-limited tenants and `ENGRAM_OPERATOR_KEY`.
 * Work is spread by connection, so keep connections open, and let a proxy use several. With `auto`, the main process serves a single busy
   one.
 * `ENGRAM_RECALL_CACHE_MB` is divided among the processes, and `/metrics` covers them all. One that dies is restarted: resend its requests.

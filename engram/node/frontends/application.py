@@ -26,7 +26,9 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         facts.list_facts,
         messages.get_message,
         messages.list_messages,
+        context.build_context,
         context.build_context_of_owner,
+        context.build_prompt,
         context.build_user_context,
         context.get_chat_context,
         context.get_context,
@@ -39,6 +41,7 @@ READ_HANDLERS: Final[frozenset[Handler]] = frozenset(
         sessions.get_session,
         sessions.list_sessions,
         summaries.list_summaries,
+        user_chat.build_user_prompt,
         user_chat.get_user_chat_context,
     }
 )
@@ -47,9 +50,9 @@ WRITE_HANDLERS: Final[frozenset[Handler]] = frozenset(
 )
 """Facts are not among them: a new fact may replace another one, and only the main process can wait until that is erased."""
 
-MAIN_ONLY_PARAMETERS: Final = ("as_of", "consistency", "prompt", "%")
-"""Requests with one of these in the name of a query parameter go to the main process: only it reads past states from the log, and asks
-other nodes.
+MAIN_ONLY_PARAMETERS: Final = ("as_of", "consistency", "%")
+"""Requests with one of these in the name of a query parameter go to the main process: only it has the traces that
+`as_of` may repeat, and asks other nodes.
 """
 
 CONSISTENCY_HEADER: Final = "Engram-Consistency"
@@ -95,8 +98,7 @@ class FrontendApplication(Application):
         except EngramError:
             return False
         names = [parameter.partition("=")[0] for parameter in query.split("&")] if query else []
-        # Claude's thinking is checked against past states.
-        if any(marker in name for name in names for marker in MAIN_ONLY_PARAMETERS) or "format=anthropic" in query:
+        if any(marker in name for name in names for marker in MAIN_ONLY_PARAMETERS):
             return False
         if handler in WRITE_HANDLERS:
             return self._shared_state.is_leader

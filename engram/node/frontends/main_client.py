@@ -1,6 +1,6 @@
-"""A frontend's stubs for parts of the main process: recording, waiting for entries, Redis, the long-term store, and models."""
+"""A frontend's stubs for parts of the main process: the log, Redis, the long-term store, and models."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, Never
 
 import numpy as np
@@ -14,6 +14,7 @@ from engram.events import Event, encode
 from engram.node.frontends.rpc_methods import (
     CATCH_UP,
     EMBED_QUERY,
+    READ_LOG,
     RECORD,
     REPAIR_IN_REDIS,
     REPORT_REDIS_FAILURE,
@@ -56,10 +57,10 @@ class FrontendReads(PrimaryReads):
         """Index of the last log entry that reads which begin now see."""
         return self._shared_state.applied_index
 
-    async def drop_caches(self) -> None:
-        """Return when all earlier reads have ended, and nothing that they read is cached."""
+    async def drop_caches(self, session_keys: Collection[int]) -> None:
+        """Return when all earlier reads have ended, and nothing that they read of these sessions is cached."""
         await self.run_query(_refresh_page_cache)
-        self._cache.clear()
+        self._cache.clear(session_keys)
 
     async def switch_reader(self, reader: InlineReader) -> None:
         """Switch to `reader`; return when earlier reads are answered and the old file is closed."""
@@ -85,6 +86,17 @@ class RecorderStub:
     async def record(self, events: Sequence[Event], began_ms: int | None = None) -> Receipt:
         """Record `events`, all of one session, as one atomic entry; see `Recorder.record`."""
         return await self._channel.call(RECORD, (encode(events), began_ms))
+
+
+class LogStub:
+    """Reads the log through the main process. A prompt needs it only for what was written after its question."""
+
+    def __init__(self, channel: RpcChannel) -> None:
+        self._channel = channel
+
+    async def read(self, after: int, limit: int) -> Sequence[LogEntry]:
+        """Return the first committed entries after the index `after`, `limit` at most; none only at the end."""
+        return await self._channel.call(READ_LOG, (after, limit))
 
 
 class AppliedIndexStub:
@@ -181,10 +193,6 @@ class RerankerStub:
 
 class MainOnlyStub:
     """Placeholder for parts that exist only in the main process. Requests that need them are proxied, so a call is a bug."""
-
-    async def read(self, after: int, limit: int) -> Sequence[LogEntry]:  # noqa: ARG002
-        """Refuse."""
-        self._raise_main_only()
 
     async def wait_erased(self, index: int) -> None:  # noqa: ARG002
         """Refuse."""

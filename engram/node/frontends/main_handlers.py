@@ -11,6 +11,7 @@ from engram.api.leader_routing import redirect_to_leader
 from engram.api.services import NodeServices
 from engram.errors import NotLeaderError
 from engram.events import PRIVATE_LEVEL, Event, decode, has_private_mark
+from engram.log.consensus.types import Entry, EntryKind
 from engram.node.frontends import rpc_methods
 from engram.observability import tracing
 from engram.processes.rpc_method import DeferredResponse, RpcHandler
@@ -40,6 +41,7 @@ class MainHandlers:
             rpc_methods.RECORD.bind_handler(self._record_events),
             rpc_methods.WAIT_APPLIED.bind_handler(lambda wait: self._services.applied.wait_applied(*wait)),
             rpc_methods.CATCH_UP.bind_handler(self._services.applied.catch_up),
+            rpc_methods.READ_LOG.bind_handler(self._read_log),
             NEAREST.bind_handler(lambda near: self._neighbours.search_nearest(*near)),
             rpc_methods.EMBED_QUERY.bind_handler(self._embed_query),
             rpc_methods.RERANK.bind_handler(self._rerank),
@@ -72,6 +74,10 @@ class MainHandlers:
         if any(map(has_private_mark, events)):  # a frontend does not know the members
             self._services.check_cluster_level(PRIVATE_LEVEL, "add private messages")
         return self._recorder.record(events, began_ms)
+
+    async def _read_log(self, request: tuple[int, int]) -> list[Entry]:
+        entries = await self._services.log.read(*request)
+        return [Entry(entry.term, entry.index, EntryKind(entry.kind), entry.data) for entry in entries]
 
     async def _embed_query(self, request: tuple[str, str, dict[str, str]]) -> RemoteEmbeddings:
         """Ask the embedders when it is the tenant's turn, as for a search in the main process: all processes share one limit."""

@@ -1,9 +1,11 @@
 """Frontends of a node that asks for keys: they let in who has a good one, and nobody else."""
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from typing import NamedTuple
+from urllib.parse import quote
 
 import pytest
 
@@ -145,3 +147,68 @@ def test_key_use_on_a_frontend_is_recorded(node: Node, clients: Sequence[Client]
             return json.loads(client.request("GET", f"/keys/{key_id}", **as_operator()).body)["last_used"] is not None
 
         wait_until(is_noted, "the key was used today")
+
+
+def build_tool_step(name: str) -> list[dict]:
+    thinking = {"type": "thinking", "thinking": "", "signature": f"signed-{name}"}
+    call = {"type": "tool_use", "id": name, "name": "weather", "input": {}}
+    result = {"type": "tool_result", "tool_use_id": name, "content": "Sunny."}
+    return [{"role": "assistant", "content": [thinking, call]}, {"role": "user", "content": [result]}]
+
+
+@pytest.mark.parametrize(
+    ("user", "method", "path", "body"),
+    [
+        ("pia", "POST", "/users/{user}/prompt", {"format": "anthropic"}),
+        ("quinn", "POST", "/sessions/{session}/prompt", {"format": "anthropic"}),
+        ("rosa", "POST", "/sessions/{session}/context", {"prompt": "anthropic", "scope": "user"}),
+        ("sam", "GET", "/sessions/{session}/context?prompt=anthropic&scope=user", None),
+        ("tess", "GET", "/users/{user}/chat_context?format=anthropic", None),
+    ],
+)
+def test_frontends_read_a_turn_like_the_main_process_also_after_erasures(
+    node: Node, clients: Sequence[Client], user: str, method: str, path: str, body: object
+) -> None:
+    _, key = node.make_key(["read", "write", "forget"], user_id=user)
+
+    def send(method: str, path: str, body: object = None) -> bytes:
+        response = clients[0].request(method, path, body, X_API_Key=key)
+        assert response.status < 300, response.body
+        return response.body
+
+    def read() -> set[str]:
+        target = path.format(user=user, session=quote(session, safe=""))
+        responses = request_each(clients, method, target, body, X_API_Key=key)
+        expected = clients[0].request(method, target, body, **as_operator())
+        assert expected.process == node.main_process not in {each.process for each in responses}
+        assert [each.body for each in responses] == [expected.body] * FRONTENDS
+        return set(re.findall(r"Petrel|Fulmar|signed-\w+", expected.body.decode()))
+
+    chat, earlier = f"/users/{user}/messages", f"/sessions/{user}-earlier/messages"
+    send("POST", chat, {"role": "system", "content": "Be brief."})
+    [session] = [each["session_id"] for each in json.loads(send("GET", "/sessions"))["sessions"]]
+    send("POST", earlier, {"id": "boat", "role": "user", "content": "My boat is called Petrel."})
+    send("POST", chat, {"id": "question", "role": "user", "content": "Can I sail my boat?"})
+    for message in build_tool_step("first"):
+        send("POST", chat, message)
+    assert read() == {"Petrel", "signed-first"}
+
+    send("DELETE", f"{earlier}/boat")
+    assert read() == set()
+
+    send("POST", earlier, {"role": "user", "content": "My boat is called Fulmar."})
+    send("POST", f"/users/{user}/rewind", {"to": "question"})
+    assert read() == {"Fulmar"}
+
+
+def test_a_frontend_gives_no_prompt_of_another_user_or_tenant(node: Node, clients: Sequence[Client]) -> None:
+    message = {"role": "user", "content": "Where is my boat?", "session": {"user_id": "uma"}}
+    clients[0].request("POST", "/sessions/of-uma/messages", message, **as_operator())
+    clients[0].request("PUT", "/tenants/other", **as_operator())
+    limits = [{"user_id": "uma"}, {"user_id": "vic"}, {"user_id": "uma", "tenant": "other"}]
+    keys = [node.make_key(["read"], **each)[1] for each in limits]
+
+    responses = [clients[0].request("POST", "/sessions/of-uma/prompt", X_API_Key=key) for key in keys]
+
+    assert [response.status for response in responses] == [200, 404, 404]
+    assert node.main_process not in {response.process for response in responses}
