@@ -1,10 +1,11 @@
-"""Counts the requests of a process, so that a node can tell whether it is idle."""
+"""Counts the requests of a process, so that a node can tell whether it is idle, and where its caches are needed."""
 
 from typing import Final
 
-COUNTERS: Final = 2
+COUNTERS: Final = 3
 _BEGUN: Final = 0
 _IN_FLIGHT: Final = 1
+_SEARCHES: Final = 2
 
 
 class RequestActivity:
@@ -30,6 +31,15 @@ class RequestActivity:
     def in_flight(self) -> int:
         """Requests that are not answered yet."""
         return self._counters[_IN_FLIGHT]
+
+    @property
+    def search_count(self) -> int:
+        """Reads so far that used the recall cache: contexts, prompts and searches."""
+        return self._counters[_SEARCHES]
+
+    def count_search(self) -> None:
+        """Count one more of those."""
+        self._counters[_SEARCHES] += 1
 
     def abandon_requests(self) -> None:
         """Count no request as in flight: their process has ended."""

@@ -178,7 +178,8 @@ class Config:
     learning: LearningSettings | None
     """None: there is no model."""
     short_term_count: int
-    is_short_term_count_set: bool
+    explicit_names: frozenset[str]
+    """The names of the settings that are set: some defaults depend on the circumstances."""
     snapshot_log_threshold: int
     fronts: int | None
     """Number of frontend processes, which serve HTTP beside the main process. None: chosen for the machine."""
@@ -280,7 +281,7 @@ class Config:
             summaries=_read_summary_settings(reader),
             learning=_read_learning_settings(reader),
             recall_cache_bytes_max=reader.get(settings.RECALL_CACHE_MB) * MEBIBYTE,
-            is_short_term_count_set=reader.is_set(settings.SHORT_TERM_COUNT),
+            explicit_names=frozenset(setting.name for setting in settings.SETTINGS if reader.is_set(setting)),
             operator_key=auth.read_configured_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
             metrics_key=auth.read_configured_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
             issuer=auth.read_issuer_settings(reader),
@@ -307,7 +308,12 @@ class Config:
     @property
     def window_count(self) -> int | None:
         """`SHORT_TERM_COUNT` if it is set. Its default does not limit a prompt."""
-        return self.short_term_count if self.is_short_term_count_set else None
+        return self.short_term_count if settings.SHORT_TERM_COUNT.name in self.explicit_names else None
+
+    @property
+    def is_recall_cache_set(self) -> bool:
+        """Whether `ENGRAM_RECALL_CACHE_MB` is set. Its default grows with the frontends."""
+        return settings.RECALL_CACHE_MB.name in self.explicit_names
 
     def remember_models(self, *, is_new_folder: bool) -> Self:
         """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""

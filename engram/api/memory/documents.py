@@ -95,6 +95,7 @@ class TenantDocuments(TenantRecords):
         _charge_namespaces(request.budget, len(namespaces))
         if not shared:
             namespaces = [namespace for namespace in namespaces if namespace.user_id is not None]
+        self._services.activity.count_search()
         return await self._services.searcher.documents.search(namespaces, request, past)
 
     async def list_namespaces(

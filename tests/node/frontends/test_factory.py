@@ -3,7 +3,8 @@
 import pytest
 
 from engram.node.frontends.autoscale import FRONTENDS_MAX, compute_frontend_count, detect_frontend_count
-from engram.node.frontends.factory import cache_bytes_per_process
+from engram.node.frontends.factory import create_cache_shares
+from engram.settings.config import Config
 
 GIB = 1024**3
 
@@ -20,8 +21,14 @@ def test_cores_and_memory_of_this_machine_are_detected() -> None:
     assert 0 <= detect_frontend_count() <= FRONTENDS_MAX
 
 
-@pytest.mark.parametrize("frontends", [0, 1, 2, 8])
-def test_the_recall_cache_is_divided_among_all_processes(frontends: int) -> None:
-    whole = 128 * 1024 * 1024
+@pytest.mark.parametrize(
+    ("environ", "frontends", "total_mb"),
+    [({}, 2, 128), ({}, 8, 512), ({"ENGRAM_RECALL_CACHE_MB": "128"}, 8, 128), ({"ENGRAM_FRONTS": "8"}, 8, 128)],
+)
+@pytest.mark.linux("frontends run only there")
+def test_the_recall_cache_grows_with_the_frontends_only_if_neither_is_set(
+    environ: dict[str, str], frontends: int, total_mb: int
+) -> None:
+    shares = create_cache_shares(Config.from_env(environ), frontends)
 
-    assert whole - frontends <= cache_bytes_per_process(whole, frontends) * (frontends + 1) <= whole
+    assert sum(shares.sizes_bytes) == pytest.approx(total_mb * 1024**2)
