@@ -310,6 +310,8 @@ def test_frontends_and_a_replay_give_the_same_context(node: ServerProcess, tmp_p
         replay.terminate()
     with ServerProcess(tmp_path, find_free_port(), AUTO | {"ENGRAM_FRONTS": str(FRONTENDS)}) as fronted:
         wait_until(lambda: len(frontend_pids(fronted)) == FRONTENDS)
+        for pid in frontend_pids(fronted):
+            assert "MiniLM" in Path(f"/proc/{pid}/maps").read_text(), "it is loaded before the first request"
         with client_per_frontend(fronted) as clients:
             contexts = [json.loads(client.request("GET", build_path()).body) for client in clients]
 

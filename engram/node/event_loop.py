@@ -7,6 +7,11 @@ from typing import Any, Final
 from engram.observability.metrics import Metrics
 from engram.util.clock import Clock
 
+SWITCH_INTERVAL_S = 0.0001
+"""How long a computing thread may hold the GIL while a thread that returns from the disk waits for it. Python's default, 5 ms, is as
+long as ten flushes: with 0.5 ms, 8 to 64 clients wrote a third more messages a second. A request takes the GIL about ten times: while
+another tenant has long texts processed all the time, it waits less with 0.1 ms."""
+
 LAG_PERIOD_S = 0.25
 """How often the loop's lag is measured: often enough to see a stall of a second, too rare to cost anything."""
 

@@ -10,12 +10,21 @@ import pytest
 from engram.node.frontends import autoscale
 
 
-async def samples_until_start(monkeypatch: pytest.MonkeyPatch, shares: Iterable[float], connections: int) -> int:
-    """Return after how many looks frontends are started, when the loop took these shares of a core, and none from then on."""
+async def samples_until_start(
+    monkeypatch: pytest.MonkeyPatch,
+    shares: Iterable[float],
+    connections: int,
+    *,
+    loop_share: float = 1.0,
+    requests: int = 0,
+) -> int:
+    """Return after how many looks frontends are started, when the process took these shares of a core, and none from then on."""
     cpu_shares = itertools.chain([0.0], shares, itertools.repeat(0.0))
-    spent = itertools.accumulate(share * autoscale.SAMPLE_INTERVAL_S for share in cpu_shares)
+    spent, copy = itertools.tee(itertools.accumulate(share * autoscale.SAMPLE_INTERVAL_S for share in cpu_shares))
+    on_loop = (loop_share * seconds for seconds in copy)
     passed = (number * autoscale.SAMPLE_INTERVAL_S for number in itertools.count())
-    monkeypatch.setattr(autoscale, "time", SimpleNamespace(thread_time=spent.__next__, perf_counter=passed.__next__))
+    clocks = SimpleNamespace(process_time=spent.__next__, thread_time=on_loop.__next__, perf_counter=passed.__next__)
+    monkeypatch.setattr(autoscale, "time", clocks)
     count = 0
 
     async def sleep(_: float) -> None:
@@ -26,7 +35,7 @@ async def samples_until_start(monkeypatch: pytest.MonkeyPatch, shares: Iterable[
 
     monkeypatch.setattr(autoscale, "asyncio", SimpleNamespace(sleep=sleep, get_running_loop=asyncio.get_running_loop))
     try:
-        await autoscale.wait_until_busy(lambda _: connections)
+        await autoscale.wait_until_busy(lambda _: connections, lambda: requests)
     except TimeoutError:
         return 0
     return count
@@ -39,3 +48,9 @@ async def test_busy_event_loop_starts_frontends(monkeypatch: pytest.MonkeyPatch)
 async def test_short_burst_or_single_client_starts_no_frontends(monkeypatch: pytest.MonkeyPatch) -> None:
     assert await samples_until_start(monkeypatch, [0.9, 0.9, 0.1, 0.9, 0.9], connections=8) == 0
     assert await samples_until_start(monkeypatch, [1.0] * 50, connections=1) == 0
+
+
+async def test_busy_threads_start_frontends_only_while_requests_overlap(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert await samples_until_start(monkeypatch, [1.0] * 50, connections=8, loop_share=0.5, requests=8) == 3
+    assert await samples_until_start(monkeypatch, [1.0] * 50, connections=8, loop_share=0.5, requests=1) == 0
+    assert await samples_until_start(monkeypatch, [0.3] * 50, connections=8, loop_share=0.5, requests=8) == 0
