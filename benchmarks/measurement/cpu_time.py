@@ -65,6 +65,16 @@ def group_rss_bytes(leader: int) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
+def group_pss_bytes(leader: int) -> float:
+    """Return the resident memory of the processes of a group, with each page divided among the processes that share it."""
+
+    def read_pss_bytes(pid: int) -> float:
+        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+        return sum(1024 * int(line.split()[1]) for line in lines if line.startswith("Pss:"))
+
+    return _sum_over_group(leader, read_pss_bytes)
+
+
 def _sum_over_group(leader: int, read: Callable[[int], float]) -> float:
     total = 0.0
     for entry in Path("/proc").iterdir():
