@@ -8,9 +8,11 @@ DEADLINE_S = 60.0
 """Long enough that only a hang reaches it: a busy machine must not fail a test."""
 
 
-def wait_until(condition: Callable[[], object], describe: Callable[[], str] = str) -> None:
+def wait_until(
+    condition: Callable[[], object], describe: Callable[[], str] = str, *, within_s: float = DEADLINE_S
+) -> None:
     """Poll until `condition` holds. `describe` gives the details of a failure."""
-    deadline_s = time.perf_counter() + DEADLINE_S
+    deadline_s = time.perf_counter() + within_s
     while not condition():
-        assert time.perf_counter() < deadline_s, f"the condition did not come true in {DEADLINE_S:g} s {describe()}"
+        assert time.perf_counter() < deadline_s, f"the condition did not come true in {within_s:g} s {describe()}"
         Event().wait(0.05)

@@ -3,10 +3,13 @@
 Each context can be sent to the model, ends with its own turn, and lacks nothing of that turn while the budget has room. Each prompt
 is accepted through the real SDKs, has their types, and only grows within a turn, whatever the other conversation writes meanwhile. Earlier
 writes of every kind arrive again at any time, and change nothing.
+
+The same holds on a node with the recall model, frontends and keys, while vectors arrive.
 """
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import count
 from random import Random
 
@@ -16,31 +19,49 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram_client import ConflictError, Engram, Prompt, Session, User
 from tests.chat_apis.rules import CHECKS, drop_cache_markers, sign_prefix
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
+from tests.deadlines import wait_until
+from tests.default_node import EMBEDDED_S_MAX, HISTORY, prepare_default_environ
+from tests.node.frontends.test_frontends import FRONTENDS, Client, frontend_pids
+from tests.node.frontends.test_keyed_frontends import OPERATOR, Node
 from tests.server_process import ServerProcess, find_free_port
+from tests.test_recall_model_node import get_models, list_vectors
 
 STEPS = 40
 AMPLE_TOKENS = 200_000
 FORMATS = ("openai", "responses", "anthropic")
+ENGLISH_OPENING = "Could you please tell me where it is now, and when they will bring the "
+"""The recall model leaves out a question that is mostly ids."""
 _numbers = count()
 _sent_writes: list[httpx2.Request] = []
 
 
+def keep_write(request: httpx2.Request) -> None:
+    if request.method != "GET" and not request.url.path.endswith(("prompt", "context")):
+        _sent_writes.append(request)
+
+
 @pytest.fixture(scope="module")
 def engram(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engram]:
-    def keep_write(request: httpx2.Request) -> None:
-        if request.method != "GET" and not request.url.path.endswith(("prompt", "context")):
-            _sent_writes.append(request)
-
     with (
         ServerProcess(tmp_path_factory.mktemp("node"), find_free_port()) as node,
         httpx2.Client(event_hooks={"request": [keep_write]}, trust_env=False) as http,
         Engram(node.url, http=http) as client,
     ):
         yield client
+
+
+@pytest.fixture(scope="module")
+def default_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    folder = tmp_path_factory.mktemp("default")
+    environ = prepare_default_environ(folder, frontends=FRONTENDS) | {"ENGRAM_OPERATOR_KEY": OPERATOR}
+    with ServerProcess(folder, find_free_port(), environ) as server, closing(Client(server.port)) as client:
+        wait_until(lambda: len(frontend_pids(server)) == FRONTENDS)
+        yield Node(server, client.request("GET", "/health").process)
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +73,9 @@ def sdks() -> Iterator[Sdks]:
 class Chat:
     """One conversation, and what it must hold."""
 
-    def __init__(self, session: Session, random: Random, erasures: list[int]) -> None:
+    def __init__(self, session: Session, random: Random, erasures: list[int], *, is_ranked: bool) -> None:
+        self.is_ranked = is_ranked
+        """Whether the recall model should rank its prompts, which then say so in `explain`."""
         self.session, self.random, self.erasures = session, random, erasures
         self.erasures_at_question = 0
         self.api = random.choice(FORMATS)
@@ -70,7 +93,8 @@ class Chat:
         """Return a message whose id begins and ends its text."""
         name = f"m{next(_numbers)}x"
         words = self.random.choice([2, 2, 2, 8, 30, 400])
-        return {"id": name, "role": role, "content": f"{name} {'parcel ' * words}{name}"}
+        english = ENGLISH_OPENING if self.is_ranked and role == "user" else ""
+        return {"id": name, "role": role, "content": f"{name} {english}{'parcel ' * words}{name}"}
 
     def step(self) -> bool:
         """Take the next step, and return whether the model is asked after it."""
@@ -178,7 +202,9 @@ class Chat:
         assert shown[-1] == self.turns[-1][-1]["id"]
 
     def check_prompt(self, api: str, sdks: Sdks) -> None:
-        prompt = self.session.prompt(api, max_tokens=self.prompt_tokens, cache_markers=self.random.choice([None, True]))
+        prompt = self.session.prompt(
+            api, max_tokens=self.prompt_tokens, cache_markers=self.random.choice([None, True]), explain=self.is_ranked
+        )
 
         sdks.send(api, prompt)
         assert count_text_tokens(prompt) <= prompt.context.tokens <= self.prompt_tokens
@@ -241,13 +267,9 @@ def deliver_again(requests: list[httpx2.Request], user: User, chats: list[Chat])
         chat.check_messages()
 
 
-@pytest.mark.slow
-@settings(max_examples=max(settings().max_examples // 4, 1))
-@given(seed=st.integers(0, 2**32))
-def test_each_context_is_valid_and_has_its_own_turn(engram: Engram, sdks: Sdks, seed: int) -> None:
-    random, user = Random(seed), engram.user(f"user {next(_numbers)}")
+def play_chats(user: User, sessions: list[Session], random: Random, sdks: Sdks, *, is_ranked: bool = False) -> None:
     erasures: list[int] = []
-    chats = [Chat(session, random, erasures) for session in start_anew(user)]
+    chats = [Chat(session, random, erasures, is_ranked=is_ranked) for session in sessions]
 
     for _ in range(STEPS):
         chat = random.choice(chats)
@@ -263,3 +285,45 @@ def test_each_context_is_valid_and_has_its_own_turn(engram: Engram, sdks: Sdks, 
                 chat.check_context(api)
             for api in FORMATS:
                 chat.check_prompt(api, sdks)
+
+
+@pytest.mark.slow
+@settings(max_examples=max(settings().max_examples // 4, 1))
+@given(seed=st.integers(0, 2**32))
+def test_each_context_is_valid_and_has_its_own_turn(engram: Engram, sdks: Sdks, seed: int) -> None:
+    user = engram.user(f"user {next(_numbers)}")
+
+    play_chats(user, start_anew(user), Random(seed), sdks)
+
+
+@pytest.mark.node
+@pytest.mark.linux("frontends run only there")
+@settings(max_examples=max(settings().max_examples // 25, 1))
+@given(seed=st.integers(0, 2**32))
+def test_the_same_holds_with_the_recall_model_frontends_and_a_key(default_node: Node, sdks: Sdks, seed: int) -> None:
+    prompts: list[httpx2.Response] = []
+
+    def keep_prompt(response: httpx2.Response) -> None:
+        if response.url.path.endswith("prompt") and response.is_success:
+            prompts.append(response)
+
+    server = default_node.server
+    user_id = f"user {next(_numbers)}"
+    _, key = default_node.make_key(["read", "write", "forget"])
+    with (
+        httpx2.Client(event_hooks={"request": [keep_write], "response": [keep_prompt]}, trust_env=False) as http,
+        Engram(server.url, key=key, http=http) as engram,
+    ):
+        user = engram.user(user_id)
+        sessions = start_anew(user)
+        user.session(f"past of {user_id}").add_all(HISTORY)
+        of_history = f"session_key IN (SELECT session_key FROM sessions WHERE session_id = 'past of {user_id}')"
+        wait_until(lambda: len(list_vectors(server, of_history)) == len(HISTORY), within_s=EMBEDDED_S_MAX)
+
+        play_chats(user, sessions, Random(seed), sdks, is_ranked=True)
+        user.forget()  # or the next example would wait for these vectors
+
+    # Later, a busy machine may have left too many of the new messages without vectors.
+    assert MINILM_NAME in get_models(prompts[0].json())
+    assert not any(each.json().get("degraded") for each in prompts)
+    assert not any(each.headers["X-Request-ID"].startswith(default_node.main_process) for each in prompts)

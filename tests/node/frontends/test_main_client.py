@@ -1,19 +1,25 @@
 """What a frontend asks the main process for, over a socket as between the real processes."""
 
+import asyncio
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import aiohttp
 import numpy as np
 import pytest
 
+from engram.api.app import build_application
 from engram.api.fair_queue import ACTIVE_REQUESTS_MAX, FairQueue
+from engram.api.server import HttpServer
 from engram.inference.pretrained.sentence_model import QueryTokens
-from engram.node.frontends.main_client import QueryVectorsStub, RerankerStub
+from engram.node.frontends.main_client import FrontendReads, QueryVectorsStub, RerankerStub
 from engram.node.frontends.main_handlers import MainHandlers
 from engram.node.frontends.rpc_methods import EMBED_QUERY
+from engram.node.frontends.shared_state import SharedState
 from engram.processes.rpc import open_channel
+from engram.projections.primary.db_file import open_reader
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.writes.recorder import Recorder
@@ -101,3 +107,31 @@ def test_query_token_embeddings_survive_serialization() -> None:
 
     for weights in ({"boat": 2.0, "the": 0.1}, {}):
         np.testing.assert_array_equal(decoded.tokens[COMPASS].weighted_pool(weights), read.weighted_pool(weights))
+
+
+@pytest.mark.linux("frontends run only there")
+async def test_a_deletion_keeps_what_a_frontend_derived_from_other_sessions(main_node: Node) -> None:
+    derived: list[str] = []
+
+    def derive(messages) -> list[str]:
+        derived.extend(message.text for message in messages)
+        return ["outline"]
+
+    server = HttpServer(build_application(main_node.services()), host="127.0.0.1", port=0, stop_s=1)
+    await server.start()
+    async with aiohttp.ClientSession(server.url, raise_for_status=True) as http:
+        for name in ("shrunk", "other"):
+            await http.post(f"/sessions/{name}/messages", json={"role": "user", "content": name})
+    await server.stop()
+    await main_node.store.commit_open_batch()
+    reader = await open_reader(main_node.store.path)
+    reads = FrontendReads(reader, await asyncio.to_thread(SharedState.create))
+    sessions = await reads.owner_sessions("default")
+
+    for _ in range(2):
+        for session in sessions:
+            await reads.derive_from_messages(session, range(1), derive)
+        await reads.drop_caches([sessions[0].session_key])
+
+    await reader.close()
+    assert derived == ["shrunk", "other", "shrunk"]
