@@ -1,6 +1,5 @@
 """A session's vectors: int8 with one scale each, as fast as float32 in a quarter of the memory. A row may have several."""
 
-import math
 from threading import Lock
 from typing import Final, NamedTuple
 from weakref import ref
@@ -18,7 +17,6 @@ BLOCK_BYTES = 128 * 1024
 block of `allocator.MMAP_BYTES_MIN` may be mapped anew for each session, and its page faults cost more than the sums."""
 
 FLOAT_BYTES = 4
-FLOAT_EXACT_BITS: Final = 24
 
 FLOAT_CACHE_BYTES: Final = 8 * 1024 * 1024
 """Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched
@@ -257,30 +255,21 @@ class _FloatCache:
 _float_cache: Final = _FloatCache()
 
 
-def _round_query(query: Floats) -> Floats:
-    """Round a query just so far that its products with int8 vectors add up exactly in float32.
-
-    Then a cosine depends neither on a vector's place in its table nor on the processor: among equal rows, ranking
-    would take a rounding error for a difference. It moves a cosine by about 0.0001, less than int8 does.
-    """
-    sum_max = 1.1 * QUANTUM_MAX * math.sqrt(len(query))
-    scale = 2 ** int(FLOAT_EXACT_BITS - math.log2(sum_max))
-    rounded: Floats = np.rint(query * scale) / scale
-    return rounded
-
-
 def _compute_cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Floats, into: Floats) -> Floats:
-    """Write the cosine of each line with `query` to `into`, and return that."""
-    query = _round_query(query)
+    """Write the cosine of each line with `query` to `into`, and return that.
+
+    Line by line: a matrix product rounds by a line's place, which depends on what is cached and merged, and among
+    equal rows ranking would take that for a difference.
+    """
     dimension = values.shape[1]
     rows = max(1, BLOCK_BYTES // (FLOAT_BYTES * dimension))
     if len(values) <= rows or values.dtype != np.int8:
-        np.matmul(values.astype(np.float32, copy=False), query, out=into)
+        np.vecdot(values.astype(np.float32, copy=False), query, out=into)
     else:
         block = np.empty((rows, dimension), np.float32)
         for start in range(0, len(values), rows):
             floats = block[: len(values) - start]
             np.copyto(floats, values[start : start + rows])
-            np.matmul(floats, query, out=into[start : start + rows])
+            np.vecdot(floats, query, out=into[start : start + rows])
     into *= scales
     return into

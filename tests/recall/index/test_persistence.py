@@ -2,6 +2,7 @@
 
 import asyncio
 from itertools import count
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -123,7 +124,7 @@ async def test_an_idle_node_scans_again_only_after_its_read_models_were_replaced
     await memory.add("chat", 1)
     await memory.run_rounds(2)
     page = SessionPage([await memory.store.session("chat", "default")], None)
-    monkeypatch.setattr(memory.store, "resting_sessions", lambda *_: asyncio.sleep(0, page))
+    monkeypatch.setattr(memory.store, "resting_sessions", AsyncMock(return_value=page))
     assert await memory.run_rounds(1) == [0]
 
     memory.indexes.clear()

@@ -41,5 +41,5 @@ def test_each_row_gets_the_best_cosine_of_its_vectors_up_to_the_horizon(monkeypa
     separate = compute_cosines(rows, [[key] for key in range(SESSIONS)], horizon, query)
     grouped = compute_cosines(rows, [[0, 1, 2], [3], [4, 5]], horizon, query)
 
-    assert separate == pytest.approx(expected.ravel(), abs=0.0005)
+    assert separate == pytest.approx(expected.ravel(), abs=1e-6)
     assert grouped.tolist() == separate.tolist()
