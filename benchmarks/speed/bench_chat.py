@@ -1,6 +1,6 @@
 """Chat turns a second with the default settings, on one node and on three, and what more clients gain from more cores.
 
-    python -m benchmarks.speed.bench_chat            about nine minutes, half of them for the recall model; needs `make data`
+    python -m benchmarks.speed.bench_chat            about ten minutes, half of them for the recall model; needs `make data`
     python -m benchmarks.speed.bench_chat --quick    each part once, short
 
 200 users have 70 messages of LoCoMo each, in seven chats. Eight clients play their turns without a pause: a turn adds a

@@ -149,7 +149,7 @@ FRONTENDS = Setting[int | None](
     default_text="`auto`",
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
     "than one core](rules.md#frontend-processes). `auto` starts them when several clients keep the "
-    "node busy: one per core, but at most 8 and at most one per 512 MB of memory, and none on a single "
+    "node busy: one per core, but at most 8 and at most one per 512 MB of memory beyond the first 512, and none on a single "
     "core. Frontends need Linux.",
 )
 UMASK = Setting(

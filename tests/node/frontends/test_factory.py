@@ -11,7 +11,14 @@ GIB = 1024**3
 
 @pytest.mark.parametrize(
     ("cores", "memory", "frontends"),
-    [(1, 8 * GIB, 0), (2, 8 * GIB, 2), (2, GIB, 2), (2, GIB - 1, 0), (8, 2 * GIB, 4), (64, 64 * GIB, FRONTENDS_MAX)],
+    [
+        (1, 8 * GIB, 0),
+        (2, 8 * GIB, 2),
+        (2, 3 * GIB // 2, 2),
+        (2, GIB, 0),
+        (8, 2 * GIB, 3),
+        (64, 64 * GIB, FRONTENDS_MAX),
+    ],
 )
 def test_one_frontend_per_cpu_core_within_the_memory_limit(cores: int, memory: int, frontends: int) -> None:
     assert compute_frontend_count(cores, memory) == frontends

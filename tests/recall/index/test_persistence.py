@@ -2,7 +2,6 @@
 
 import asyncio
 from itertools import count
-from unittest.mock import AsyncMock
 
 import pytest
 
@@ -123,8 +122,11 @@ async def test_a_chat_that_lost_a_message_while_it_was_indexed_is_saved_later(me
 async def test_an_idle_node_scans_again_only_after_its_read_models_were_replaced(memory, monkeypatch) -> None:
     await memory.add("chat", 1)
     await memory.run_rounds(2)
-    page = SessionPage([await memory.store.session("chat", "default")], None)
-    monkeypatch.setattr(memory.store, "resting_sessions", AsyncMock(return_value=page))
+
+    async def find_the_chat(*_):
+        return SessionPage([await memory.store.session("chat", "default")], None)
+
+    monkeypatch.setattr(memory.store, "resting_sessions", find_the_chat)
     assert await memory.run_rounds(1) == [0]
 
     memory.indexes.clear()
