@@ -5,7 +5,6 @@ a threshold: about 1 for the exact text of the query, and under 0.3 for most unr
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from itertools import accumulate
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -74,7 +73,7 @@ def rank_documents(
         scores += compute_identifier_lift(exact, scores, text, IDENTIFIER_MARGIN)
         scores /= max(1.0, float(scores.max()))
     chosen = top_k_positions(scores, top_k)
-    starts = list(accumulate(rows.sizes, initial=0))
+    starts = rows.starts
     numbers = (np.searchsorted(starts, chosen, "right") - 1).tolist()
     reported_scores = np.sqrt(
         scores[chosen]

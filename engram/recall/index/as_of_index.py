@@ -92,9 +92,7 @@ class AsOfIndex:
         return table
 
     def _vectors_before_cut(self, chunks: QuantizedVectors) -> QuantizedVectors:
-        numbers, scales, owners = chunks
-        end = int(owners.searchsorted(self._size))
-        earlier = QuantizedVectors(numbers[:end], scales[:end], owners[:end])
+        earlier = chunks.cut(0, self._size)
         if not self._cut.hidden:
             return earlier
         is_visible = ~np.isin(earlier.owners, self._find_row_positions(self._cut.hidden)[0])

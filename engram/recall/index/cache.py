@@ -167,13 +167,13 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
                 await asyncio.sleep(0)  # a short session is read and folded in the event loop
         return indexes
 
-    async def build_blob(self, session: SessionRow) -> RecallBlob:
-        """Return the index of a session to be stored, without adding it to the cache."""
+    async def get_without_caching(self, session: SessionRow) -> CachedIndex:
+        """Like `get_current`, but an index that is not in the cache is neither added to it nor stored."""
         if self.get(session.session_key) is not None:
-            return await self._serialize(session.session_key, await self.get_current(session))
+            return await self.get_current(session)
         [opened] = await self._open_stored_indexes([session])
         await self._catch_up(opened, session, _IndexLoad(None))
-        return await self._serialize(session.session_key, opened)
+        return opened
 
     async def _refresh_under_lock(self, session: SessionRow, pause_policy: PausePolicy | None) -> CachedIndex:
         loading = self._loading.setdefault(session.session_key, _IndexLoad(pause_policy))
@@ -224,9 +224,10 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
     async def _queue_for_persistence(self, session_key: int, cached: CachedIndex, loading: _IndexLoad) -> None:
         """Queue an index that a search waited for to be stored; one that was loaded in the background is stored by the caller."""
         if self._persist is not None and not loading.is_background:
-            await self._persist(session_key, await self._serialize(session_key, cached))
+            await self._persist(session_key, await self.serialize(session_key, cached))
 
-    async def _serialize(self, session_key: int, cached: CachedIndex) -> RecallBlob:
+    async def serialize(self, session_key: int, cached: CachedIndex) -> RecallBlob:
+        """Return the blob of an index."""
         # Cursors before bytes: an index that moves on in between is stored as older than it is, which does no harm.
         cursors = cached.cursors
         return RecallBlob(*cursors, await self.run([session_key], cached.index.to_bytes))

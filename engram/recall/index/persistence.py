@@ -159,9 +159,12 @@ class IndexPersister:
 
     async def _persist_session(self, session: SessionRow) -> None:
         if session.message_count >= UNSEALED_ROWS_MIN:  # in the cache, a search can wait for it
-            await self._indexes.get_current(session, self._slice_pause_s)
-        began_s = self._clock.monotonic_s()
-        blob = await self._indexes.build_blob(session)
+            index = await self._indexes.get_current(session, self._slice_pause_s)
+            began_s = self._clock.monotonic_s()  # loading has had its own pauses
+        else:
+            began_s = self._clock.monotonic_s()
+            index = await self._indexes.get_without_caching(session)
+        blob = await self._indexes.serialize(session.session_key, index)
         if await self._blobs.save_recall_blob(session.session_key, blob):
             _log.debug("recall index stored", extra={"session_key": session.session_key, "size_bytes": len(blob.data)})
         await self._pause_after_work(self._clock.monotonic_s() - began_s)

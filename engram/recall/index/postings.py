@@ -4,7 +4,7 @@ Row numbers within a term grow, in the sealed part and in the tail, and every ro
 row. So one term's rows are its sealed ones followed by its tail's.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Generic, NamedTuple, TypeVar
 
 import numpy as np
@@ -153,13 +153,10 @@ class Postings:
         ends = sizes.cumsum()
         slots = np.arange(len(query)).repeat(sizes)
         positions = np.arange(len(slots)) + (lasts - ends).repeat(sizes)
-        parts = [TermMatches(slots, rows[positions], counts[positions])]
+        sealed = TermMatches(slots, rows[positions], counts[positions])
         if not len(tail_terms):
-            return parts[0]
-        step = max(1, COMPARISONS_MAX // len(tail_terms))
-        for first in range(0, len(query), step):
-            tail_slots, found = _find_in_tail(query[first : first + step], tail_terms)
-            parts.append(TermMatches(tail_slots + first, tail_rows[found], tail_counts[found]))
+            return sealed
+        parts = [sealed, *find_tail_matches(query, tail_terms, tail_rows, tail_counts)]
         slots, rows, counts = map(np.concatenate, zip(*parts, strict=True))
         order = slots.argsort(kind="stable")
         return TermMatches(slots[order], rows[order], counts[order])
@@ -170,10 +167,15 @@ class Postings:
         self._tail_counts = GrowableArray(np.empty(0, np.uint8))
 
 
-def _find_in_tail(query: Uint32s, tail_terms: Uint32s) -> tuple[Numbers, Numbers]:
-    """Return the positions in `query` and in the tail that have the same term, by the first and then by the second."""
-    (cells,) = (query[:, None] == tail_terms).ravel().nonzero()  # in two dimensions it takes several times as long
-    return np.divmod(cells, len(tail_terms))
+def find_tail_matches(query: Uint32s, terms: Uint32s, rows: Numbers, counts: Uint8s) -> Iterator[TermMatches]:
+    """Yield the postings of the terms of `query` among unsealed ones, for some terms at a time."""
+    length = max(len(terms), 1)
+    step = max(1, COMPARISONS_MAX // length)
+    for first in range(0, len(query), step):
+        is_equal = query[first : first + step, None] == terms
+        (cells,) = is_equal.ravel().nonzero()  # in two dimensions it takes several times as long
+        slots, found = np.divmod(cells, length)
+        yield TermMatches(slots + first, rows[found], counts[found])
 
 
 def _merge_tail(sealed: SealedPostings, tail_terms: Uint32s, tail_rows: Uint32s, tail_counts: Uint8s) -> SealedPostings:

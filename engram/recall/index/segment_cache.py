@@ -148,9 +148,10 @@ class SegmentCache(RecallCache[SegmentKey, _CachedSegment]):
         slices = segment.take_slices(spans)
         parts: list[IndexedSessions] = []
         for sessions, positions in spans:
-            parts += (
-                [IndexedSessions(sessions, slices[positions])] if positions else await self.load_separately(sessions)
-            )
+            if positions:
+                parts.append(IndexedSessions(sessions, slices[positions]))
+            else:
+                parts += await self.load_separately(sessions)
         return parts
 
     async def _build(

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from engram.recall.index.postings import find_tail_matches
 from engram.recall.index.protocol import RecallIndex
 from engram.recall.ranking.scope_rows import ScopeFrame, mean_row_length
 from engram.recall.text import neighbour_turns
@@ -49,22 +50,12 @@ def find_postings(indexes: Sequence[RecallIndex], terms: Sequence[int]) -> Query
     if tails:
         tail_terms, rows, counts = map(np.concatenate, zip(*tails.values(), strict=True))
         offsets = starts[list(tails)].repeat([len(tail[0]) for tail in tails.values()])
-        tail_slots, found = _find_terms(query, tail_terms)
-        parts.append((tail_slots, rows[found] + offsets[found], counts[found]))
+        parts += find_tail_matches(query, tail_terms, rows + offsets, counts)
     slots, rows, counts = parts[0] if len(parts) == 1 else map(np.concatenate, zip(*parts, strict=True))
     if tails and min(tails) < len(indexes) - 1:
         order = starts.searchsorted(rows, "right").argsort(kind="stable")
         slots, rows, counts = slots[order], rows[order], counts[order]
     return QueryPostings(slots, rows.astype(np.intp, copy=False), np.divide(counts, FULL_WEIGHT, dtype=np.float64))
-
-
-def _find_terms(query: Numbers, terms: Numbers) -> tuple[Numbers, Numbers]:
-    """Return the positions in `query` and in `terms` that have the same term, by the first and then by the second."""
-    order = query.argsort()
-    slots = order.take(query[order].searchsorted(terms), mode="clip")
-    (found,) = (query[slots] == terms).nonzero()
-    found = found[slots[found].argsort(kind="stable")]
-    return slots[found], found
 
 
 def split_postings(postings: QueryPostings, slot: int) -> tuple[QueryPostings, QueryPostings]:

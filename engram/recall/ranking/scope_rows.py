@@ -149,7 +149,7 @@ class ScopeFrame:
         """For each row, the last one of a user up to it in its session, or `NO_ROW`."""
         marked = np.where(self.flags & BY_USER, np.arange(len(self.flags), dtype=np.int32), NO_ROW)
         last = np.maximum.accumulate(marked)
-        return np.where(last >= (np.cumsum(self.sizes) - self.sizes).repeat(self.sizes), last, NO_ROW)
+        return np.where(last >= np.repeat(self.starts[:-1], self.sizes), last, NO_ROW)
 
     @cached_property
     def follow_ups(self) -> Numbers:
@@ -157,7 +157,7 @@ class ScopeFrame:
         by_user = _has_flag(self.flags, BY_USER)
         following = np.append(by_user.nonzero()[0], NO_ROW).astype(np.int32)[by_user.cumsum()]
         is_prompt = np.abs(np.diff(self.whens_ms, prepend=0))[following] <= EPISODE_GAP_MS
-        return np.where(is_prompt & (following < np.cumsum(self.sizes).repeat(self.sizes)), following, NO_ROW)
+        return np.where(is_prompt & (following < np.repeat(self.starts[1:], self.sizes)), following, NO_ROW)
 
     @cached_property
     def exchange_flags(self) -> Uint32s:
