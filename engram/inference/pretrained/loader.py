@@ -44,8 +44,12 @@ class PretrainedModel(NamedTuple):
     weights_path: Path
 
     @classmethod
-    def load(cls, location: str, check: Callable[[Path], object] = lambda _: None) -> Self:
+    def load(
+        cls, location: str, check: Callable[[Path], object] = lambda _: None, encode: Encode | None = None
+    ) -> Self:
         """Load a model from a folder or, by its name, from the hub. `check` may refuse its files before the weights are downloaded.
+
+        `encode` takes the place of its tokenizer.
 
         Raises:
             ConfigError: It cannot be loaded, or is of a kind that is not supported. The message names the file.
@@ -66,7 +70,7 @@ class PretrainedModel(NamedTuple):
             config,
             BertEncoder(tensors, config),
             tensors,
-            _load_tokenizer(folder / "tokenizer.json"),
+            encode or _load_tokenizer(folder / "tokenizer.json"),
             weights_path,
         )
 

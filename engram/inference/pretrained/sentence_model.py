@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from engram.errors import ConfigError
 from engram.inference.embedder import Matrix, l2_normalize
 from engram.inference.pretrained.architectures import ARCHITECTURES
-from engram.inference.pretrained.loader import SPECIAL_TOKEN_COUNT, PretrainedModel
+from engram.inference.pretrained.loader import SPECIAL_TOKEN_COUNT, Encode, PretrainedModel
 from engram.inference.pretrained.model_files import UnsupportedModelError, model_name
 from engram.inference.pretrained.model_settings import (
     PoolingConfig,
@@ -91,14 +91,14 @@ class SentenceModel:
         self._cls_id, self._sep_id = model.encode("")
 
     @classmethod
-    def load(cls, location: str) -> Self:
-        """Load a model from a folder or, by its name, from the hub.
+    def load(cls, location: str, encode: Encode | None = None) -> Self:
+        """Load a model from a folder or, by its name, from the hub. `encode` takes the place of its tokenizer.
 
         Raises:
             ConfigError: It cannot be loaded, or is of a kind that is not supported. The message names the file.
         """
         try:
-            model = PretrainedModel.load(location, uses_cls_pooling)
+            model = PretrainedModel.load(location, uses_cls_pooling, encode)
             pooling = read_pooling_config(model.folder, model_name(model.folder, location), model.config.tokens_max)
         except UnsupportedModelError as error:
             raise ConfigError(
@@ -147,7 +147,7 @@ class SentenceModel:
         for part in _before_spaces.split(plain):  # where the tokenizer parts a text, too
             part_ids = self._tokenize(part)
             ids += part_ids
-            words += self._map_tokens_to_words(part, len(part_ids))
+            words += self._map_tokens_to_words(part, min(len(part_ids), tokens_max))
             if len(ids) >= tokens_max:
                 break
         input_ids = self._add_special_tokens(ids, tokens_max)
@@ -168,7 +168,7 @@ class SentenceModel:
         return [self._cls_id, *ids[: tokens_max - SPECIAL_TOKEN_COUNT], self._sep_id]
 
     def _map_tokens_to_words(self, part: str, tokens: int) -> list[str]:
-        """Return the word that each of the tokens of `part` is in; "" for one that is in none."""
+        """Return the word that each of the first tokens of `part` is in; "" for one that is in none."""
         words = [""] * tokens
         for word in _word.finditer(part):
             start, end = (
@@ -180,6 +180,8 @@ class SentenceModel:
                 for offset in word.span()
             )
             words[start:end] = [word[0].lower()] * (end - start)
+            if end == tokens:  # in a script without spaces, the part is the whole query
+                break
         return words
 
 

@@ -1,7 +1,8 @@
 """Reads the tensors of a safetensors file. `onnx.py` implements the same interface for ONNX files."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
@@ -15,6 +16,9 @@ from engram.util.system import release_mapped_pages
 TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
 """NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
 
+RESIDENT_BYTES_MAX: Final = 100_000_000
+"""A larger table gives its pages back after each read. The kernel maps many with each row, so it would soon be resident as a whole."""
+
 Tensor = NDArray[np.float32]
 
 
@@ -24,6 +28,7 @@ class StoredTensor(NamedTuple):
     numbers: NDArray[Any]
     scale: Tensor | None = None
     zero: NDArray[Any] | None = None
+    release_pages: Callable[[], None] | None = None
 
     def to_array(self) -> Tensor:
         """Return the tensor; without a copy if the file holds it like that."""
@@ -31,7 +36,10 @@ class StoredTensor(NamedTuple):
 
     def read_rows(self, indexes: NDArray[np.integer]) -> Tensor:
         """Return some rows of a table, and read no others: a vocabulary is most of a small model."""
-        return self._to_float32(self.numbers[indexes])
+        rows = self.numbers[indexes]
+        if self.release_pages is not None and self.numbers.nbytes > RESIDENT_BYTES_MAX:
+            self.release_pages()
+        return self._to_float32(rows)
 
     def _to_float32(self, numbers: NDArray[Any]) -> Tensor:
         if self.scale is None and numbers.dtype == TYPES["BF16"]:
@@ -89,14 +97,14 @@ class SafetensorsFile:
         if end > len(self._data):
             raise ConfigError(f"{self._path} is cut off: {name} ends at byte {end} of {len(self._data)}")
         numbers = np.frombuffer(self._data, TYPES[entry["dtype"]], end - start >> 1 + (entry["dtype"] == "F32"), start)
-        return StoredTensor(numbers.reshape(shape))
+        return StoredTensor(numbers.reshape(shape), release_pages=partial(release_mapped_pages, self._data, start, end))
 
     def __contains__(self, name: str) -> bool:
         return name in self._entries
 
     def release_memory(self) -> None:
         """Give back the pages that were read; they return when they are used."""
-        release_mapped_pages(self._data)
+        release_mapped_pages(self._data, 0, len(self._data))
 
 
 def mmap_file(path: Path) -> mmap:
