@@ -266,6 +266,12 @@ GOLDEN: dict[str, tuple[Event, str]] = {
         ),
         "fdb5d5b772d86546d97c82deef7b7ef37e89563a3019c5bf80df4cab43993bd1",
     ),
+    "recall_vectors_added_model": (
+        RecallVectorsAdded(
+            session_id="s", at_ms=1, message_id="m", source_index=42, vectors=b"\x7f", model="multilingual"
+        ),
+        "f0ff2c7b5f42f589224609c75215e51050fc61675899ff97028aeeb11f80ca76",
+    ),
     "request_answered": (
         RequestAnswered(session_id="", at_ms=1, request=RequestTag(bytes(range(16)), 7)),
         "7755bd49465074cfe2dd1c3ef2af2f0e61e82ee597ed5121a0ae91a73d972433",

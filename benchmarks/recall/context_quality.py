@@ -103,7 +103,7 @@ class InMemorySessionStore(PrimaryStore):
         return self._rows[-limit:]
 
     async def run_query(self, query: Callable[..., Any], *, is_small: bool = False) -> Any:  # noqa: ARG002
-        assert query is recall_vectors.has_any
+        assert getattr(query, "func", None) is recall_vectors.has_any
         return False
 
     async def derive_from_notes(self, *_: object, **__: object) -> None:

@@ -1,4 +1,4 @@
-"""What a broad context needs of the recall model in one process: its vectors of the query, and the stored ones of the messages."""
+"""What a broad context needs of the recall models in one process: their vectors of the query, and the stored ones of the messages."""
 
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
@@ -8,17 +8,18 @@ from itertools import chain, groupby
 from typing import Final
 
 from engram.errors import ConfigError
+from engram.events import RecallModelName
 from engram.inference.pretrained.embedder import PretrainedEmbedder
-from engram.inference.pretrained.recall_model import load_recall_model, pool_compactly
+from engram.inference.pretrained.recall_model import RECALL_MODELS, load_recall_model, pool_compactly
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.recall.caches import RecallCache
-from engram.recall.index.recall_vectors import NO_VECTORS, RECALL_SPACE, MessageVectors
+from engram.recall.index.recall_vectors import NO_VECTORS, RECALL_SPACES, MessageVectors, RecallVectors
 from engram.recall.ranking.query_vectors import FAILED_REMOTE_EMBEDDINGS, QueryEmbedder, RemoteEmbeddings
 
 COVERAGE_MIN: Final = 0.75
-"""The model ranks once it has read this share of the messages outside the conversation. The others keep their built-in vectors."""
+"""A model ranks once this share of the messages outside the conversation is read. The others keep their built-in vectors."""
 
 IDLE_S: Final = 60.0
 """After so long without a query, the memory of its weights is given back."""
@@ -26,12 +27,14 @@ IDLE_S: Final = 60.0
 CACHE_SHARE: Final = 2
 """The limit of recall index memory divided by this is the limit for its vectors."""
 
+_CacheKey = tuple[RecallModelName, tuple[int, ...]]
 
-class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
-    """Caches the vectors of sessions that share an index, by their keys. Only the event loop may use it. It downloads nothing."""
 
-    def __init__(self, reads: PrimaryReads, cache_bytes_max: int) -> None:
-        super().__init__(cache_bytes_max)
+class RecallModel:
+    """Embeds queries. Only the event loop may use it. It downloads nothing."""
+
+    def __init__(self, name: RecallModelName, reads: PrimaryReads) -> None:
+        self.name: Final = name
         self._reads = reads
         self._has_vectors = False
         self._embedder: PretrainedEmbedder | None = None
@@ -39,16 +42,12 @@ class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
         self._idle_timer: asyncio.TimerHandle | None = None
         self.queries: Final = QueryEmbedder([])
 
-    def _compute_size_limit(self, cache_bytes_max: int) -> int:
-        return cache_bytes_max // CACHE_SHARE
-
-    def _find_keys(self, session_keys: Collection[int]) -> Iterable[tuple[int, ...]]:
-        deleted = set(session_keys)
-        return sorted({keys for keys in (*self._values, *self._builds) if not deleted.isdisjoint(keys)})
-
     async def has_vectors(self) -> bool:
         """Return whether this memory has had any vectors of the model."""
-        self._has_vectors = self._has_vectors or await self._reads.run_query(recall_vectors.has_any, is_small=True)
+        if not self._has_vectors:
+            self._has_vectors = await self._reads.run_query(
+                partial(recall_vectors.has_any, model=self.name), is_small=True
+            )
         return self._has_vectors
 
     async def load(self) -> bool:
@@ -56,7 +55,8 @@ class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
         async with self._load_lock:
             if self._embedder is None:
                 with suppress(ConfigError):
-                    self._embedder = PretrainedEmbedder(await asyncio.to_thread(load_recall_model, downloads=False))
+                    model = await asyncio.to_thread(load_recall_model, self.name, downloads=False)
+                    self._embedder = PretrainedEmbedder(model)
                     self._embedder.release_memory()
                     self.queries.set_embedders([self._embedder])
         return self._embedder is not None
@@ -72,23 +72,63 @@ class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
 
     def find_query_vector(self, text: str, tenant: str) -> bytes | None:
         """Return the vector to store for a text that was a query lately, as a user's message is for its prompt."""
-        tokens = self.queries.get_cached_tokens(RECALL_SPACE, text, tenant)
+        tokens = self.queries.get_cached_tokens(RECALL_SPACES[self.name], text, tenant)
         return None if tokens is None else pool_compactly(tokens)
 
-    async def read_vectors(
-        self, groups: Sequence[Sequence[SessionRow]], horizon: int, conversation_count: int
-    ) -> Sequence[MessageVectors]:
-        """Return the vectors that the messages of these groups of sessions had at a log index; none if too few had them."""
-        visible = [each.as_of(horizon) for each in await self._refresh(groups)]
-        sessions = list(chain.from_iterable(groups))
-        ends = [each.ends.get(row.session_key, 0) for each, group in zip(visible, groups, strict=True) for row in group]
-        total = await self._count_messages(sessions, [row.next_ordinal for row in sessions]) - conversation_count
-        is_covered = await self._count_messages(sessions, ends) >= COVERAGE_MIN * total > 0
-        return list(filter(len, visible)) if is_covered else ()
 
-    async def _refresh(self, groups: Sequence[Sequence[SessionRow]]) -> list[MessageVectors]:
+class RecallModels(RecallCache[_CacheKey, MessageVectors]):
+    """Both models, and a cache of their vectors: by the keys of sessions that share an index. Only the event loop may use it."""
+
+    def __init__(self, reads: PrimaryReads, cache_bytes_max: int) -> None:
+        super().__init__(cache_bytes_max)
+        self._reads = reads
+        self.by_name: Final = {name: RecallModel(name, reads) for name in RECALL_MODELS}
+
+    def _compute_size_limit(self, cache_bytes_max: int) -> int:
+        return cache_bytes_max // CACHE_SHARE
+
+    def _find_keys(self, session_keys: Collection[int]) -> Iterable[_CacheKey]:
+        deleted = set(session_keys)
+        return sorted({(model, keys) for model, keys in (*self._values, *self._builds) if not deleted.isdisjoint(keys)})
+
+    async def list_in_use(self) -> list[RecallModelName]:
+        """Return the models of which this memory has had vectors. MiniLM comes first: it is the better one for English."""
+        return [name for name, model in self.by_name.items() if await model.has_vectors()]
+
+    async def read_vectors(
+        self,
+        models: Sequence[RecallModelName],
+        groups: Sequence[Sequence[SessionRow]],
+        horizon: int,
+        conversation_count: int,
+    ) -> RecallVectors | None:
+        """Return the vectors that the messages of these groups of sessions had at a log index; None if too few were read.
+
+        They are of the first model that has enough, else of the one that has most.
+        """
+        sessions = list(chain.from_iterable(groups))
+        total = await self._count_messages(sessions, [row.next_ordinal for row in sessions]) - conversation_count
+        if total <= 0:
+            return None
+        candidates = []
+        read_ends = [0] * len(sessions)  # by either model: the owners in a scope may have different ones
+        for model in models:
+            visible = [each.as_of(horizon) for each in await self._refresh(model, groups)]
+            vectors = RecallVectors(model, [each for each in visible if each.message_count])
+            if vectors.message_count >= COVERAGE_MIN * total:
+                return vectors
+            candidates.append(vectors)
+            ends = [
+                each.ends.get(row.session_key, 0) for each, group in zip(visible, groups, strict=True) for row in group
+            ]
+            read_ends = list(map(max, read_ends, ends))
+        best = max(candidates, key=lambda each: each.message_count)
+        is_read = await self._count_messages(sessions, read_ends) >= COVERAGE_MIN * total
+        return best if is_read and best.groups else None
+
+    async def _refresh(self, model: RecallModelName, groups: Sequence[Sequence[SessionRow]]) -> list[MessageVectors]:
         """Return the vectors of each group, after one query for all that are not cached."""
-        keys = [tuple([row.session_key for row in group]) for group in groups]
+        keys = [(model, tuple([row.session_key for row in group])) for group in groups]
         current = [NO_VECTORS if cached is None else cached for cached in map(self.get, keys)]
         positions = {
             row.session_key: position
@@ -100,7 +140,8 @@ class RecallModel(RecallCache[tuple[int, ...], MessageVectors]):
             return current
         builds = {position: self._begin_build(keys[position]) for position in set(positions.values())}
         firsts = [(key, current[position].ends.get(key, 0)) for key, position in positions.items()]
-        found = await self._reads.run_query(partial(recall_vectors.read_message_vectors, firsts=firsts), is_small=True)
+        query = partial(recall_vectors.read_message_vectors, model=model, firsts=firsts)
+        found = await self._reads.run_query(query, is_small=True)
         for position, rows in groupby(found, lambda row: positions[row[0]]):
             current[position] = vectors = current[position].extend(list(rows))
             self._keep(keys[position], builds[position], vectors, vectors.size_bytes, groups[0][0].tenant)

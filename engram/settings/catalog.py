@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 EmbedderChoice = Literal["auto", "builtin", "minilm", "multilingual", "openai"]
 RecallModeChoice = Literal["strict", "broad", "full"]
-RecallModelChoice = Literal["auto", "minilm", "off"]
+RecallModelChoice = Literal["auto", "minilm", "multilingual", "off"]
 SummarizerChoice = Literal["extractive", "mock", "openai", "off"]
 RaftTls = Literal["off", "both", "required"]
 LogFormat = Literal["pretty", "json"]
@@ -88,7 +88,12 @@ EMBEDDERS: Mapping[str, EmbedderChoice] = {
     "openai": "openai",
 }
 RECALL_MODES: Final[Mapping[str, RecallModeChoice]] = {"strict": "strict", "broad": "broad", "full": "full"}
-RECALL_MODELS: Final[Mapping[str, RecallModelChoice]] = {"auto": "auto", "minilm": "minilm", "off": "off"}
+RECALL_MODELS: Final[Mapping[str, RecallModelChoice]] = {
+    "auto": "auto",
+    "minilm": "minilm",
+    "multilingual": "multilingual",
+    "off": "off",
+}
 SUMMARIZERS: Mapping[str, SummarizerChoice] = {
     "extractive": "extractive",
     "mock": "mock",
@@ -445,9 +450,11 @@ RECALL_MODEL = Setting[RecallModelChoice](
     group=Group.SEARCH,
     description="The [model that ranks broad contexts](models.md#the-recall-model) of long histories, beside the built-in "
     "embedder. The data folder remembers the choice.\n\n"
-    "* `auto`: what the folder remembers, else `minilm` for a new folder, unless that is temporary or served with `--idle-exit`. "
-    "Any other folder uses the model only if its memory has vectors of it.\n"
-    "* `minilm`: download it when it is first needed, 91 MB.\n"
+    "* `auto`: what the folder remembers, else `multilingual` for a new folder, unless that is temporary or served with `--idle-exit`. "
+    "Any other folder uses a model only if its memory has vectors of it.\n"
+    "* `multilingual`: MiniLM for memories in English (91 MB), and a multilingual model for others (480 MB). Each is downloaded when it "
+    "is first needed.\n"
+    "* `minilm`: embed only with MiniLM. If the memory already has multilingual vectors, the node still gets that model to rank by them.\n"
     "* `off`: download, embed and use nothing.",
 )
 RERANKER = Setting[str | None](

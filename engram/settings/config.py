@@ -318,8 +318,8 @@ class Config:
     def remember_models(self, *, is_new_folder: bool) -> Self:
         """Have the data folder remember its models, and return the settings with the recall model that a new one gets."""
         is_default = is_new_folder and self.recall_model == "auto" and self.embedder == "builtin"
-        descriptions = {**self.descriptions, settings.RECALL_MODEL.name: repr("minilm")}
-        config = replace(self, recall_model="minilm", descriptions=descriptions) if is_default else self
+        descriptions = {**self.descriptions, settings.RECALL_MODEL.name: repr("multilingual")}
+        config = replace(self, recall_model="multilingual", descriptions=descriptions) if is_default else self
         values: dict[str, str | None] = {
             settings.RECALL_MODEL.name: None if config.recall_model == "auto" else config.recall_model
         }
@@ -413,12 +413,12 @@ def _read_bind_address(reader: EnvironmentReader, host: str | None, port: int | 
 
 def _resolve_models(reader: EnvironmentReader, data_dir: Path, *, keeps_embedder: bool) -> EmbedderKind:
     """Complete the settings with those that the folder remembers, and return the embedder."""
-    is_requested = reader.get(settings.RECALL_MODEL) == "minilm"  # by the user: a new folder remembers it unasked
+    requested = reader.get(settings.RECALL_MODEL)  # by the user: a new folder remembers one unasked
     apply_folder_models(reader, data_dir, keeps_embedder=keeps_embedder)
     ignore_app_variables(reader, data_dir)
     embedder = _resolve_embedder(reader)
-    if is_requested and embedder != "builtin":
-        reader.warnings.append(f"ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is {embedder!r}, which ranks alone")
+    if requested not in {"auto", "off"} and embedder != "builtin":
+        reader.warnings.append(f"ENGRAM_RECALL_MODEL is {requested!r}, but EMBEDDER is {embedder!r}, which ranks alone")
     return embedder
 
 

@@ -19,7 +19,7 @@ from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
 from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
-from engram.recall.recall_model import RecallModel
+from engram.recall.recall_model import RecallModels
 from engram.recall.search_types import Line, SessionLines
 from engram.recall.text.text_cache import cache_by_text
 from tests.api.node import running_node
@@ -39,7 +39,7 @@ LOADERS = {
     KeyIndexCache: lambda cache, session: cache.load(
         session.tenant, MessageKeys(session.session_id, {(session.session_key, 0): [SearchKey("n", TEXT)]}), None
     ),
-    RecallModel: lambda cache, session: cache.read_vectors([[session]], PRESENT, 0),
+    RecallModels: lambda cache, session: cache.read_vectors(["minilm"], [[session]], PRESENT, 0),
 }
 
 
@@ -65,7 +65,7 @@ async def write_session(node, cache, session_id: str):
             RecordPut(session_id=session_id, at_ms=1, key="k", value=f'{{"text":"{TEXT}"}}'),
         ]
     receipt = await node.services().recorder.record(events)
-    if isinstance(cache, RecallModel):
+    if isinstance(cache, RecallModels):
         vectors = RecallVectorsAdded(
             session_id=session_id, at_ms=1, message_id="m", source_index=receipt.log_index, vectors=b"\1" * 384
         )
@@ -113,7 +113,7 @@ async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, 
 
     for name in ("recall_delta", "message_labels", "record_changes", "file_head_changes"):
         monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
-    if isinstance(cache, RecallModel):
+    if isinstance(cache, RecallModels):
         monkeypatch.setattr(node.store, "run_query", partial(hold_first_result, node.store.run_query))
     if isinstance(cache, LineIndexCache | KeyIndexCache):  # they are given their data
         monkeypatch.setattr(node.searcher.indexes, "run", partial(hold_first_result, node.searcher.indexes.run))

@@ -28,6 +28,7 @@ def add_vectors(history, choices):
         for choice in choices[number % len(choices)] if written else ():
             index, event = written[-1 - choice % len(written)]
             source = {"record": event.name} if isinstance(event, RecordPut) else {"message_id": event.message_id}
+            source["model"] = "multilingual" if len(entries) % 3 else "minilm"
             vectors = RecallVectorsAdded(
                 session_id=event.session_id, at_ms=1, source_index=index, vectors=MARK + b"%d" % len(entries), **source
             )

@@ -1,4 +1,4 @@
-"""When the recall model has read enough to rank."""
+"""When a recall model has read enough to rank, and which one ranks."""
 
 import asyncio
 from pathlib import Path
@@ -10,7 +10,7 @@ from engram.events import RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.inference.pretrained.recall_model import embed_compactly
 from engram.projections.as_of.reads import PastReads
 from engram.recall.ranking import query_vectors
-from engram.recall.recall_model import RecallModel
+from engram.recall.recall_model import RecallModel, RecallModels
 from tests.inference.pretrained.hub import minilm
 from tests.projections.histories import MemoryLog, appended, deleted, open_store
 
@@ -39,10 +39,47 @@ async def test_erased_messages_count_neither_as_read_nor_as_unread(
     reads = PastReads(store, log, past_index) if is_past else store
     session = await reads.session("s", "default")
 
-    sessions = await RecallModel(store, 1_000_000).read_vectors([[session]], reads.applied_index, conversation_count=0)
+    sessions = await RecallModels(store, 1_000_000).read_vectors(
+        ["minilm"], [[session]], reads.applied_index, conversation_count=0
+    )
     await store.close()
 
     assert bool(sessions) == ranks
+
+
+@pytest.mark.parametrize(
+    ("english", "multilingual", "expected"),
+    [
+        pytest.param("11111100", "11111111", "minilm", id="mostly English"),
+        pytest.param("11111000", "11111111", "multilingual", id="mixed"),
+        pytest.param("11100000", "11------", "minilm", id="changing over"),
+        pytest.param("11111---", "-----111", "minilm", id="two owners"),
+        pytest.param("00000000", "--------", None, id="nothing is English"),
+        pytest.param("111-----", "11111---", None, id="too little is read"),
+    ],
+)
+async def test_an_english_query_gets_the_model_that_knows_its_scope(
+    tmp_path: Path, english, multilingual, expected
+) -> None:
+    """Each sign is a session with one message, which has a vector, has zeros, or is unread."""
+    log = MemoryLog()
+    for number in range(8):
+        index = log.append(appended("m", session_id=str(number))).index
+        for model, sign in (("minilm", english[number]), ("multilingual", multilingual[number])):
+            if sign != "-":
+                place = {"session_id": str(number), "message_id": "m", "source_index": index}
+                log.append(
+                    RecallVectorsAdded(at_ms=1, model=model, vectors=bytes([int(sign)]) * RECALL_VECTOR_BYTES, **place)
+                )
+    store = await open_store(tmp_path)
+    await store.apply(log.committed)
+    sessions = [await store.session(str(number), "default") for number in range(8)]
+    models = RecallModels(store, 1_000_000)
+
+    vectors = await models.read_vectors(await models.list_in_use(), [sessions], store.applied_index, 0)
+    await store.close()
+
+    assert (vectors and vectors.model) == expected
 
 
 @pytest.mark.slow
@@ -50,7 +87,7 @@ async def test_a_whole_query_has_the_vector_of_its_message_for_its_tenant_alone(
     monkeypatch.setattr(query_vectors, "QUERY_EMBEDDING_TIMEOUT_S", None)
     text = "I can't find my 2nd-best kettle (the blue one).\nWhere did I put it?"
     [expected] = embed_compactly(await asyncio.to_thread(minilm), [text])
-    model = RecallModel(None, 1_000_000)
+    model = RecallModel("minilm", None)
     assert model.find_query_vector(text, "a") is None
 
     for query in (text, 10 * text):

@@ -298,7 +298,7 @@ class TestEmbedder:
         remembered = Config.from_env({**folder, "EMBEDDER": "minilm"})
         named = Config.from_env({**folder, "EMBEDDER": "minilm", "ENGRAM_RECALL_MODEL": "minilm"})
 
-        assert (remembered.recall_model, remembered.warnings) == ("minilm", ())
+        assert (remembered.recall_model, remembered.warnings) == ("multilingual", ())
         assert named.warnings == ("ENGRAM_RECALL_MODEL is 'minilm', but EMBEDDER is 'minilm', which ranks alone",)
 
     def test_a_pretrained_model_is_used_once_it_is_named(self) -> None:

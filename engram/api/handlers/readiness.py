@@ -6,7 +6,9 @@ from typing import Final
 
 from engram.api.handler_services import LEADER_DEPENDENCY, DependencyStatus
 from engram.disk.free_space import MEBIBYTE, FreeSpaceGuard
+from engram.events import RecallModelName
 from engram.inference.embedder import EmbedderError
+from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.log.replica import Replica
 from engram.processes.failures import list_failures
@@ -16,7 +18,7 @@ from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
 from engram.util.wording import format_count
 from engram.workers.consolidation import ConsolidationWorker
-from engram.workers.embedding.recall_vectors import RecallVectorWorker
+from engram.workers.embedding.recall_vectors import ModelStatus, RecallVectorWorker
 from engram.workers.learning.worker import LearningWorker
 
 LAG_READY_ENTRIES: Final = 1000
@@ -98,13 +100,23 @@ def embedder_status(embedder: Embedder, outage: EmbedderError | None) -> Depende
 
 
 async def recall_model_status(worker: RecallVectorWorker | None) -> Sequence[DependencyStatus]:
-    """Return the state of the recall model, if it is in use. Without it the built-in vectors rank."""
-    if worker is None or not await worker.is_in_use():
+    """Return the state of the recall models, if they are in use. Without them the built-in vectors rank."""
+    if worker is None or not (enabled := await worker.list_enabled()):
         return ()
-    is_done, downloaded_bytes, error = worker.status
-    detail = "cannot be downloaded: the node's output has the reason" if error else "for long histories"
-    detail = detail if is_done else f"loading, {downloaded_bytes // 10**6} of 91 MB"
-    return [DependencyStatus("recall_model", ready=not error, detail=f"minilm: {detail}", required=False)]
+    statuses = {
+        model: each for model, each in worker.statuses.items() if model in enabled or each.error or not each.is_done
+    }
+    detail = "; ".join(f"{model}: {_describe_recall_model(model, each)}" for model, each in statuses.items())
+    is_ready = not any(each.error for each in statuses.values())
+    return [DependencyStatus("recall_model", ready=is_ready, detail=detail, required=False)]
+
+
+def _describe_recall_model(model: RecallModelName, status: ModelStatus) -> str:
+    if not status.is_done:
+        return f"loading, {status.downloaded_bytes // 10**6} of {RECALL_MODELS[model].download_mb} MB"
+    if status.error:
+        return "cannot be downloaded: the node's output has the reason"
+    return "for long histories" if model == "minilm" else "for those in other languages"
 
 
 def summarizer_status(worker: ConsolidationWorker | None) -> DependencyStatus:

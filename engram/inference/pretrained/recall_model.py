@@ -1,27 +1,66 @@
-"""The recall model: MiniLM, whose vectors rank broad contexts beside the built-in ones."""
+"""The recall models, whose vectors rank broad contexts beside the built-in ones: one for English, and one for other languages."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
 
 import numpy as np
 
 from engram.errors import ConfigError
+from engram.events import RecallModelName
 from engram.inference.embedder import Matrix
 from engram.inference.pretrained.loader import SAFETENSORS
 from engram.inference.pretrained.model_files import resolve_model_folder
-from engram.inference.pretrained.sentence_model import MINILM, MINILM_NAME, QUERY_TOKENS_MAX, QueryTokens, SentenceModel
+from engram.inference.pretrained.sentence_model import (
+    CHUNK_BYTES_MAX,
+    MINILM,
+    MINILM_NAME,
+    MULTILINGUAL,
+    MULTILINGUAL_NAME,
+    QUERY_TOKENS_MAX,
+    QueryTokens,
+    SentenceModel,
+)
+from engram.inference.unigram_tokenizer import UnigramTokenizer
 
 
-def load_recall_model(*, downloads: bool) -> SentenceModel:
-    """Load the model from the cache of the hub's client; with `downloads`, fill that first if need be.
+class RecallModelSpec(NamedTuple):
+    """What is known of a model before it is downloaded."""
+
+    hub_name: str
+    vector_name: str
+    download_mb: int
+    chunk_bytes_max: int
+
+
+RECALL_MODELS: Final[Mapping[RecallModelName, RecallModelSpec]] = {
+    "minilm": RecallModelSpec(MINILM, MINILM_NAME, download_mb=91, chunk_bytes_max=CHUNK_BYTES_MAX),
+    "multilingual": RecallModelSpec(
+        MULTILINGUAL, MULTILINGUAL_NAME, download_mb=480, chunk_bytes_max=CHUNK_BYTES_MAX // 2
+    ),
+}
+
+
+def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> SentenceModel:
+    """Load a model from the cache of the hub's client; with `downloads`, fill that first if need be.
 
     Raises:
         ConfigError: It cannot be had.
     """
-    folder = resolve_model_folder(MINILM, ["config.json", "tokenizer.json"], [SAFETENSORS], downloads=downloads)
-    model = SentenceModel.load(str(folder))
-    if model.name != MINILM_NAME:
-        raise ConfigError(f"{folder} has other weights than {MINILM} should: delete that folder")
+    spec = RECALL_MODELS[name]
+    folder = resolve_model_folder(spec.hub_name, ["config.json", "tokenizer.json"], [SAFETENSORS], downloads=downloads)
+    encode = _load_unigram_tokenizer(folder).encode if name == "multilingual" else None
+    model = SentenceModel.load(str(folder), encode)
+    if model.name != spec.vector_name:
+        raise ConfigError(f"{folder} has other weights than {spec.hub_name} should: delete that folder")
     return model
+
+
+def _load_unigram_tokenizer(folder: Path) -> UnigramTokenizer:
+    try:
+        return UnigramTokenizer((folder / "tokenizer.json").read_bytes())
+    except Exception as error:  # tokenizers raises nothing narrower
+        raise ConfigError(f"the tokenizer in {folder} cannot be read ({error}): delete that folder") from error
 
 
 def embed_compactly(model: SentenceModel, texts: Sequence[str]) -> list[bytes]:

@@ -1,31 +1,33 @@
-"""The vectors of the recall model, one row for each log entry, and the texts that lack them.
+"""The vectors of the recall models, one row for each log entry, and the texts that lack them.
 
 A row is blanked when its entry is erased, so a replaced file keeps its vectors for `as_of` as long as it keeps its text. The messages of
-a session get theirs in order: those after the last row are pending.
+a session get theirs in order: those after a model's last row are pending for it.
 """
 
-# ruff: noqa: S608 - statements are put together from this module's own constants; values are always bound
+# ruff: noqa: S608 - statements are put together from this module's own constants and the names of models; other values are bound
 
 from collections.abc import Collection, Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, get_args
 
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
-from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES, Role
+from engram.events import FILES_COLLECTION, NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallModelName, Role
 from engram.projections.primary.record_vectors import RecordVectors, RecordVersion
 from engram.projections.state_machine.state import ENTRY_BITS
 
 _LINE_TOKENS: Final = 8
 """About what the date and the speaker add to a message in a context."""
 
-_OF_SESSION: Final = "v.session_key = s.session_key AND v.session_key > 0"
+_OF_SESSION: Final = "v.model = '{model}' AND v.session_key = s.session_key AND v.session_key > 0"
 _OF_MESSAGES: Final = f"""
 WITH s (session_key, first) AS (VALUES (?,?))
 SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, vectors
 FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= first
 CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number
 """
-_OF_VERSION: Final = "FROM recall_vectors WHERE session_key = ? AND session_key > 0 AND name = ? AND source_index = ?"
+_OF_VERSION: Final = (
+    "FROM recall_vectors WHERE model = ? AND session_key = ? AND session_key > 0 AND name = ? AND source_index = ?"
+)
 _PENDING_MESSAGES: Final = f"""
 m.session_key = s.session_key AND m.tokens > 0
 AND m.ordinal > coalesce((SELECT max(number) FROM recall_vectors v WHERE {_OF_SESSION} AND v.name = ''), -1)
@@ -84,16 +86,23 @@ class PendingText(NamedTuple):
     first_passage: int
 
 
-def has_any(connection: Connection) -> bool:
-    """Return whether this memory has any such vectors."""
-    return connection.execute("SELECT 1 FROM recall_vectors WHERE session_key > 0 LIMIT 1").fetchone() is not None
+def has_any(connection: Connection, model: RecallModelName) -> bool:
+    """Return whether this memory has any vectors of a model."""
+    query = "SELECT 1 FROM recall_vectors WHERE model = ? AND session_key > 0 LIMIT 1"
+    return connection.execute(query, (model,)).fetchone() is not None
+
+
+def has_any_in(connection: Connection, model: RecallModelName, session_keys: Collection[int]) -> bool:
+    """Return whether one of these sessions has vectors of a model."""
+    query = "SELECT 1 FROM json_each(?) CROSS JOIN recall_vectors ON model = ? AND session_key = value AND session_key > 0 LIMIT 1"
+    return connection.execute(query, (str(list(session_keys)), model)).fetchone() is not None
 
 
 def read_message_vectors(
-    connection: Connection, firsts: Sequence[tuple[int, int]]
+    connection: Connection, model: RecallModelName, firsts: Sequence[tuple[int, int]]
 ) -> list[tuple[int, int, int, bytes]]:
     """Return session key, ordinal, log index and vectors of messages, in order; `firsts` are session keys with the first ordinal."""
-    return sorted(select_by_keys(connection, _OF_MESSAGES, firsts))
+    return sorted(select_by_keys(connection, _OF_MESSAGES.format(model=model), firsts))
 
 
 def count_messages_before(connection: Connection, bounds: Sequence[tuple[int, int]]) -> int:
@@ -101,12 +110,14 @@ def count_messages_before(connection: Connection, bounds: Sequence[tuple[int, in
     return sum(count for (count,) in select_by_keys(connection, _COUNT_BEFORE, bounds))
 
 
-def read_record_vectors(connection: Connection, versions: Sequence[RecordVersion]) -> RecordVectors | None:
+def read_record_vectors(
+    connection: Connection, model: RecallModelName, versions: Sequence[RecordVersion]
+) -> RecordVectors | None:
     """Return the vectors of these versions of notes or files; None unless all have all of theirs."""
     query = f"SELECT slot >> {ENTRY_BITS}, is_last, vectors {_OF_VERSION} ORDER BY number"
     vectors, log_index = [], 0
     for version in reversed(versions):  # if any lacks them, it is usually the newest
-        rows = connection.execute(query, version).fetchall()
+        rows = connection.execute(query, (model, *version)).fetchall()
         if not rows or not rows[-1][1]:
             return None
         vectors.append(b"".join(row[2] for row in rows))
@@ -116,9 +127,9 @@ def read_record_vectors(connection: Connection, versions: Sequence[RecordVersion
 
 def find_entries(connection: Connection, versions: Sequence[RecordVersion]) -> list[int]:
     """Return the log indexes of the vectors of these versions."""
-    return [
-        row[0] for each in versions for row in connection.execute(f"SELECT slot >> {ENTRY_BITS} {_OF_VERSION}", each)
-    ]
+    query = f"SELECT slot >> {ENTRY_BITS} {_OF_VERSION}"
+    keys = [(model, *version) for version in versions for model in get_args(RecallModelName)]
+    return [row[0] for key in keys for row in connection.execute(query, key)]
 
 
 def blank(connection: Connection, log_indexes: Collection[int]) -> None:
@@ -141,24 +152,32 @@ def find_owners(connection: Connection, names: Sequence[tuple[str, str]]) -> dic
     return {row[0]: Owner(*row[1:]) for row in select_by_keys(connection, _OWNERS, names)}
 
 
-def find_large_owners(connection: Connection, owners: Collection[Owner], tokens_min: int) -> dict[Owner, list[int]]:
-    """Return those owners whose lines have more tokens than that, with the keys of their sessions. Records count by their bytes."""
+def find_large_owners(
+    connection: Connection, owners: Collection[Owner], tokens_min: int
+) -> dict[Owner, dict[int, int]]:
+    """Return those owners whose lines have more tokens than that, with their numbers of messages by session key.
+
+    Records count by their bytes.
+    """
     large = {}
     for owner in owners:
-        query = f"SELECT session_key, max(token_count, text_bytes / 4) + {_LINE_TOKENS} * message_count FROM sessions WHERE tenant = ? AND {owner.column} = ?"
+        query = f"SELECT session_key, message_count, max(token_count, text_bytes / 4) FROM sessions WHERE tenant = ? AND {owner.column} = ?"
         query += "" if owner.column == "user_hash" else " AND +user_hash IS NULL"
-        tokens = dict(connection.execute(query, (owner.tenant, owner.value)).fetchall())
-        if sum(tokens.values()) > tokens_min:
-            large[owner] = list(tokens)
+        rows = connection.execute(query, (owner.tenant, owner.value)).fetchall()
+        if sum(tokens + _LINE_TOKENS * count for _, count, tokens in rows) > tokens_min:
+            large[owner] = {key: count for key, count, _ in sorted(rows)}
     return large
 
 
-def count_pending(connection: Connection, session_keys: Collection[int]) -> dict[int, int]:
+def count_pending(connection: Connection, model: RecallModelName, session_keys: Collection[int]) -> dict[int, int]:
     """Return how many messages, notes and files lack vectors, by session key."""
-    return dict(select_by_keys(connection, _COUNT_PENDING, [(key,) for key in session_keys]))
+    return dict(select_by_keys(connection, _COUNT_PENDING.format(model=model), [(key,) for key in session_keys]))
 
 
-def list_pending(connection: Connection, session_key: int, limit: int, characters_max: int) -> list[PendingText]:
+def list_pending(
+    connection: Connection, model: RecallModelName, session_key: int, limit: int, characters_max: int
+) -> list[PendingText]:
     """Return the next messages of a session that lack vectors; if there are none, such notes and files."""
-    rows = connection.execute(_NEXT_MESSAGES, (session_key, limit, characters_max)).fetchall()
-    return list(map(PendingText._make, rows or connection.execute(_NEXT_RECORDS, (session_key, limit)).fetchall()))
+    rows = connection.execute(_NEXT_MESSAGES.format(model=model), (session_key, limit, characters_max)).fetchall()
+    rows = rows or connection.execute(_NEXT_RECORDS.format(model=model), (session_key, limit)).fetchall()
+    return list(map(PendingText._make, rows))

@@ -41,8 +41,9 @@ class _RecallVectorsRules(EventRules[RecallVectorsAdded]):
         if record:
             batch.add_trace(session, record_trace_subject(record.name))
         number = message.ordinal if message else event.first_passage
+        slot = batch.allocate_slot()
         batch.recall_vectors.append(
-            (batch.allocate_slot(), session.key, event.record, number, event.source_index, event.is_last, event.vectors)
+            (slot, event.model, session.key, event.record, number, event.source_index, event.is_last, event.vectors)
         )
         return Verdict(Outcome.ACCEPTED, batch.log_index)
 

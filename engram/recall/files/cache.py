@@ -14,9 +14,10 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.recall.caches import Build, SessionCache
 from engram.recall.files.builder import FileIndexBuilder
-from engram.recall.files.index import FileIndex, build_model_rows, remove_files
+from engram.recall.files.index import FileIndex, PassageBlock, build_model_rows, remove_files
 from engram.recall.files.selection import FileScope
 from engram.recall.files.turns import finish_steps
+from engram.recall.recall_model import COVERAGE_MIN
 from engram.recall.record_vectors import VectorSource
 
 CACHE_BYTES_MIN: Final = 128 * 1024 * 1024
@@ -74,24 +75,33 @@ class FileIndexCache(SessionCache[FileIndex]):
         sessions: Sequence[SessionRow],
         wait_s: float,
         past: PastReads | None = None,
-        source: VectorSource | None = None,
+        sources: Sequence[VectorSource] = (),
     ) -> FileScope:
         """Return the files of these sessions, at least as recent as their rows, or as of `past`.
 
         An index that is not ready within `wait_s` is left out. Its building goes on, unless it is of the past.
-        The scope has the vectors of `source` if all its files have them; those of the recall model if all of one owner's have.
+        The scope has the vectors of the first source that has enough, else of the one that has most. Those of an embedder count if all
+        files have them; those of a recall model if all of one owner's have.
         """
         indexes = {session.session_key: self._get_if_current(session, past) for session in sessions}
         if None in indexes.values():
             await self._load_missing(sessions, indexes, wait_s, past)
         ready = [(session, index) for session in sessions if (index := indexes[session.session_key]) is not None]
         degraded = len(ready) < len(sessions) or any(index.unreadable for _, index in ready)
-        if source is None:
-            return FileScope([(session, block) for session, index in ready for block in index.blocks], degraded)
-        owners = [(session, await self._add_model_rows(session, index, source)) for session, index in ready]
-        blocks = [(session, block) for session, index in owners for block in index.blocks]
-        is_usable = blocks and (any if source.horizon else all)(block.model_rows for _, block in blocks)
-        return FileScope(blocks, degraded, source.space if is_usable else None)
+        best = FileScope([(session, block) for session, index in ready for block in index.blocks], degraded)
+        best_count = 0
+        for source in sources:
+            blocks = [
+                (session, block)
+                for session, index in ready
+                for block in await self._add_model_rows(session, index, source)
+            ]
+            counts = [block.model_rows.embedded_count for _, block in blocks if block.model_rows]
+            if sum(counts) > best_count and (source.recall_model or len(counts) == len(blocks)):
+                best, best_count = FileScope(blocks, degraded, source.space), sum(counts)
+            if best_count >= COVERAGE_MIN * best.count_passages():
+                break
+        return best
 
     async def find_spellings(self, session_key: int, normalized_name: str) -> list[str]:
         """Return the stored names of a session's files that have this normal form but differ from it; perhaps deleted ones, too."""
@@ -121,25 +131,27 @@ class FileIndexCache(SessionCache[FileIndex]):
 
         await asyncio.gather(*(load_one(session) for session in sessions if indexes[session.session_key] is None))
 
-    async def _add_model_rows(self, session: SessionRow, index: FileIndex, source: VectorSource) -> FileIndex:
-        """Return the index with the stored vectors of `source` in all its blocks, or in none."""
+    async def _add_model_rows(
+        self, session: SessionRow, index: FileIndex, source: VectorSource
+    ) -> Sequence[PassageBlock]:
+        """Return the blocks of an index, with the stored vectors of `source` in all, or in none."""
         key = session.session_key
         for position, block in enumerate(index.blocks):
-            if block.model_rows is not None and source.accepts(block.model_rows.space, block.model_rows.log_index):
+            if (rows := block.rows_by_model.get(source.space)) and source.accepts(rows.space, rows.log_index):
                 continue
             firsts = [block.passages[span.start] for span in block.file_spans.values()]
             versions = [(key, record_name(FILES_COLLECTION, each.file), each.log_index) for each in firsts]
             stored = await source.read(self._reads, versions)
             rows = await asyncio.to_thread(build_model_rows, block, source.space, *stored) if stored else None
             if rows is None:
-                return index._replace(blocks=[each._replace(model_rows=None) for each in index.blocks])
+                return index.blocks
             is_cached = self.get(key) is index  # else it is of the past, or may have what was deleted meanwhile
             blocks = list(index.blocks)
-            blocks[position] = block._replace(model_rows=rows)
+            blocks[position] = block._replace(rows_by_model={**block.rows_by_model, source.space: rows})
             index = index._replace(blocks=blocks)
             if is_cached:
                 self._values.put(key, index, index.size_bytes, owner=session.tenant)
-        return index
+        return [block._replace(model_rows=block.rows_by_model[source.space]) for block in index.blocks]
 
     def _get_if_current(self, session: SessionRow, past: PastReads | None) -> FileIndex | None:
         index = self.get(session.session_key)

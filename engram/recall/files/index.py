@@ -64,7 +64,10 @@ class PassageBlock(NamedTuple):
     text_bytes: int
     """Memory that the passages hold."""
     details_by_name: Mapping[str, FileDetails]
+    rows_by_model: Mapping[EmbeddingSpace, ModelRows] = {}
+    """Those that were read so far, ..."""
     model_rows: ModelRows | None = None
+    """... and in a scope, the ones that rank."""
 
 
 class FileIndex(NamedTuple):
@@ -87,7 +90,7 @@ class FileIndex(NamedTuple):
     @property
     def size_bytes(self) -> int:
         """Memory held."""
-        model_bytes = sum(block.model_rows.rows.size_bytes for block in self.blocks if block.model_rows)
+        model_bytes = sum(each.rows.size_bytes for block in self.blocks for each in block.rows_by_model.values())
         block_bytes = sum(block.text_bytes + block.rows.size_bytes for block in self.blocks)
         return model_bytes + block_bytes + FILE_OVERHEAD_BYTES * (1 + len(self.slots))
 
@@ -190,7 +193,7 @@ def build_model_rows(
     vectors, embedded = MultiModelVectors(rows.chunks if log_index else {}), np.flatnonzero(matrix.any(axis=1))
     vectors.replace(space, matrix[embedded], embedded)
     index = SessionIndex(rows.rows, rows.seal_postings(), vectors.by_space, list(rows.speakers))
-    return ModelRows(space, index, log_index)
+    return ModelRows(space, index, log_index, len(embedded))
 
 
 def build_passages(head: RecordRow, fields: Iterable[PassageFields], first_number: int = 0) -> list[Passage]:

@@ -6,12 +6,14 @@ from typing import Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.events import RECALL_VECTOR_BYTES
-from engram.inference.pretrained.sentence_model import MINILM_NAME
+from engram.events import RECALL_VECTOR_BYTES, RecallModelName
+from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.index.vectors import Floats, QuantizedVectors
 
-RECALL_SPACE: Final = EmbeddingSpace(MINILM_NAME, RECALL_VECTOR_BYTES)
+RECALL_SPACES: Final[Mapping[RecallModelName, EmbeddingSpace]] = {
+    name: EmbeddingSpace(spec.vector_name, RECALL_VECTOR_BYTES) for name, spec in RECALL_MODELS.items()
+}
 
 ORDINAL_BITS: Final = 32
 
@@ -39,9 +41,8 @@ class MessageVectors:
         (lasts,) = np.diff(keys, append=-1).nonzero()
         self.ends: Mapping[int, int] = dict(zip(keys[lasts].tolist(), (ordinals[lasts] + 1).tolist(), strict=True))
         """By session key, the ordinal after the last message that the model has read."""
-
-    def __len__(self) -> int:
-        return int(np.count_nonzero(self._table.scales))
+        self.message_count = int(np.count_nonzero(np.diff(table.messages[table.scales > 0], append=-1)))
+        """Of those that got a vector."""
 
     @property
     def size_bytes(self) -> int:
@@ -71,6 +72,18 @@ class MessageVectors:
         rows = np.minimum(messages.searchsorted(keys), len(messages) - 1)
         present = _select((messages[rows] == keys) & (scales > 0))
         return QuantizedVectors(numbers[present], scales[present], rows[present].astype(np.uint32))
+
+
+class RecallVectors(NamedTuple):
+    """The vectors of a scope, by one model."""
+
+    model: RecallModelName
+    groups: Sequence[MessageVectors]
+
+    @property
+    def message_count(self) -> int:
+        """The number of messages that have one."""
+        return sum([each.message_count for each in self.groups])
 
 
 NO_VECTORS: Final = MessageVectors(

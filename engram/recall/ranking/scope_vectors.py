@@ -9,7 +9,6 @@ import numpy as np
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.index.embedding_spaces import MultiModelVectors, VectorsBySpace
 from engram.recall.index.protocol import VectorIndex
-from engram.recall.index.recall_vectors import RECALL_SPACE
 from engram.recall.index.vectors import QuantizedVectors, Similarities
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.search_keys import KEY_SPACE
@@ -50,7 +49,7 @@ def merge_small_sessions(indexes: Sequence[VectorIndex], spaces: Iterable[Embedd
 
 
 def overlay_recall_vectors(
-    indexes: Sequence[VectorIndex], tables: Sequence[QuantizedVectors], conversation: Booleans
+    indexes: Sequence[VectorIndex], space: EmbeddingSpace, tables: Sequence[QuantizedVectors], conversation: Booleans
 ) -> Sequence[ScopeVectors]:
     """Return the recall model's vectors, and the built-in ones of the rows that lack them.
 
@@ -63,7 +62,7 @@ def overlay_recall_vectors(
     builtin = gather_vectors(indexes, KEY_SPACE, lacks_vector) if lacks_vector.any() else None
     bounds = pairwise([0, *(int(table.owners[0]) for table in tables[1:]), len(lacks_vector)])
     return [
-        ScopeVectors(end - start, {RECALL_SPACE: table.cut(start, end), KEY_SPACE: builtin and builtin.cut(start, end)})
+        ScopeVectors(end - start, {space: table.cut(start, end), KEY_SPACE: builtin and builtin.cut(start, end)})
         for table, (start, end) in zip(tables, bounds, strict=True)
     ]
 

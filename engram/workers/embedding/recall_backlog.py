@@ -1,15 +1,18 @@
-"""Which sessions have texts that wait for the recall model. It is found again from the read models after each start or election."""
+"""Which sessions have texts that wait for a recall model. It is found again from the read models after each start or election."""
 
 import asyncio
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
 
+from engram.events import RecallModelName
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import Owner
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.request import BROAD_TOKENS
 from engram.util.lru import LRU
+from engram.workers.embedding.owner_language import needs_multilingual_model
 
 PAGE_SESSIONS: Final = 256
 """Looked at in one step: some milliseconds."""
@@ -19,24 +22,73 @@ SMALL_QUERY_SESSIONS_MAX: Final = 16
 
 OWNERS_MAX: Final = 10_000
 
+REVIEW_GROWTH: Final = 1 / 8
+"""An owner's model is chosen again when their history has grown by this share."""
+
 KeyT = TypeVar("KeyT")
 ValueT = TypeVar("ValueT")
 
 
+class _TurnQueue:
+    """The texts that wait for one model. Tenants take turns, within them owners, and then sessions."""
+
+    def __init__(self) -> None:
+        self._tenants: dict[str, dict[Owner, dict[int, int]]] = {}
+        """Waiting texts by tenant, owner and session key, each in the order of their turns. None is empty."""
+        self.text_count = 0
+
+    def take_turn(self) -> tuple[int, Owner] | None:
+        if not self._tenants:
+            return None
+        _, owners = _rotate(self._tenants)
+        owner, sessions = _rotate(owners)
+        session_key, _ = _rotate(sessions)
+        return session_key, owner
+
+    def get_counts(self, owner: Owner) -> Mapping[int, int]:
+        return self._tenants.get(owner.tenant, {}).get(owner, {})
+
+    def set_count(self, owner: Owner, session_key: int, count: int) -> int:
+        """Return by how much it has risen."""
+        owners = self._tenants.setdefault(owner.tenant, {})
+        sessions = owners.setdefault(owner, {})
+        change = count - sessions.get(session_key, 0)
+        self.text_count += change
+        sessions[session_key] = count
+        if not count:
+            del sessions[session_key]
+        if not sessions:
+            del owners[owner]
+        if not owners:
+            del self._tenants[owner.tenant]
+        return max(change, 0)
+
+    def remove(self, owner: Owner) -> None:
+        for session_key in list(self.get_counts(owner)):
+            self.set_count(owner, session_key, 0)
+
+
+@dataclass(slots=True)
+class _ModelChoice:
+    model: RecallModelName
+    texts_until_review: float
+
+
 class RecallBacklog:
-    """Only owners with more than a broad context can show are in it. Tenants take turns, within them owners, and then sessions."""
+    """Only owners with more than a broad context can show are in it, each with one model."""
 
     def __init__(self, store: PrimaryStore) -> None:
         self._store = store
         self._lock = asyncio.Lock()
-        self._queues: dict[str, dict[Owner, dict[int, int]]] = {}
-        """Waiting texts by tenant, owner and session key, each in the order of their turns. None is empty."""
-        self._text_count = 0
+        self._queues: dict[RecallModelName, _TurnQueue] = {}
+        """Of the models that are available."""
         self._changed: set[tuple[str, str]] = set()
-        self._large_owners: LRU[Owner, bool] = LRU(OWNERS_MAX)
-        """All sessions of these were counted, so only the changed ones need to be counted again."""
+        self._choices: LRU[Owner, _ModelChoice] = LRU(OWNERS_MAX)
+        """All sessions of these owners were counted, so only the changed ones need to be counted again."""
         self._scanned_key: int | None = 0
         """All sessions are looked at once, in order; None: that is done."""
+        self.has_foreign_owner = False
+        """Whether one has needed the multilingual model, available or not."""
         store.add_watcher(self._note_changes)
 
     @property
@@ -51,15 +103,22 @@ class RecallBacklog:
     async def reset(self) -> None:
         """Forget everything, and collect nothing until the next `refresh`."""
         async with self._lock:
-            self._queues.clear()
-            self._text_count = 0
-            self._changed.clear()
-            self._scanned_key = 0
-            self._large_owners.clear()
+            self._restart(())
 
-    async def refresh(self) -> int:
-        """Look at some sessions; return the number of waiting texts, plus one for each session that is still to be looked at."""
+    def _restart(self, models: Collection[RecallModelName]) -> None:
+        self._queues = {model: _TurnQueue() for model in models}
+        self._changed.clear()
+        self._scanned_key = 0
+        self._choices.clear()
+
+    async def refresh(self, models: Collection[RecallModelName]) -> int:
+        """Look at some sessions; return the number of waiting texts, plus one for each session that is still to be looked at.
+
+        Without the multilingual model in `models`, its owners get MiniLM for what they write in English.
+        """
         async with self._lock:
+            if self._queues.keys() != set(models):
+                self._restart(models)
             if self._scanned_key is not None and len(self._changed) < PAGE_SESSIONS:
                 query = partial(recall_vectors.list_sessions, after=self._scanned_key, limit=PAGE_SESSIONS)
                 self._scanned_key = self._scanned_key or -1
@@ -67,53 +126,56 @@ class RecallBacklog:
                 self._changed.update(row[1:] for row in rows)
                 self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
             if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
-                await self._recount(await self._find_sessions_of_large_owners(names))
-            return self._text_count + len(self._changed) + (self._scanned_key is not None)
+                await self._count_changed(names)
+            text_count = sum(queue.text_count for queue in self._queues.values())
+            return text_count + len(self._changed) + (self._scanned_key is not None) if models else 0
 
-    def take_turn(self) -> tuple[int, Owner] | None:
+    def take_turn(self, model: RecallModelName) -> tuple[int, Owner] | None:
         """Return the key and the owner of the session whose turn it is; None if no text waits. `recount` it afterwards."""
-        if not self._queues:
-            return None
-        _, owners = _rotate(self._queues)
-        owner, sessions = _rotate(owners)
-        session_key, _ = _rotate(sessions)
-        return session_key, owner
+        return self._queues[model].take_turn() if model in self._queues else None
 
-    async def recount(self, owners: Mapping[int, Owner]) -> None:
-        """Count the waiting texts of the sessions with these keys and owners. One that is waiting keeps its place."""
+    async def recount(self, model: RecallModelName, session_key: int, owner: Owner) -> None:
+        """Count the waiting texts of a session, unless its owner has got the other model meanwhile. It keeps its place."""
         async with self._lock:  # or a count from the database's thread could overwrite a later one from the loop
-            await self._recount(owners)
+            if model in self._queues and self._queues[model].get_counts(owner):
+                await self._count(model, {session_key: owner})
 
-    async def _recount(self, owners: Mapping[int, Owner]) -> None:
-        query = partial(recall_vectors.count_pending, session_keys=owners)
-        counts = await self._store.run_query(query, is_small=len(owners) <= SMALL_QUERY_SESSIONS_MAX)
-        for session_key, owner in owners.items():
-            self._set_count(owner, session_key, counts[session_key])
-
-    def _set_count(self, owner: Owner, session_key: int, count: int) -> None:
-        owners = self._queues.setdefault(owner.tenant, {})
-        sessions = owners.setdefault(owner, {})
-        self._text_count += count - sessions.get(session_key, 0)
-        sessions[session_key] = count
-        if not count:
-            del sessions[session_key]
-        if not sessions:
-            del owners[owner]
-        if not owners:
-            del self._queues[owner.tenant]
-
-    async def _find_sessions_of_large_owners(self, names: list[tuple[str, str]]) -> dict[int, Owner]:
+    async def _count_changed(self, names: list[tuple[str, str]]) -> None:
         is_small = len(names) <= SMALL_QUERY_SESSIONS_MAX
         owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names), is_small=is_small)
-        unknown = {owner for owner in owners.values() if not self._large_owners.get(owner)}
-        if not unknown:
-            return owners
-        large = {key: owner for key, owner in owners.items() if owner not in unknown}
-        query = partial(recall_vectors.find_large_owners, owners=unknown, tokens_min=BROAD_TOKENS)
-        for owner, session_keys in (await self._store.run_query(query)).items():
-            self._large_owners.put(owner, True)  # noqa: FBT003 - a set
-            large |= dict.fromkeys(session_keys, owner)
-        return large
+        choices = {owner: choice for owner in owners.values() if (choice := self._choices.get(owner))}
+        for model in self._queues:
+            await self._count(
+                model,
+                {key: owner for key, owner in owners.items() if owner in choices and choices[owner].model == model},
+            )
+        if due := {owner for owner in owners.values() if owner not in choices or choices[owner].texts_until_review < 0}:
+            query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=BROAD_TOKENS)
+            for owner, message_counts in (await self._store.run_query(query)).items():
+                await self._choose_model(owner, message_counts)
+
+    async def _choose_model(self, owner: Owner, message_counts: Mapping[int, int]) -> None:
+        is_foreign = await self._store.run_query(partial(needs_multilingual_model, message_counts=message_counts))
+        self.has_foreign_owner |= is_foreign
+        model: RecallModelName = "multilingual" if is_foreign and "multilingual" in self._queues else "minilm"
+        previous = self._choices.get(owner)
+        if previous is None or previous.model != model:
+            for name, queue in self._queues.items():
+                if name == model:
+                    await self._count(model, dict.fromkeys(message_counts, owner))
+                else:
+                    queue.remove(owner)
+        self._choices.put(owner, _ModelChoice(model, REVIEW_GROWTH * sum(message_counts.values())))
+
+    async def _count(self, model: RecallModelName, owners: Mapping[int, Owner]) -> None:
+        if not owners:
+            return
+        query = partial(recall_vectors.count_pending, model=model, session_keys=owners)
+        counts = await self._store.run_query(query, is_small=len(owners) <= SMALL_QUERY_SESSIONS_MAX)
+        for session_key, owner in owners.items():
+            new_count = self._queues[model].set_count(owner, session_key, counts[session_key])
+            if choice := self._choices.get(owner):
+                choice.texts_until_review -= new_count
 
 
 def _rotate(queue: dict[KeyT, ValueT]) -> tuple[KeyT, ValueT]:

@@ -1,11 +1,14 @@
-"""Gets the recall model on every node that needs it, and on the leader records its vectors of messages, notes and files.
+"""Gets the recall models on every node that needs them, and on the leader records their vectors of messages, notes and files.
 
 ## Recall model
 
 * It embeds in the background, on one core, and pauses only while the node is busy and no core is free. Tenants take turns, and within
   them owners: the user, else the agent, else the session. `engram_recall_vectors_pending` counts what waits.
 * It ranks once it has read three quarters of an owner's messages, or all of their files or notes. Erased messages do not count.
-* It changes only English contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
+* It changes only contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
+* An owner gets the multilingual model when more than half of a sample of 64 texts is not English, and MiniLM again at a quarter or less.
+  The sample is of the user's messages, filled up with excerpts of files. Each model embeds a text once at most.
+* MiniLM reads only English texts and questions. It stands in while the multilingual model cannot be downloaded, or a member is too old.
 * It reads the first 400 bytes of an assistant's message, cut after a sentence where possible, and the first 12 800 characters of any
   other message. The rest is found only by its words, so it ranks lower, and a small context can miss it.
   Stored vectors that cover more of a message still rank.
@@ -18,14 +21,22 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from types import NoneType
 from typing import Final, NamedTuple, Never
 
 from engram.chat_formats.reasoning import choose_embedded_text
-from engram.events import NOTES_COLLECTION, RECALL_VECTOR_BYTES, RecallVectorsAdded, Role
+from engram.events import (
+    MULTILINGUAL_LEVEL,
+    NOTES_COLLECTION,
+    RECALL_VECTOR_BYTES,
+    RECALL_VECTORS_LEVEL,
+    RecallModelName,
+    RecallVectorsAdded,
+    Role,
+)
 from engram.inference.chunking import split_text
 from engram.inference.lexicon import get_lexicon
-from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
+from engram.inference.pretrained.recall_model import RECALL_MODELS
+from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX
 from engram.processes.on_demand import OnDemandProcess
 from engram.processes.rpc_method import RpcMethod
 from engram.projections.primary import recall_vectors
@@ -33,12 +44,14 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import slot_log_index
 from engram.recall.key_cache import format_note_keys
 from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
-from engram.recall.recall_model import RecallModel
+from engram.recall.recall_model import RecallModel, RecallModels
 from engram.workers.embedding.recall_backlog import RecallBacklog
 from engram.workers.embedding.records import BATCH_TEXTS, read_passages
 from engram.writes.recorder import Recorder
 
 ENTRY_POINT: Final = "engram.node.recall_model_process:serve"
+
+LEVELS: Final = {"minilm": RECALL_VECTORS_LEVEL, "multilingual": MULTILINGUAL_LEVEL}
 
 POLL_S: Final = 0.5
 PROGRESS_BYTES: Final = 20_000_000
@@ -82,8 +95,15 @@ class EmbeddedBatch(NamedTuple):
     processor_s: float
 
 
-PREPARE: Final = RpcMethod("prepare", NoneType, ModelStatus)
-EMBED: Final = RpcMethod("embed", list[str], EmbeddedBatch)
+class ModelRequest(NamedTuple):
+    """A model, with the texts that it is to embed."""
+
+    model: RecallModelName
+    texts: Sequence[str] = ()
+
+
+PREPARE: Final = RpcMethod("prepare", ModelRequest, ModelStatus)
+EMBED: Final = RpcMethod("embed", ModelRequest, EmbeddedBatch)
 
 
 def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
@@ -92,82 +112,103 @@ def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
     return min(PAUSE_FACTOR * min(load, 1.0) ** 2 * starved_s, PAUSE_S_MAX)
 
 
-def choose_chunks(text: str, role: Role) -> list[str]:
+def choose_chunks(text: str, role: Role, model: RecallModelName) -> list[str]:
     """Return the parts of a message that get a vector each."""
     text = choose_embedded_text(text)
     if role == "assistant":
         return [text[start:end] for start, end in split_text(text, ANSWER_BYTES_MAX)[:1]]
-    return [text[start:end] for start, end in split_text(text, CHUNK_BYTES_MAX)]
+    return [text[start:end] for start, end in split_text(text, RECALL_MODELS[model].chunk_bytes_max)]
 
 
 class RecallVectorWorker:
-    """`is_requested`: the settings ask for vectors; else only a memory that has some gets more. `may_record`: this node may do so now."""
+    """`setting`: None follows the vectors that the memory has. `may_record`: this node may record events of a level now."""
 
     def __init__(
         self,
         store: PrimaryStore,
         recorder: Recorder,
-        model: RecallModel,
+        models: RecallModels,
         process: OnDemandProcess,
         *,
-        is_requested: bool,
-        may_record: Callable[[], bool],
+        setting: RecallModelName | None,
+        may_record: Callable[[int], bool],
     ) -> None:
-        self._store, self._recorder, self._model, self._process = store, recorder, model, process
-        self._is_requested, self._may_record = is_requested, may_record
+        self._store, self._recorder, self._models, self._process = store, recorder, models, process
+        self._setting, self._may_record = setting, may_record
         self._backlog = RecallBacklog(store)
-        self.status = ModelStatus(is_done=True)
+        self._has_advised = False
+        self.statuses = dict.fromkeys(RECALL_MODELS, ModelStatus(is_done=True))
 
-    async def is_in_use(self) -> bool:
-        """Return whether this memory has or gets vectors of the model."""
-        return self._is_requested or await self._model.has_vectors()
+    async def list_enabled(self) -> Sequence[RecallModelName]:
+        """Return the models that owners may get."""
+        models = [self._setting] if self._setting else await self._models.list_in_use()
+        return list(RECALL_MODELS) if "multilingual" in models else models
 
     async def count_pending(self) -> int:
         """Return the number of texts that this node is going to embed."""
-        if not self.status.error and self._may_record() and await self.is_in_use():
-            return await self._backlog.refresh()
-        await self._backlog.reset()
-        return 0
+        if not self._may_record(RECALL_VECTORS_LEVEL):
+            await self._backlog.reset()
+            return 0
+        enabled = await self.list_enabled()
+        available = [model for model in enabled if self._may_record(LEVELS[model]) and not self.statuses[model].error]
+        count = await self._backlog.refresh(available)
+        if self._backlog.has_foreign_owner and "multilingual" not in enabled and not self._has_advised:
+            self._has_advised = True
+            _log.warning(
+                "a long memory is mostly not in English, and the multilingual recall model would find more in it:"
+                " start once with ENGRAM_RECALL_MODEL=multilingual, which downloads %d MB",
+                RECALL_MODELS["multilingual"].download_mb,
+            )
+        return count
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Work until cancelled. Each model has a task, so that neither waits for the other's download."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._process.run())
-            await self._work()
+            for model in self._models.by_name.values():
+                group.create_task(self._work(model))
 
-    async def _work(self) -> Never:
+    async def _work(self, model: RecallModel) -> Never:
         while True:
             await asyncio.sleep(POLL_S / 10 if self._backlog.is_behind else POLL_S)
-            if await self._model.has_vectors() and not await self._model.load():
-                await self._prepare_model()
-            while await self.count_pending() and (turn := self._backlog.take_turn()):
+            if await model.has_vectors() and not await model.load():
+                await self._prepare_model(model)
+            while await self.count_pending() and (turn := self._backlog.take_turn(model.name)):
                 session_key, owner = turn
-                await self._embed_next(session_key, owner.tenant)
-                await self._backlog.recount({session_key: owner})
+                await self._prepare_model(model)
+                if self._may_record(LEVELS[model.name]):  # a download can take hours
+                    await self._embed_next(model, session_key, owner.tenant)
+                await self._backlog.recount(model.name, session_key, owner)
 
-    async def _prepare_model(self) -> None:
+    async def _prepare_model(self, model: RecallModel) -> None:
         """Return once the process has the model, however long that takes."""
         logged_bytes: int | None = None
         while True:
-            if (status := await self._process.call(PREPARE, None)) is not None:
-                if status.error and not self.status.error:
-                    _log.warning("long histories are ranked by the built-in vectors for now: %s", status.error)
-                if status.is_done or not self.status.error:  # a failure stands until a retry succeeds
-                    self.status = status
+            if (status := await self._process.call(PREPARE, ModelRequest(model.name))) is not None:
+                has_failed = bool(self.statuses[model.name].error)
+                if status.error and not has_failed:
+                    _log.warning(
+                        "long histories that need %s are ranked by the built-in vectors for now: %s",
+                        model.name,
+                        status.error,
+                    )
+                if status.is_done or not has_failed:  # a failure stands until a retry succeeds
+                    self.statuses[model.name] = status
                 if status.is_done and not status.error:
-                    await self._model.load()  # or the first context would wait a second for it
+                    await model.load()  # or the first context would wait a second for it
                     return
                 logged_bytes = status.downloaded_bytes if logged_bytes is None else logged_bytes
                 if status.downloaded_bytes >= logged_bytes + PROGRESS_BYTES:
                     logged_bytes = status.downloaded_bytes
-                    _log.info("downloading the recall model", extra={"model": MINILM, "mb": logged_bytes // 10**6})
+                    fields = {"model": RECALL_MODELS[model.name].hub_name, "mb": logged_bytes // 10**6}
+                    _log.info("downloading the recall model", extra=fields)
             await asyncio.sleep(DOWNLOAD_RETRY_S if status is not None and status.error else POLL_S)
 
-    async def _embed_next(self, session_key: int, tenant: str) -> None:
+    async def _embed_next(self, model: RecallModel, session_key: int, tenant: str) -> None:
         """Give a session its turn: some messages, some notes, or a part of a file."""
-        await self._prepare_model()
         query = partial(
             recall_vectors.list_pending,
+            model=model.name,
             session_key=session_key,
             limit=BATCH_TEXTS,
             characters_max=MESSAGE_CHARACTERS_MAX,
@@ -175,17 +216,17 @@ class RecallVectorWorker:
         events: list[partial[RecallVectorsAdded]] = []
         groups: list[Sequence[str]] = []
         for each in await self._store.run_query(query):
-            name, texts, is_last = await self._read_texts(each)
+            name, texts, is_last = await self._read_texts(each, model.name)
             groups.append(texts)
             events.append(
                 partial(
                     RecallVectorsAdded, tenant=each.tenant, session_id=each.session_id, message_id=each.message_id, record=name,
-                    source_index=slot_log_index(each.slot), first_passage=each.first_passage, is_last=is_last,
+                    source_index=slot_log_index(each.slot), first_passage=each.first_passage, is_last=is_last, model=model.name,
                 )
             )  # fmt: skip
             if sum(map(len, groups)) >= BATCH_TEXTS:
                 break
-        if (vectors := await self._embed([text for texts in groups for text in texts], tenant)) is None:
+        if (vectors := await self._embed(model, [text for texts in groups for text in texts], tenant)) is None:
             return
         at_ms = self._recorder.next_timestamp_ms()
         entries = [
@@ -196,10 +237,12 @@ class RecallVectorWorker:
             _log.info("vectors of the recall model were not recorded: %s", error)
             await asyncio.sleep(WRITE_RETRY_S)
 
-    async def _read_texts(self, pending: recall_vectors.PendingText) -> tuple[str, Sequence[str], bool]:
+    async def _read_texts(
+        self, pending: recall_vectors.PendingText, model: RecallModelName
+    ) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
         if pending.role is not None:
-            return "", choose_chunks(pending.text, pending.role), True
+            return "", choose_chunks(pending.text, pending.role, model), True
         for record in await self._store.records_at([pending.slot]):
             if record.collection == NOTES_COLLECTION:
                 return record.name, [format_note_keys(record)], True
@@ -207,17 +250,24 @@ class RecallVectorWorker:
             return record.name, [text for _, text in passages], passages[-1][0].is_last
         return "", (), True  # it was deleted, so the fold refuses the event
 
-    async def _embed(self, texts: Sequence[str], tenant: str) -> dict[str, bytes] | None:
-        """Return the vector of each text, zeros for one in another language than English; None if the process has ended."""
-        vectors = dict.fromkeys(texts, bytes(RECALL_VECTOR_BYTES))
-        english = [text for text in vectors if get_lexicon().foreign_language_score(text) < FOREIGN_WORDS_MIN]
-        known = {text: vector for text in english if (vector := self._model.find_query_vector(text, tenant))}
-        english = [text for text in english if text not in known]
-        for start in range(0, len(english), BATCH_TEXTS):
-            batch, began_s, began_cpu_s = english[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
-            if (embedded := await self._process.call(EMBED, batch)) is None:
+    async def _embed(self, model: RecallModel, texts: Sequence[str], tenant: str) -> dict[str, bytes] | None:
+        """Return the vector of each text; None if the process has ended."""
+        vectors = {text: vector for text in texts if (vector := _find_known_vector(model, text, tenant))}
+        missing = [text for text in dict.fromkeys(texts) if text not in vectors]
+        for start in range(0, len(missing), BATCH_TEXTS):
+            batch, began_s, began_cpu_s = missing[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
+            if (embedded := await self._process.call(EMBED, ModelRequest(model.name, batch))) is None:
                 return None
             vectors.update(zip(batch, embedded.vectors, strict=True))
             load = (time.process_time() - began_cpu_s) / (time.perf_counter() - began_s)
             await asyncio.sleep(compute_pause_s(embedded, load))
-        return vectors | known
+        return vectors
+
+
+def _find_known_vector(model: RecallModel, text: str, tenant: str) -> bytes | None:
+    """Return zeros for a text that the model cannot read, or the vector that the text got as a query."""
+    if model.name == "multilingual":  # it reads a query without question marks, so that vector is another
+        return None
+    if get_lexicon().foreign_language_score(text) >= FOREIGN_WORDS_MIN:
+        return bytes(RECALL_VECTOR_BYTES)
+    return model.find_query_vector(text, tenant)

@@ -3,11 +3,12 @@
 import numpy as np
 import pytest
 
-from engram.recall.index.recall_vectors import NO_VECTORS, ORDINAL_BITS, RECALL_SPACE
+from engram.recall.index.recall_vectors import NO_VECTORS, ORDINAL_BITS, RECALL_SPACES
 from engram.recall.ranking import scope_vectors
 from engram.recall.ranking.rank import compute_dense_similarities
 from tests.recall.conversation import build_index, make_message
 
+SPACE = RECALL_SPACES["minilm"]
 SESSIONS, MESSAGES = 6, 20
 
 
@@ -20,15 +21,15 @@ def compute_cosines(rows, groups, horizon, query):
         messages = np.array([key << ORDINAL_BITS | each for key in range(SESSIONS) for each in range(MESSAGES)])
         tables.append(vectors.as_of(horizon).locate(messages))
     indexes = [build_index([make_message(each, "tea") for each in range(MESSAGES)])] * SESSIONS
-    overlay = scope_vectors.overlay_recall_vectors(indexes, tables, np.zeros(SESSIONS * MESSAGES, np.bool_))
-    return compute_dense_similarities(overlay, {RECALL_SPACE: query}, SESSIONS * MESSAGES).cosines
+    overlay = scope_vectors.overlay_recall_vectors(indexes, SPACE, tables, np.zeros(SESSIONS * MESSAGES, np.bool_))
+    return compute_dense_similarities(overlay, {SPACE: query}, SESSIONS * MESSAGES).cosines
 
 
 @pytest.mark.parametrize("horizon", [3, 70, 1_000])
 def test_each_row_gets_the_best_cosine_of_its_vectors_up_to_the_horizon(monkeypatch, horizon) -> None:
     monkeypatch.setattr(scope_vectors, "SMALL_TABLE_VECTORS", MESSAGES)
     random = np.random.default_rng(1)
-    query = random.normal(size=RECALL_SPACE.dimension).astype(np.float32)
+    query = random.normal(size=SPACE.dimension).astype(np.float32)
     query /= np.linalg.norm(query)
     rows, expected = [], np.zeros((SESSIONS, MESSAGES))
     for log_index in range(SESSIONS * MESSAGES):
