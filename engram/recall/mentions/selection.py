@@ -40,6 +40,7 @@ from engram.recall.mentions.subject import Sentence, Subject, TextMatch, normali
 from engram.recall.mentions.vocabulary import Vocabulary
 from engram.recall.text.corrections import is_correction, resembles_correction
 from engram.recall.text.first_person import is_about_addressee, is_about_author
+from engram.recall.text.query_cues import has_question_mark
 from engram.recall.text.small_talk import has_back_reference, is_small_talk
 from engram.recall.text.terms import hash_terms
 
@@ -255,7 +256,7 @@ class _Selection:
         sentences = split_sentences(request.text)
         words = [word for sentence in sentences for word in sentence.words]
         numbers = set(hash_terms(filter(details.has_digit, words)))
-        is_short = len(words) <= ANSWER_WORDS_MAX and "?" not in request.text
+        is_short = len(words) <= ANSWER_WORDS_MAX and not has_question_mark(request.text)
         is_number = bool(numbers) and details.extract_details(sentences) <= numbers
         refers_back = any(has_back_reference(sentence.text) for sentence in sentences[:1])
         answers = was_asked and (is_number or len(words) <= details.FRAGMENT_WORDS_MAX or has_back_reference(words[0]))
@@ -292,7 +293,7 @@ class _Selection:
         if self._is_sure(request):
             return
         values, said = set(map(details.find_value, statement)), details.extract_details(statement)
-        is_told = "?" not in request.text and len(request.text) <= PASSING_CHARACTERS
+        is_told = not has_question_mark(request.text) and len(request.text) <= PASSING_CHARACTERS
         for sentence in split_sentences(request.text):
             if is_told and any(value and details.has_phrase(sentence.words, value) for value in values):
                 self.add(request, "repeats", sentence)

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.text.first_person import is_about_author
-from engram.recall.text.small_talk import compute_specificity, has_back_reference, is_small_talk, needs_previous_turns
+from engram.recall.text.small_talk import estimate_specificity, has_back_reference, is_small_talk, needs_previous_turns
 
 SHORT_CHARACTERS: Final = 60
 """So short a message may follow up in any language, ..."""
@@ -65,7 +65,7 @@ def _may_follow_up(text: str) -> bool:
 
 
 def _is_likely_follow_up(text: str) -> bool:
-    return compute_specificity(text) < LIKELY_SPECIFICITY_MAX
+    return estimate_specificity(text) < LIKELY_SPECIFICITY_MAX
 
 
 def _has_subject(text: str) -> bool:

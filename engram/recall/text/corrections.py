@@ -5,13 +5,18 @@ one in a language or a form that is not known here may always be a correction. A
 people correct a fact by stating it anew in other words.
 """
 
+# ruff: noqa: RUF001 - letters of other scripts
+
 import re
+import unicodedata
 from typing import Final
 
 from engram.recall.text.first_person import has_first_person
+from engram.recall.text.query_cues import has_question_mark
 from engram.recall.text.small_talk import CHARACTERS_MAX, has_back_reference, is_small_talk
-from engram.recall.text.terms import hash_terms, split_words, strip_contractions
+from engram.recall.text.terms import UNSPACED, count_words, hash_terms, split_words, strip_contractions
 from engram.recall.text.text_cache import cache_by_text
+from engram.recall.text.translation import is_foreign, translate_words
 
 WORDS_MIN: Final = 3
 
@@ -40,18 +45,21 @@ FRAGMENT_WORDS_MAX: Final = 6
 _RETRACTION: Final = re.compile(
     r"^\*[^\s*][^*]*$|^[^*]*[^\s*]\*$|\b(?:correction|typo|misspoke|mistyped|misremembered|my bad|my mistake|scratch that|make that"
     r"|i meant?(?! to\b)|i should(?: have)? sa(?:y|id)|korrektur|vertippt|vertan|ich meinte|je voulais dire|quise decir|corrección"
-    r"|quis dizer|correção|volevo dire|correzione|ik bedoel(?:de)?)\b"
+    r"|quis dizer|correção|volevo dire|correzione|ik bedoel(?:de)?"
+    r"|поправка|исправление|опечат\w+|(?:оговорил|ошиб)(?:ся|л?ась)|перепутала?|имела? в ?виду|хотела? сказать|точнее|вернее)\b"
+    r"|更正|纠正|[口笔]误|[说写打记搞弄]错了|我是说|我的意思是|我说的是"
 )
 """May say that the last message was wrong, or has an asterisk at one end, as in chats."""
 
 _DENIAL: Final = re.compile(
     r"\b(?:no|not|nope|actually|rather|sorry|oops|whoops|wait|wrong|nein|nicht|sondern|eigentlich|falsch|entschuldigung|non|plutôt"
-    r"|pardon|désolée?|perdón|perdona|não|desculpa|anzi|scusa|nee)\b"
+    r"|pardon|désolée?|perdón|perdona|não|desculpa|anzi|scusa|nee"
+    r"|нет|ой|упс|стоп|извини(?:те)?|прости(?:те)?|неверно|不对|不是|不|错了|抱歉|对不起|不好意思|哎呀|等等)\b"
 )
 """These also begin a new topic, so they count only in a fragment, or with a reference to what was said."""
 
 _OPENING: Final = re.compile(
-    rf"(?:(?!not\b|nicht\b)(?:{_DENIAL.pattern}|(?:oh|ah|ups|my bad|my mistake)\b)[\s,.:;!-]*)*"
+    rf"(?:(?!not\b|nicht\b)(?:{_DENIAL.pattern}|(?:oh|ah|ups|哦|啊|my bad|my mistake)\b)[\s,.:;!-]*)*"
 )
 """What comes before a correction, and before many other things: "Oh no, sorry, "."""
 
@@ -63,13 +71,19 @@ _PLAIN_RETRACTION: Final = re.compile(
     | i\ meant\ (?!(?:to|it|what|every|no|well|for)\b)                                 # I meant walnuts
     | make\ that\ \W?\d                                                                # make that 52,000
     | (?:ich\ meinte|je\ voulais\ dire|quise\ decir|quis\ dizer|volevo\ dire|ik\ bedoelde)\b  # ich meinte Montag
+    | (?:поправка|исправление|опечатка)\s*[:,.!—-]                                     # поправка: комната 14
+    | (?:я\ )?(?:оговорил|опечатал)(?:ся|ась)\s*[:,.!—-]                               # оговорился, в среду
+    | (?:я\ )?имела?\ в\ ?виду\ (?!(?:то|это|именно|что|не)\b)                         # я имела в виду среду
+    | (?:я\ )?хотела?\ (?:сказать|написать)\ (?!спасибо|тебе|вам)\S+$                  # хотел сказать среда
+    | (?:(?:更正|纠正)(?:一下)?|[口笔]误|我?(?:刚才)?[说写打记]错了)[:,.!]                # 说错了,是周三
+    | 我(?:是说|说的是|指的是)(?!真|实话|过|了|[,你我这那]).{1,10}$                       # 我是说周三
     | \*[^\s*]+(?:\ [^\s*]+){0,2}$                                                     # *hazelnuts
     | [^\s*]+(?:\ [^\s*]+){0,2}\*$                                                     # hazelnuts*
     """,
     re.VERBOSE,
 )
-_ONLY_NUMBER: Final = re.compile(r"(?:it'?s |it is |it was |i mean )?\W?\d[\d\s,.:]*+k?\W*")
-_CONTRAST: Final = re.compile(r", (?:not|nicht) (?P<denied>[^,]+)$")
+_ONLY_NUMBER: Final = re.compile(r"(?:it'?s |it is |it was |i mean |там |это |(?:应该)?是)?\W?\d[\d\s,.:]*+k?\W*")
+_CONTRAST: Final = re.compile(r"(?:, (?:not|nicht|а не) |, ?而?不是)(?P<denied>[^,]+)$")
 
 
 def is_correction(text: str, earlier: str) -> bool:
@@ -77,9 +91,14 @@ def is_correction(text: str, earlier: str) -> bool:
 
     It must say so at its beginning, replace a number ("No, 52"), or deny the earlier words ("Cashews, not peanuts").
     """
-    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX:
+    if len(text) > CORRECTION_CHARACTERS_MAX or has_question_mark(text):
         return False
     lowered = text.strip().lower().replace("\N{RIGHT SINGLE QUOTATION MARK}", "'")
+    if UNSPACED.search(lowered):
+        lowered = unicodedata.normalize("NFKC", lowered).replace("。", ".")
+        # Without spaces, a whole sentence beside an asterisk would pass for one word.
+        if "吗" in lowered or ("*" in lowered and count_words(split_words(lowered)) > WORDS_MIN):
+            return False
     statement = _OPENING.sub("", lowered, count=1)
     if _PLAIN_RETRACTION.match(statement):
         return True
@@ -91,7 +110,7 @@ def is_correction(text: str, earlier: str) -> bool:
 
 def _denies_earlier_words(statement: str, earlier: str) -> bool:
     contrast = _CONTRAST.search(statement)
-    if contrast is None or len(split_words(statement)) > FRAGMENT_WORDS_MAX:
+    if contrast is None or count_words(split_words(statement)) > FRAGMENT_WORDS_MAX:
         return False
     denied = set(hash_terms(split_words(contrast["denied"])))
     return bool(denied) and denied.issubset(hash_terms(split_words(earlier)))
@@ -99,12 +118,12 @@ def _denies_earlier_words(statement: str, earlier: str) -> bool:
 
 def resembles_correction(text: str, earlier: str) -> bool:
     """Return whether `text` has the form of a correction of `earlier`. Most such texts are none, so a person decides."""
-    if "?" in text or len(text) > CORRECTION_CHARACTERS_MAX or is_small_talk(_DENIAL.sub("", text.lower())):
+    if len(text) > CORRECTION_CHARACTERS_MAX or has_question_mark(text) or is_small_talk(_DENIAL.sub("", text.lower())):
         return False
     if _RETRACTION.search(text.strip().lower()):
         return True
     words = split_words(text)
-    is_fragment = len(words) <= FRAGMENT_WORDS_MAX and not has_first_person(words)
+    is_fragment = count_words(words) <= FRAGMENT_WORDS_MAX and not has_first_person(words)
     if not _DENIAL.search(text.lower()):
         return is_fragment and any(map(str.isdigit, words[:1])) and any(map(str.isdigit, earlier))
     return is_fragment or has_back_reference(" ".join(set(words[:FRAGMENT_WORDS_MAX]) - {"this", "that"}))
@@ -118,7 +137,18 @@ def may_correct(text: str, earlier: str) -> bool:
         return bool(words)
     if any(word in _MARKERS or word.endswith("n't") for word in words) or has_back_reference(text):
         return True
-    return not set(hash_terms(words[1:])).isdisjoint(hash_terms(split_words(earlier[: 10 * CHARACTERS_MAX])))
+    if not set(hash_terms(words[1:])).isdisjoint(hash_terms(split_words(earlier[: 10 * CHARACTERS_MAX]))):
+        return True
+    return is_foreign(text) and _may_correct_in_translation(text[:CHARACTERS_MAX])
+
+
+def _may_correct_in_translation(text: str) -> bool:
+    """Return whether a foreign text is a fragment, has a word that means a marker, or is mostly unknown to the lexicon."""
+    words = list(translate_words(text))
+    unknown_count = sum(meanings == (word,) for word, meanings in words)
+    if len(words) < WORDS_MIN or 2 * unknown_count > len(words):
+        return True
+    return any(not _MARKERS.isdisjoint(meanings[:2]) for _, meanings in words)
 
 
 def is_separate_statement(text: str, earlier: str) -> bool:
@@ -128,4 +158,5 @@ def is_separate_statement(text: str, earlier: str) -> bool:
     first, earlier_first = split_words(text)[:1], split_words(earlier[: 10 * CHARACTERS_MAX])[:1]
     # An app that writes in the third person begins each fact alike: "Ann drives a Skoda."
     has_same_subject = list(map(strip_contractions, first)) == list(map(strip_contractions, earlier_first))
-    return bool(first) and (has_same_subject or has_first_person(first))
+    # In another language the first word may be no subject, or only a character.
+    return bool(first) and (has_first_person(first) or (has_same_subject and not is_foreign(text)))

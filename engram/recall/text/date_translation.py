@@ -8,8 +8,10 @@
 import re
 from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
+from itertools import cycle
 from typing import Final
 
+from engram.recall.text import date_words
 from engram.recall.text.terms import MONTHS, WEEKDAYS
 
 _FOREIGN_MONTHS = (
@@ -145,13 +147,43 @@ _PHRASES: Final[tuple[_Phrase, ...]] = (
         r"(?:上(?:个|個)?(?:周|星期|週|礼拜)|先週の?)([一二三四五六日天月火水木金土])(?:曜日?)?",
         lambda m: f" last {_weekday_name(m[1])} ",
     ),
-    ("上个?周|上星期|上週|先週|지난주", lambda _: " last week "),
+    ("(?:这个?|本)(?:周|星期)(?!末)", lambda _: " this week "),
+    ("这个月|本月", lambda _: " this month "),
+    ("(?<![大以之目当])前天|一昨日", lambda _: " day before yesterday "),
+    ("上个?周|上个?星期|上週|先週|지난주", lambda _: " last week "),
     ("上个?月|上個月|先月|지난달", lambda _: " last month "),
     ("去年|昨年|작년", lambda _: " last year "),
     ("昨天|昨日|昨晚|昨夜|어제", lambda _: " yesterday "),
     ("今天|今日|今晚|오늘", lambda _: " today "),
 )
 """Of scripts without spaces, longer ones first."""
+
+_RUSSIAN_UNITS: Final = {"де": "day", "дн": "day", "не": "week", "ме": "month", "го": "year", "ле": "year"}
+"""By their first two letters, which no case changes."""
+_RUSSIAN_NUMERALS: Final = {
+    "один": "1", "одну": "1", "два": "2", "две": "2", "пару": "2", "три": "3", "четыре": "4", "пять": "5",
+    "шесть": "6", "семь": "7", "восемь": "8", "девять": "9", "десять": "10", "несколько": "few",
+}  # fmt: skip
+
+
+def _translate_russian_ago(match: re.Match[str]) -> str:
+    count = match[1] or "1"
+    unit = match[2] or match[3]
+    return f"{_RUSSIAN_NUMERALS.get(count, count)} {_RUSSIAN_UNITS[unit[:2]]}s ago"
+
+
+_RUSSIAN_PHRASES: Final[tuple[_Phrase, ...]] = (
+    (
+        (
+            rf"\b(?<!дцать )(?:(\d{{1,4}}|{'|'.join(_RUSSIAN_NUMERALS)}) (день|дня|дней|недел[юиь]|месяц(?:а|ев)?|года?|лет)"
+            r"|(день|неделю|месяц|год)) назад\b"
+        ),
+        _translate_russian_ago,
+    ),
+    (r"\b(?:на|в|за) прошл(?:ой|ом|ую|ый) (недел[ею]|месяце?|году?)\b", lambda m: f"last {_RUSSIAN_UNITS[m[1][:2]]}"),
+    (r"\b(?:на|в|за) эт(?:ой|ом|у|от) (недел[ею]|месяце?|году?)\b", lambda m: f"this {_RUSSIAN_UNITS[m[1][:2]]}"),
+    (r"\bпозавчера\b", lambda _: "day before yesterday"),
+)
 
 TIME_BIGRAMS: Final = frozenset(
     [
@@ -189,13 +221,18 @@ UNSPACED_TIME_QUESTION_PATTERN: Final = (
     "எப்போது|什么时候|什麼時候|几时|几月|多久|何時|何日|何月|いつ|どのくらい|언제|얼마나 오래"
 )
 
+_CHINESE_WEEKDAY: Final = re.compile("(?<![下每一])(?<![下每][个個])(?:周|星期|礼拜)([一二三四五六日天])(?![次起])")
+_ENGLISH_BY_WEEKDAY: Final = dict(zip(date_words.WEEKDAYS.split(), cycle(WEEKDAYS)))
+
 _ascii_words: Final = frozenset(filter(str.isascii, _ENGLISH_BY_WORD))
 _word: Final = re.compile(
     rf"(?<!\w)(?:{'|'.join(sorted(map(re.escape, _ENGLISH_BY_WORD), key=len, reverse=True))})(?!\w)"
 )
-_unspaced: Final = re.compile("[年月日天周週今昨去先上년월어오지작]")
+_unspaced: Final = re.compile("[年月日天周週今昨去先上星년월어오지작]")
 _digit: Final = re.compile(r"\d")
 _phrases: Final = [(re.compile(pattern), said) for pattern, said in _PHRASES]
+_cyrillic: Final = re.compile("[а-я]")
+_russian_phrases: Final = [(re.compile(pattern), said) for pattern, said in _RUSSIAN_PHRASES]
 
 
 def translate_time_words(text: str, text_words: AbstractSet[str]) -> str:
@@ -206,6 +243,9 @@ def translate_time_words(text: str, text_words: AbstractSet[str]) -> str:
     if _unspaced.search(text):
         for pattern, replacement in _phrases:
             text = pattern.sub(replacement, text)
+    if _cyrillic.search(text):
+        for pattern, replacement in _russian_phrases:
+            text = pattern.sub(replacement, text)
     return text
 
 
@@ -214,3 +254,9 @@ def _translate_word(match: re.Match[str]) -> str:
     english = _ENGLISH_BY_WORD[match[0]]
     around = match.string[max(0, match.start() - 4) : match.end() + 8]
     return f"in {english}" if english in MONTHS and not _digit.search(around) else english
+
+
+def translate_weekdays(text: str) -> str:
+    """Return a lower-case text with the weekdays in English that `translate_time_words` leaves: a search needs them as they are."""
+    text = _CHINESE_WEEKDAY.sub(lambda match: f" {_weekday_name(match[1])} ", text)
+    return re.sub(r"\w+", lambda word: _ENGLISH_BY_WEEKDAY.get(word[0], word[0]), text)

@@ -16,7 +16,7 @@ _MONTHS = (
 MONTH_NUMBERS = {name: number for year in _MONTHS for number, name in enumerate(year.split(), start=1)}
 """Of each month's name: which month it is, from 1."""
 
-_WEEKDAYS = (
+WEEKDAYS = (
     "montag dienstag mittwoch donnerstag freitag samstag sonntag lundi mardi mercredi jeudi vendredi samedi dimanche "
     "lunes martes miércoles jueves viernes sábado domingo "
     "lunedì martedì mercoledì giovedì venerdì sabato domenica maandag dinsdag woensdag donderdag vrijdag zaterdag zondag "
@@ -33,7 +33,7 @@ _RELATIVE_TIME_WORDS = (
 _AMBIGUOUS_MONTHS = {"mai", "mars"}
 """Months that are another word elsewhere: never in Italian, a planet in English."""
 
-TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_RELATIVE_TIME_WORDS} {_WEEKDAYS}".split()) | (
+TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_RELATIVE_TIME_WORDS} {WEEKDAYS}".split()) | (
     MONTH_NUMBERS.keys() - _AMBIGUOUS_MONTHS
 )
 """A text with one of these says when something was."""

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from engram.recall.text.text_cache import cache_by_text
+
 CHARACTERS_MAX: Final = 4096
 """How much of a text is read."""
 
@@ -51,6 +53,7 @@ _SECOND_PERSON = re.compile(
 )
 
 
+@cache_by_text
 def is_about_author(text: str) -> bool:
     """Return whether a text is about its author."""
     plain = text[:CHARACTERS_MAX].lower().replace("’", "'")  # noqa: RUF001

@@ -19,6 +19,8 @@ NAME_CHARS_MAX = 60
 
 _QUESTION_MARKS = "?\uff1f\u061f\u037e"
 """Latin, East Asian, Arabic, Greek."""
+_FOREIGN_QUESTION_MARK = re.compile(f"[{_QUESTION_MARKS}¿\u055e\u1367]|[\u0386-\u03ce];")
+"""Also Spanish, Armenian and Ethiopic, and the semicolon that Greek keyboards have for it."""
 _SPEAKER = re.compile(r"[^\W\d_][\w.'-]*(?: [^\W\d_][\w.'-]*){0,2}(?=: )")
 _TIME_QUESTION = re.compile(
     r"\b(?:when|how long|how many (?:days|weeks|months|years)|(?:what|which) (?:date|day|month|year|time)"
@@ -57,6 +59,11 @@ def is_question(text: str) -> bool:
     """Whether a message asks something, so that the next one may hold the answer."""
     end = text[-QUESTION_TAIL_CHARS:]
     return any(mark in end for mark in _QUESTION_MARKS)
+
+
+def has_question_mark(text: str) -> bool:
+    """Whether a text has the question mark of any script, anywhere."""
+    return "?" in text or (not text.isascii() and _FOREIGN_QUESTION_MARK.search(text) is not None)
 
 
 def mentions_time(text_words: Collection[str]) -> bool:

@@ -7,11 +7,14 @@ from functools import cache
 from itertools import pairwise
 from typing import Final
 
+from engram.recall.text.small_talk import resembles_small_talk
+from engram.recall.text.translation import is_foreign
+
 QUESTION_CHARACTERS_MAX: Final = 4000
 """A longer text is taken for a statement: it has more in it than a question."""
 
 STATEMENT_WORDS_MIN: Final = 3
-"""A shorter clause beside a question is a greeting or the like."""
+"""A shorter English clause beside a question is a greeting or the like. Turkish says "I am vegan" in one word."""
 
 STEM_LETTERS: Final = 4
 
@@ -22,6 +25,11 @@ _UNSPACED: Final = "\u0e01-\u0eff\u1000-\u109f\u1780-\u17ff\u3041-\u30ff\u3400-\
 _WORD: Final = re.compile(rf"[{_UNSPACED}]|(?:(?![{_UNSPACED}])[\w\u0900-\u0963\u0970-\u0dff])+")
 """Scripts without spaces count by the character. Indic vowel signs are no letters to `re`."""
 _CLAUSE_END: Final = re.compile(r"(?<=[.!?;,])\s|(?<=[。؟،、।\n])|(?<=[!?,])(?=[^\x00-\u0dff])")
+_UNSPACED_CLAUSE_END: Final = re.compile(rf"(?<=[{_UNSPACED}]) (?=[{_UNSPACED}])")
+_INDEFINITE: Final = re.compile(
+    r"(?:什[么麼]|[啥谁誰]|哪[里儿]?|怎[么麼])\w{0,2}[都也]|[没沒不]有?(?:[什怎][么麼]|啥)|任何|哪怕|(?:何|なに|どこ|どれ)[でに]?も"
+)
+"""With these particles a question word means "any" or "no", and asks nothing."""
 _GREEK: Final = re.compile("[\u0391-\u03c9]")
 
 
@@ -53,7 +61,7 @@ _LEADING_QUESTION_WORDS: Final = _parse_phrases(
 """Question words of languages that put them first, or after a preposition. Words that often begin a statement, too, are left out."""
 
 _INLINE_QUESTION_WORDS: Final = _parse_phrases(
-    "什么|什麼|哪|谁|誰|怎么|怎麼|多少|是否|是不是|有没有|何|どこ|どれ|どの|どんな|なに|なぜ",
+    "什么|什麼|啥|哪|谁|誰|怎么|怎麼|多少|是否|是不是|有没有|何|どこ|どれ|どの|どんな|なに|なぜ",
     "뭐|뭐야|뭐지|뭐에|무엇|무엇에|무슨|어디|어디에|어디야|언제|누구|왜|어떤|어떻게",
     "neye|neyi|nedir|nerede|nereye|hangi|nasıl|neden|kaç|mı|mıyım|miyim|muyum|apa|apakah|siapa|kapan|mana|berapa|bagaimana",  # noqa: RUF001
     "क्या|किस|किससे|कौन|कहाँ|कहां|कब|क्यों|कैसे|gì|đâu|อะไร|ที่ไหน|ไหม|چه|چی|کجا|چرا|آیا",
@@ -82,8 +90,7 @@ class QuestionDetector:
     def __init__(self, query: str) -> None:
         query = query[:QUESTION_CHARACTERS_MAX]
         self._query_terms = _extract_word_beginnings(query)
-        is_question = any(map(_is_question_clause, _split_clauses(query)))
-        self._question_words = _split_words(query) if is_question else None
+        self._question_words = _split_words(query) if has_question_clause(query) else None
 
     def is_only_question(self, text: str) -> bool:
         """Return whether a text does nothing but ask: "I am vegan, what can I cook?" also states a fact."""
@@ -96,7 +103,7 @@ class QuestionDetector:
         if not question_clauses:
             # A question in a language that is not listed above is still recognized when it is asked with a question mark.
             return _split_words(text) == self._question_words
-        statements = " ".join(clause for clause in other_clauses if len(_split_words(clause)) >= STATEMENT_WORDS_MIN)
+        statements = " ".join(clause for clause in other_clauses if _may_state(clause, text))
         return not statements or (
             self._query_terms.isdisjoint(_extract_word_beginnings(statements))
             and not self._query_terms.isdisjoint(_extract_word_beginnings(text))
@@ -107,6 +114,15 @@ class QuestionDetector:
         return len(_extract_word_beginnings(text) - self._query_terms)
 
 
+def has_question_clause(text: str) -> bool:
+    """Return whether a part of a text asks for information, with or without a question mark."""
+    return any(map(_is_question_clause, _split_clauses(text)))
+
+
+def _may_state(clause: str, text: str) -> bool:
+    return len(_split_words(clause)) >= STATEMENT_WORDS_MIN or (is_foreign(text) and not resembles_small_talk(clause))
+
+
 def _extract_word_beginnings(text: str) -> set[str]:
     """Return the beginnings of the longer words of a text, so that inflected forms match, and its characters of scripts without spaces."""
     words = _split_words(unicodedata.normalize("NFKC", text[:QUESTION_CHARACTERS_MAX]))
@@ -115,13 +131,15 @@ def _extract_word_beginnings(text: str) -> set[str]:
 
 
 def _split_clauses(text: str) -> Iterator[str]:
-    for clause in _CLAUSE_END.split(unicodedata.normalize("NFKC", text)):
+    if not text.isascii():
+        text = _UNSPACED_CLAUSE_END.sub("\n", unicodedata.normalize("NFKC", text))
+    for clause in _CLAUSE_END.split(text):
         if _WORD.search(clause):
             yield clause.strip()
 
 
 def _is_question_clause(clause: str) -> bool:
-    words = _split_words(clause)
+    words = _split_words(clause if clause.isascii() else _INDEFINITE.sub("_", clause))
     end = clause.rstrip("\"')]»”’*_ ")  # noqa: RUF001
     if not _QUESTION_MARKS.isdisjoint(clause[0] + clause[_last_word_start(clause) :]):
         return True

@@ -7,10 +7,11 @@ No language is assumed: see `languages` for which stemmer a word gets. Scripts w
 characters, and accents are taken off the stems, so that a query typed without them finds the text that has them.
 """
 
+import math
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import cache, lru_cache
 from itertools import pairwise
@@ -72,6 +73,9 @@ CJK_START = "\u3041"
 
 HIRAGANA_START, HIRAGANA_END = "\u3041", "\u30a0"
 """Letters of Japanese grammar. One alone is a particle or a part of an ending."""
+
+PIECES_PER_WORD = 4
+"""Most Chinese words have two characters, and each of them also begins a pair."""
 
 NO_TERM = -1
 """The hash of a word that is no term."""
@@ -236,6 +240,14 @@ def split_words(text: str) -> list[str]:
         if len(text) <= PART_CHARS
         else [word for part in _split_into_chunks(text) for word in _split_chunk_into_words(part)]
     )
+
+
+def count_words(text_words: Collection[str]) -> int:
+    """Return about how many words the result of `split_words` stands for: one without spaces gives several pieces."""
+    if all(map(str.isascii, text_words)):
+        return len(text_words)
+    pieces = sum(UNSPACED.match(word) is not None for word in text_words)
+    return len(text_words) - pieces + math.ceil(pieces / PIECES_PER_WORD)
 
 
 def _split_into_chunks(text: str) -> Iterator[str]:

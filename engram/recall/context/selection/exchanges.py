@@ -16,7 +16,7 @@ from engram.recall.ranking.candidates import SelectedRow
 from engram.recall.ranking.scope_rows import IS_ACTION, NO_ROW
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.search_types import SearchHit
-from engram.recall.text.requests import asks_for_something
+from engram.recall.text.requests import asks_for_something, may_decide_foreign_order
 from engram.recall.text.small_talk import is_small_talk
 
 SHORT_ANSWER_TERMS_MAX: Final = 8
@@ -99,7 +99,8 @@ def _is_needed(hit: SearchHit, anchor_text: str) -> bool:
     if hit.flags & IS_ACTION:
         return True
     if hit.reason == "answer":
-        return bool(hit.flags & MAY_REFUSE) or asks_for_something(anchor_text)
+        is_expected = asks_for_something(anchor_text) or may_decide_foreign_order(hit.message.text, anchor_text)
+        return is_expected or bool(hit.flags & MAY_REFUSE)
     if hit.reason == "request":
         return not is_uninformative(hit, None)
     return not is_small_talk(hit.message.text)

@@ -167,7 +167,7 @@ class MemorySelector(NamedTuple):
             by_time = self._select_from_period(
                 candidates, self._narrow_to_subject(candidates, matches, is_own_row & within)
             )
-            if by_time and all(span.end_ms <= self.now_ms for span in period):
+            if by_time and self.question.is_only_about_period and all(span.end_ms <= self.now_ms for span in period):
                 matches = [match for match in matches if within[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
             by_time = self._select_from_previous_conversation(candidates.timeline, is_own_row)
@@ -219,7 +219,7 @@ class MemorySelector(NamedTuple):
     def _penalize_other_users(self, candidates: RankedCandidates) -> Sequence[Candidate]:
         """Return the candidates with less fit for other users' messages: no question is personal for them."""
         is_foreign = candidates.timeline.other_users_mask(self.own_sessions)
-        if self.question.period or self.question.may_resume:
+        if self.question.is_only_about_period or self.question.may_resume:
             # Without a subject, they could only match by their date, or by being as vague.
             return [each for each in candidates.ranked if not is_foreign[each.row]]
         lowered = [

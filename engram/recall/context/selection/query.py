@@ -11,7 +11,9 @@ from engram.projections.primary.speaker_role import has_user_text, visible_text
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import TimeSpan
+from engram.recall.text.date_translation import translate_weekdays
 from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author, remove_whole_person
+from engram.recall.text.questions import has_question_clause
 from engram.recall.text.small_talk import (
     CHARACTERS_MAX,
     compute_specificity,
@@ -19,10 +21,12 @@ from engram.recall.text.small_talk import (
     is_mere_reply,
     is_pleasantry,
     is_small_talk,
-    needs_previous_turns,
+    lacks_subject,
     resembles_small_talk,
+    translate_roughly,
 )
 from engram.recall.text.terms import split_words
+from engram.recall.text.translation import has_non_latin_letters
 from engram.util.clock import DAY_MS
 
 EDGE_CHARACTERS: Final = 4_096
@@ -63,7 +67,7 @@ _ASKS_WHAT_HAPPENED: Final = re.compile(
 )
 """As in "What did I say today?". "What did I plan for today?" needs what was said earlier."""
 
-_SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
+_SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) |(?<=[。\uff01\uff1f])")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
 
@@ -93,6 +97,13 @@ class ContextQuery(NamedTuple):
     """Whether it only agrees or chooses: "Yes, do it"."""
     offer: str = ""
     """With `is_mere_reply`: the assistant's question that it answers."""
+    is_period_translated: bool = False
+    """With `period`: whether it was read word by word, without its tense. It then only adds messages."""
+
+    @property
+    def is_only_about_period(self) -> bool:
+        """Whether weak matches from outside its `period` can be left out."""
+        return bool(self.period) and not self.is_period_translated
 
     def takes_guesses(self, *, in_full: bool) -> bool:
         """Return False for small talk, and unless `in_full` for a question about the past. An "ok" that answers is no small talk."""
@@ -100,6 +111,12 @@ class ContextQuery(NamedTuple):
         return not (
             is_about_period or is_pleasantry(self.text) or resembles_small_talk(self.own_text, with_addressee=True)
         )
+
+
+class _QueriedPeriod(NamedTuple):
+    spans: Sequence[TimeSpan] = ()
+    subject: str | None = None
+    is_translated: bool = False
 
 
 def build_context_query(
@@ -119,14 +136,15 @@ def build_context_query(
         return None
     is_about_writer, is_reply = is_about_author(text), is_mere_reply(text)
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
-    period, period_subject = _find_queried_period(text, now_ms, utc_offset_min, is_query=question_message is None)
+    period = _find_queried_period(text, now_ms, utc_offset_min, is_query=question_message is None)
+    is_only_period = bool(period.spans) and not period.is_translated
     conversation = (*messages, *before)
-    names_subject = compute_specificity(text) >= KEYWORD_SPECIFICITY_MIN and not has_back_reference(
-        text[:CHARACTERS_MAX]
-    )
+    names_subject = _names_subject(text)
     is_search = is_keywords or (question_message is None and messages and not is_about_addressee(text))  # and no turn
-    turns = () if period or (is_search and names_subject) else _collect_previous_turns(text, conversation)
-    is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
+    turns = () if is_only_period or (is_search and names_subject) else _collect_previous_turns(text, conversation)
+    is_early = not (period.spans or is_pleasantry(text)) and all(
+        message.ordinal < EARLY_MESSAGES for message in conversation
+    )
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
     specificity_score = compute_specificity(text) if is_early else math.inf
     is_wordless = is_opening and not turns and specificity_score < WORDLESS_SPECIFICITY_MAX
@@ -142,13 +160,18 @@ def build_context_query(
         own_text=text,
         is_personal=is_keywords or is_about_writer or any(map(_is_about_user, turns)),
         includes_previous_turns=bool(turns),
-        period=period,
+        period=period.spans,
         may_resume=may_resume and not (is_reply and not turns),
-        period_subject=period_subject,
-        looks_ahead=bool(period) and _looks_ahead(text, period, now_ms),
+        period_subject=period.subject,
+        looks_ahead=period.is_translated or (is_only_period and _looks_ahead(text, period.spans, now_ms)),
+        is_period_translated=period.is_translated,
         is_mere_reply=is_reply,
         offer=_find_offer(turns) if is_reply else "",
     )
+
+
+def _names_subject(text: str) -> bool:
+    return compute_specificity(text) >= KEYWORD_SPECIFICITY_MIN and not has_back_reference(text[:CHARACTERS_MAX])
 
 
 def _find_offer(turns: Sequence[MessageRow]) -> str:
@@ -205,17 +228,28 @@ def _is_vague(text: str, specificity_score: float) -> bool:
     )
 
 
-def _find_queried_period(
-    text: str, now_ms: int, utc_offset_min: int, *, is_query: bool
-) -> tuple[Sequence[TimeSpan], str | None]:
+def _find_queried_period(text: str, now_ms: int, utc_offset_min: int, *, is_query: bool) -> _QueriedPeriod:
     """Return the times of the first sentence that asks about little else than a time, and the word for its subject."""
     for sentence in _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ():
         parsed = date_parsing.parse_times_loosely(sentence, now_ms, utc_offset_min)
         if parsed.spans and _is_about_period(sentence, parsed, now_ms, is_query=is_query):
             word = max(split_words(parsed.rest), key=compute_specificity, default="")
             # "What did I tell you yesterday?" asks for the whole conversation, whatever its verb is.
-            return parsed.spans, word if compute_specificity(word) and not is_about_addressee(sentence) else None
-    return (), None
+            subject = word if compute_specificity(word) and not is_about_addressee(sentence) else None
+            return _QueriedPeriod(parsed.spans, subject, is_translated=has_non_latin_letters(sentence))
+        if translate_roughly(text) and (spans := _find_period_in_translation(sentence, now_ms, utc_offset_min)):
+            return _QueriedPeriod(spans, is_translated=True)
+    return _QueriedPeriod()
+
+
+def _find_period_in_translation(sentence: str, now_ms: int, utc_offset_min: int) -> Sequence[TimeSpan]:
+    parsed = date_parsing.parse_times(sentence, now_ms, utc_offset_min)
+    if not parsed.spans:
+        parsed = date_parsing.parse_times_loosely(translate_weekdays(sentence.lower()), now_ms, utc_offset_min)
+    if not (parsed.spans and has_question_clause(sentence)):
+        return ()
+    parsed = parsed._replace(rest=translate_roughly(parsed.rest) or parsed.rest)
+    return parsed.spans if _is_about_period(f"{sentence}?", parsed, now_ms, is_query=True) else ()
 
 
 def _looks_ahead(text: str, period: Sequence[TimeSpan], now_ms: int) -> bool:
@@ -250,7 +284,7 @@ def _collect_previous_turns(text: str, messages: Sequence[MessageRow]) -> Sequen
     is_stored = last is not None and last.text.strip() == text.strip()  # a query may not be yet
     end = last.ordinal if last and is_stored else math.inf
     earlier = {message.ordinal: message for message in messages if message.ordinal < end and message.text}
-    if not earlier or not needs_previous_turns(text):
+    if not earlier or not lacks_subject(text):
         return ()
     turns: list[MessageRow] = []
     for ordinal in sorted(earlier, reverse=True)[:TURNS_MAX]:
@@ -258,7 +292,7 @@ def _collect_previous_turns(text: str, messages: Sequence[MessageRow]) -> Sequen
         if has_user_text(turn) and is_small_talk(turn.text):
             return turns if any(compute_specificity(each.text) >= VAGUE_SPECIFICITY_MAX for each in turns) else ()
         turns.insert(0, turn)
-        if has_user_text(turn) and not needs_previous_turns(turn.text):
+        if has_user_text(turn) and not lacks_subject(turn.text):
             break
     return turns
 
