@@ -4,6 +4,8 @@
 Both the rules for standing instructions and the notes of a chat model depend on it, in the languages of those rules.
 """
 
+# ruff: noqa: RUF001 - letters of other scripts
+
 import re
 from collections.abc import Sequence
 from functools import cache
@@ -13,12 +15,14 @@ REMARK_WORDS_MAX: Final = 4
 """Besides its "only in this chat", a sentence that limits the others has no more words: "That goes for this chat only"."""
 
 _SENTENCE = re.compile(r"(?:[^.!?\n;:]|:(?=\d))+[.!?;:]*")
-_QUOTED = re.compile(r"[\"“„«`][^\"”“»`]*[\"”“»`]?|(?<!\w)['‘].*?(?:['’](?!\w)|\Z)", re.DOTALL)  # noqa: RUF001
+_QUOTED = re.compile(r"[\"“„«`][^\"”“»`]*[\"”“»`]?|(?<!\w)['‘].*?(?:['’](?!\w)|\Z)", re.DOTALL)
 """A quotation that is not closed runs to the end."""
+
+_CHINESE_PUNCTUATION = str.maketrans("。！？；：，「」『』《》", ".!?;:,«»«»«»")
 
 
 class ScopePhrases(NamedTuple):
-    """The phrases of one language. All but the last are alternatives of a regular expression, for lower-case text."""
+    """The phrases of one language. Those before `from_now_on` are alternatives of a regular expression, for lower-case text."""
 
     in_this: str
     rest_of_this: str
@@ -38,9 +42,10 @@ class ScopePhrases(NamedTuple):
     """That a sentence does not share the limit of the one before it."""
     from_now_on: str
     """Takes the place of `rest_of_this`."""
+    has_spaces: bool = True
 
 
-SCOPE_PHRASES: Final = (
+_LATIN_PHRASES: Final = (
     ScopePhrases(
         in_this=r"(?:in|for|during|within|throughout|on|while (?:we're |we are )?working on) "
         r"(?:this(?: one| whole| entire| particular| current)?|(?:the|our) (?:current|present)|today's)",
@@ -148,6 +153,34 @@ SCOPE_PHRASES: Final = (
         from_now_on="hädanefter",
     ),
 )
+SCOPE_PHRASES: Final = (
+    *_LATIN_PHRASES,
+    ScopePhrases(
+        in_this=r"(?:в|для|в рамках|на время) (?:это|данно|текуще)(?:м|й|го)",
+        rest_of_this=r"до конца(?: (?:это|наше)(?:й|го))?",
+        conversation=r"(?:чат|разговор|диалог)[еа]|бесед[еы]|сессии|переписк[еи]",
+        work=r"(?:письм|текст|документ|отч[её]т|перевод|рассказ|урок)[еа]|игр[еы]|(?:задач|стать)[еи]|(?:сообщени|упражнени)[ия]",
+        for_now=r"пока что|^пока(?= не | всегда )|(?:на|только) сегодня|^сегодня|только здесь|(?:на|в) этот раз",
+        only=r"только|лишь",
+        widening_before=r"не|как|как и|также",
+        widening_after=r"тоже|(?:и|но и) (?:во? |для )?(?:всех|других|остальных|следующих)",
+        in_general=r"отныне|впредь|в дальнейшем|вообще|во всех",
+        from_now_on="впредь",
+    ),
+    ScopePhrases(
+        in_this=r"请?(?:在|对于?|针对|限于?|适用于)?(?:这[个次段封篇份轮]|本[次轮]?|当前的?)",
+        rest_of_this=r"在?(?:接下来|剩下)的",
+        conversation=r"(?:对话|聊天|会话)[中里内]?",
+        work=r"(?:邮件|信|文章|文档|报告|翻译|故事|游戏|练习|任务)[中里内]?",
+        for_now=r"暂时|暂且|^(?:今天(?!起|开始)|这一?次)",
+        only=r"这?[只仅]",
+        widening_before=r"不|不光|像",
+        widening_after=r"(?:和|以及)(?:以后|其他|所有)",
+        in_general=r"(?:以后|今后|从现在)\w*",
+        from_now_on="从现在起",
+        has_spaces=False,
+    ),
+)
 
 
 class Sentence(NamedTuple):
@@ -171,14 +204,15 @@ class _Limit(NamedTuple):
 
 def split_sentences(text: str) -> Sequence[Sentence]:
     """Return the sentences of a message."""
-    masked = _QUOTED.sub(lambda quoted: "*" * len(quoted[0]), text)
+    punctuated = text if text.isascii() else text.translate(_CHINESE_PUNCTUATION)
+    masked = _QUOTED.sub(lambda quoted: "*" * len(quoted[0]), punctuated)
     sentences: list[Sentence] = []
     is_covered = False
     for match in _SENTENCE.finditer(masked):
         if not (stripped := match[0].strip()):
             continue
         start = match.start() + match[0].index(stripped)
-        plain = stripped.lower().replace("’", "'").lstrip("¿¡")  # noqa: RUF001
+        plain = stripped.lower().replace("’", "'").lstrip("¿¡")
         if (limit := _find_limit(plain)) is None:
             is_covered = is_covered and not _compile_in_general().search(plain)
         else:
@@ -201,7 +235,8 @@ def has_local_sentence(text: str, start: int = 0, end: int | None = None) -> boo
 
 
 def _find_limit(plain: str) -> _Limit | None:
-    found = [(match, phrases) for phrases in SCOPE_PHRASES if (match := compile_limit(phrases).search(plain))]
+    languages = _LATIN_PHRASES if plain.isascii() else SCOPE_PHRASES
+    found = [(match, phrases) for phrases in languages if (match := compile_limit(phrases).search(plain))]
     if not found or any(match["before"] or match["after"] for match, _ in found):
         return None
     match, phrases = max(found, key=lambda each: len(each[0][0]))
@@ -218,10 +253,11 @@ def _find_limit(plain: str) -> _Limit | None:
 @cache
 def compile_limit(phrases: ScopePhrases) -> re.Pattern[str]:
     """Return the pattern of a limit in one language. With the group `before` or `after` it is none."""
-    place = rf"(?:(?P<rest>{phrases.rest_of_this})|{phrases.in_this}) (?:(?P<conversation>{phrases.conversation})|{phrases.work})"
+    space, edge, end = (" ", r"\b", r"(?![\w'])") if phrases.has_spaces else ("", "", "")
+    place = rf"(?:(?P<rest>{phrases.rest_of_this})|{phrases.in_this}){space}(?:(?P<conversation>{phrases.conversation})|{phrases.work})"
     return re.compile(
-        rf"\b(?P<before>(?:{phrases.widening_before}) )?(?:(?:{phrases.only}) )?(?:{place}|{phrases.for_now})(?![\w'])"
-        rf"(?: (?:{phrases.only})(?=[,.!;:]|$))?(?P<after>,? (?:{phrases.widening_after})\b)?"
+        rf"{edge}(?P<before>(?:{phrases.widening_before}){space})?(?:(?:{phrases.only}){space})?(?:{place}|{phrases.for_now}){end}"
+        rf"(?: (?:{phrases.only})(?=[,.!;:]|$))?(?P<after>,?{space}(?:{phrases.widening_after}){edge})?"
     )
 
 

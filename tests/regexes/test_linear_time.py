@@ -13,7 +13,6 @@ from engram.inference.instruction_scope import SCOPE_PHRASES, compile_limit
 from engram.learning.model_check import load_cases
 from engram.recall.files.selection import compile_name_pattern
 from engram.recall.text import instructions
-from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE
 from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
@@ -31,7 +30,7 @@ BUILDERS = {
         compile_name_pattern(name) for name in ("a.a", "2025/lease.pdf")
     ],
     "engram.recall.text.instructions.compile_patterns": [
-        instructions.compile_patterns(language) for language in PHRASES_BY_LANGUAGE
+        instructions.compile_patterns(language) for language in instructions.ALL_PHRASES
     ],
 }
 """Functions that compile patterns at run time, and what they return."""

@@ -6,7 +6,9 @@
   estimates how informative a word is.
 * `date_parsing` finds the times that a query names; `date_words` and `date_translation` add languages other than English.
 * `query_cues`, `first_person` and `small_talk` classify messages: question, speaker, about the author, greeting, short reply.
-* `instructions` recognizes standing instructions by the `instruction_phrases`, and `instruction_feedback` complaints about their effect.
+  `translation` lets them read other languages word by word.
+* `instructions` recognizes standing instructions by the `instruction_phrases`, `russian_instructions` and `chinese_instructions`, and
+  `instruction_feedback` complaints about their effect.
   `remarks` tells which sentences may precede one, and `pleas` finds pleas for silence. `neighbour_turns` finds talk between people.
 
 A change to the terms or flags of a text invalidates stored indexes: increment `VERSION` in `index/serialization.py`.

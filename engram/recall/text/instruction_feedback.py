@@ -14,6 +14,7 @@ from engram.recall.text.languages import FUNCTION_WORDS_BY_LANGUAGE
 from engram.recall.text.query_cues import mentions_time
 from engram.recall.text.small_talk import CHARACTERS_MAX, is_comment_on_previous_turn
 from engram.recall.text.terms import STOP_WORDS, split_words, strip_contractions
+from engram.recall.text.translation import has_non_latin_letters
 
 MEANINGS_MAX: Final = 3
 """The nearest meanings of an unlisted word that are looked up among the English words of praise and blame."""
@@ -78,12 +79,24 @@ _WAS_BETTER: Final = re.compile(
 )
 _TOO: Final = re.compile(r"\b(?:ist|war|wird|viel|etwas|is|was|wordt|veel|är|blev|blir) (?:zu|te|för)\b")
 """Elsewhere these words are prepositions."""
+_RUSSIAN_OR_CHINESE_COMPLAINT: Final = re.compile(
+    r"""(?:(?:нет|ну|ой|ладно|不|不行|算了|唉)\W{1,2})?
+        (?: (?:это|так|мне\ (?:это|так))\ (?:уже\ |стало\ |быстро\ )?
+            (?:слишком\ (?:коротко|кратко|длинно|подробно|сухо|официально)|надоело|раздражает|хуже|неудобно|не\ нравится)  # так хуже
+          | раньше\ было\ лучше
+          | 这样?也?(?:(?:太|有点)(?:短|长|简短|啰嗦|烦人?|正式|别扭)|不好|更差)[了吧]{0,2}  # 这样太短了
+          | 我不喜欢这样 | 还是(?:之前|以前|原来)的?好
+        )[.!。！]*""",  # noqa: RUF001
+    re.VERBOSE,
+)
 
 _function_words = STOP_WORDS.union(*FUNCTION_WORDS_BY_LANGUAGE.values(), _THE_ANSWER, _FILLERS, _ACKNOWLEDGEMENTS)
 
 
 def is_complaint(text: str) -> bool:
     """Return whether a user's reply to an answer is a short comment that objects to it, or may do so."""
+    if has_non_latin_letters(text):  # approval is not known there, so its absence means nothing
+        return _RUSSIAN_OR_CHINESE_COMPLAINT.fullmatch(text.strip().lower()) is not None
     words = [strip_contractions(word) for word in split_words(text)] if is_comment_on_previous_turn(text) else []
     if _THE_ANSWER.isdisjoint(words):
         return False

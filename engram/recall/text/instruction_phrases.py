@@ -1,6 +1,6 @@
 """Phrases of standing instructions, in the Latin-script languages of `languages`.
 
-Each field but the last two has the alternatives of a regular expression, for lower-case text.
+Each text but the keywords has the alternatives of a regular expression, for lower-case text.
 """
 
 from collections.abc import Sequence
@@ -32,6 +32,11 @@ class InstructionPhrases(NamedTuple):
     """Every instruction has one of these words."""
     revocation_keywords: str
     """Every sentence that revokes an instruction has one of these words."""
+    tasks: str = ""
+    """Imperatives of any kind, in a language whose `verbs` are only those of habits."""
+    exceptions: str = ""
+    """A sentence with one of these only looks like an instruction: it reports, asks or foretells."""
+    has_spaces: bool = True
 
 
 PHRASES_BY_LANGUAGE: Final[Sequence[InstructionPhrases]] = (

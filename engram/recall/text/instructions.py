@@ -8,18 +8,29 @@ count. A missed instruction is still a memory, while a false one is in every lat
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from engram.inference.instruction_scope import Sentence, split_sentences
 from engram.inference.secret_detection import has_secret
-from engram.recall.text import first_person, query_cues
+from engram.recall.text import chinese_instructions, first_person, query_cues, russian_instructions
 from engram.recall.text.instruction_feedback import is_approval, remove_praise
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE, InstructionPhrases
-from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE
+from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE, RUSSIAN_STOP_WORDS
 from engram.recall.text.remarks import SETS_UP_ROLE, is_remark, is_self_statement
 from engram.recall.text.small_talk import compute_specificity
-from engram.recall.text.terms import STOP_WORDS, extract_query_terms, split_words, strip_accents, strip_contractions
+from engram.recall.text.terms import (
+    STOP_WORDS,
+    count_words,
+    extract_query_terms,
+    map_words_to_terms,
+    split_words,
+    strip_accents,
+    strip_contractions,
+)
 from engram.recall.text.word_rarity import informativeness
+
+ALL_PHRASES: Final = (*PHRASES_BY_LANGUAGE, russian_instructions.PHRASES, chinese_instructions.PHRASES)
 
 CHARACTERS_MAX: Final = 800
 """A longer message is a document: what that demands is not said to the assistant."""
@@ -38,7 +49,8 @@ CONJUNCTION_RARITY_MAX: Final = 1.0
 """By `word_rarity.informativeness`: "before" has 0.5, "proofread" several times that."""
 
 _IN_THE_FUTURE = re.compile(
-    r"\b(?:(?:in|for) (?:the )?future|going forward|in zukunft|à l'avenir|en el futuro|no futuro|in futuro|in de toekomst|i framtiden)\b"
+    r"\b(?:(?:in|for) (?:the )?future|going forward|in zukunft|à l'avenir|en el futuro|no futuro|in futuro|in de toekomst|i framtiden"
+    r"|в будущем|на будущее|в дальнейшем)\b"
 )
 """After the verb this is often about something else: "give me tips to avoid it in the future"."""
 
@@ -65,17 +77,30 @@ _LENGTH_WORDS_TEXT = (
 _LENGTH_WORDS = frozenset(_LENGTH_WORDS_TEXT.split())
 _CALL_ME = re.compile(
     r"\bcall me\b|\bnenne?n?(?: sie)? mich\b|\bappelle[sz]?[- ]moi\b|\bappelez[- ]moi\b|\bllámame\b|\bcham[ea]\b|\bchiamami\b|\bnoem me\b|\bkalla mig\b"
+    rf"|{russian_instructions.CALL_ME}"
 )
 _FORM_OF_ADDRESS = re.compile(
     r"\b(?:duze?n?|sieze?n?|tuto(?:ie|yez)|vouvo(?:ie|yez)|tutéame|trátame|dammi del|dare del|zeg maar)\b"
 )
+_CYRILLIC = re.compile("[\u0400-\u04ff]")
+_HAN = re.compile("[\u4e00-\u9fff]+")
+_RUSSIAN_AND_CHINESE_TOPICS = {
+    LANGUAGE_TOPIC: re.compile(f"{russian_instructions.LANGUAGE_NAME}|{chinese_instructions.LANGUAGE_NAME}"),
+    LENGTH_TOPIC: re.compile(f"{russian_instructions.LENGTH}|{chinese_instructions.LENGTH}"),
+    NAME_TOPIC: re.compile(chinese_instructions.CALL_ME),
+    ADDRESS_TOPIC: re.compile(russian_instructions.FORM_OF_ADDRESS),
+}
 
-
-_CLAUSE_END = re.compile(r",? (?:because|since|as|so|and|but) |, | [-–—] ")  # noqa: RUF001
-_CHANGE_OF_SUBJECT = re.compile(r".{0,9}\b(?:by the way|btw|more thing|another thing|übrigens|au fait|por cierto)")
+_CLAUSE_END = re.compile(
+    r",? (?:because|since|as|so|and|but|потому что|так как) |, |，(?:因为)?|(?<=[\u4e00-\u9fff]),| [-–—] "  # noqa: RUF001
+)
+_CONDITION = re.compile(r"^(?:когда|если|чтобы)\b|如果|时候?$")
+_CHANGE_OF_SUBJECT = re.compile(
+    r".{0,9}\b(?:by the way|btw|more thing|another thing|übrigens|au fait|por cierto|кстати|对了|另外|顺便)"
+)
 
 _split_words = re.compile(r"[\w'-]+").findall
-_COURTESIES = frozenset(["please", "bitte", "mich", "mir", "moi", "alsjeblieft", "mig", "snälla"])
+_COURTESIES = frozenset(["please", "bitte", "mich", "mir", "moi", "alsjeblieft", "mig", "snälla", "пожалуйста", "мне"])
 """Ignored between the verb and the word that says how long an instruction applies."""
 
 
@@ -95,6 +120,10 @@ class InstructionPatterns(NamedTuple):
     negation: re.Pattern[str]
     words_after_verb: int
     """How far after the verb "always" may stand. English has it before: "translate never again" is about these words."""
+    task: re.Pattern[str]
+    """Any request, at the beginning of a sentence."""
+    exception: re.Pattern[str] | None
+    has_spaces: bool
 
 
 class NumberedMessage(NamedTuple):
@@ -121,9 +150,11 @@ class StandingInstruction(NamedTuple):
 def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
     """Return a language's patterns, compiled at the first use."""
     is_english = phrases is PHRASES_BY_LANGUAGE[0]
+    edge = r"\b" if phrases.has_spaces else ""
+    verb_end = r"(?![\w'-])" if phrases.has_spaces else ""
     # Bounded: the phrases overlap ("no", "nunca más", "no nunca más"), so each repetition doubles the ways to match.
-    opening = rf"(?:(?:{phrases.fillers}|{phrases.from_now_on}|{phrases.always})\b[\s,–-]*){{0,6}}"  # noqa: RUF001
-    verb = rf"(?P<verb>{phrases.verbs})(?![\w'-])"
+    opening = rf"(?:(?:{phrases.fillers}|{phrases.from_now_on}|{phrases.always}){edge}[\s,–-]*){{0,6}}"  # noqa: RUF001
+    verb = rf"(?P<verb>{phrases.verbs}){verb_end}"
     polite_request = rf"(?P<asking>{phrases.polite_requests})\b"
     condition = r"(?:for|when|whenever|if|in) [^,]{2,60}, (?=(?:please )?(?:always|never) )"
     # Other languages put the verb after "can you" in the infinitive, which is not listed, and often last.
@@ -135,14 +166,41 @@ def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
     return InstructionPatterns(
         opening=re.compile(rf"^{opening}"),
         request=re.compile(rf"^{request}"),
-        from_now_on=re.compile(rf"\b(?:{phrases.from_now_on})\b"),
-        always=re.compile(rf"\b(?:{phrases.always})\b"),
+        from_now_on=re.compile(rf"{edge}(?:{phrases.from_now_on}){edge}"),
+        always=re.compile(rf"{edge}(?:{phrases.always}){edge}"),
         standalone=re.compile(rf"^{opening}(?:{phrases.standalone})"),
-        revocation=re.compile(rf"\b(?:{phrases.revocations})\b"),
-        cessation=re.compile(rf"^{opening}(?:(?:{phrases.polite_requests}) {opening})?(?:{phrases.cessation})\b"),
-        negation=re.compile(rf"\b(?:{phrases.negation})\b"),
+        revocation=re.compile(rf"{edge}(?:{phrases.revocations}){edge}"),
+        cessation=re.compile(rf"^{opening}(?:(?:{phrases.polite_requests}) {opening})?(?:{phrases.cessation}){edge}"),
+        negation=re.compile(rf"{edge}(?:{phrases.negation}){edge}"),
         words_after_verb=0 if is_english else 2,
+        task=re.compile(rf"^{opening}(?:{phrases.tasks})" if phrases.tasks else rf"^{request}"),
+        exception=re.compile(phrases.exceptions) if phrases.exceptions else None,
+        has_spaces=phrases.has_spaces,
     )
+
+
+@cache
+def _compile_frame() -> re.Pattern[str]:
+    """Return the pattern of the Russian and Chinese words that are common to all instructions."""
+    return re.compile(f"{russian_instructions.FRAME}|{chinese_instructions.FRAME}")
+
+
+def _iter_patterns_for_script(plain: str) -> Iterator[InstructionPatterns]:
+    yield from map(compile_patterns, PHRASES_BY_LANGUAGE)
+    if plain.isascii():
+        return
+    if _CYRILLIC.search(plain):
+        yield compile_patterns(russian_instructions.PHRASES)
+    if _HAN.search(plain):
+        yield compile_patterns(chinese_instructions.PHRASES)
+
+
+def _is_russian_or_chinese(text: str) -> bool:
+    return not text.isascii() and bool(_CYRILLIC.search(text) or _HAN.search(text))
+
+
+def _split_keywords(plain: str) -> Sequence[str]:
+    return split_words(plain) if _is_russian_or_chinese(plain) else _split_words(plain)
 
 
 def _index_languages_by_word(keyword_lists: Iterable[str]) -> dict[str, tuple[int, ...]]:
@@ -154,8 +212,8 @@ def _index_languages_by_word(keyword_lists: Iterable[str]) -> dict[str, tuple[in
     return languages_by_word
 
 
-_languages_by_instruction_keyword = _index_languages_by_word(of.instruction_keywords for of in PHRASES_BY_LANGUAGE)
-_languages_by_revocation_keyword = _index_languages_by_word(of.revocation_keywords for of in PHRASES_BY_LANGUAGE)
+_languages_by_instruction_keyword = _index_languages_by_word(of.instruction_keywords for of in ALL_PHRASES)
+_languages_by_revocation_keyword = _index_languages_by_word(of.revocation_keywords for of in ALL_PHRASES)
 _instruction_keywords, _revocation_keywords = (
     frozenset(_languages_by_instruction_keyword),
     frozenset(_languages_by_revocation_keyword),
@@ -180,7 +238,7 @@ def detect_instructions(text: str, text_words: Collection[str]) -> InstructionFl
     ):
         return NO_FLAGS
     has_instruction = not _instruction_keywords.isdisjoint(text_words) and bool(_find_instruction_sentences(text))
-    is_short = len(text_words) <= REVOCATION_WORDS_MAX and not _revocation_keywords.isdisjoint(text_words)
+    is_short = not _revocation_keywords.isdisjoint(text_words) and count_words(text_words) <= REVOCATION_WORDS_MAX
     sentences = _split_sentences(text) if is_short else ()
     return InstructionFlags(
         has_instruction, any(_may_revoke(each.plain) or _is_cessation(each.plain) for each in sentences)
@@ -227,11 +285,21 @@ def remove_instructions(text: str, quotes: Sequence[str]) -> str:
     for each in reversed(split_sentences(text)):
         is_quoted = any(quote in each.text or each.text in quote for quote in quotes)
         if is_quoted or each.start in instructions or (any(instructions.values()) and SETS_UP_ROLE.search(each.plain)):
-            clauses = _CLAUSE_END.split(each.text.rstrip(".!"))
-            own = [one for one in clauses if is_self_statement(one.lower()) and one not in " ".join(quotes)]
-            kept = "".join(f"{one}. " for one in own if len(clauses) > 1)
+            clauses = _CLAUSE_END.split(each.text.rstrip(".!。\uff01"))
+            own = [one for one in clauses if _may_state_fact(one.lower()) and one not in " ".join(quotes)]
+            full_stop = "。" if each.text.endswith("。") else ". "
+            kept = "".join(one + full_stop for one in own if len(clauses) > 1)
             text = text[: each.start] + kept + text[each.start + len(each.text) :].lstrip()
     return text.strip() if compute_specificity(text) or first_person.is_about_author(text) else ""
+
+
+def _may_state_fact(clause: str) -> bool:
+    if is_self_statement(clause):
+        return True
+    # These languages leave out "my": "女儿过敏" is "my daughter is allergic".
+    if not _is_russian_or_chinese(clause) or is_request(clause) or _CONDITION.search(clause):
+        return False
+    return len(_split_subject_words(clause)) > 1 and not any(_iter_candidate_patterns(clause))
 
 
 class _ParsedSentence(NamedTuple):
@@ -282,8 +350,12 @@ def _parse_sentence(sentence: Sentence, *, is_instruction: bool) -> _ParsedSente
         return None
     # The words that make it local are no subject: two instructions "for this chat" do not replace each other.
     text = sentence.plain if sentence.is_local else sentence.text
-    approves = may_revoke and not (is_instruction or is_cessation) and is_approval(sentence.plain)
-    words = remove_praise(split_words(text)) if approves else split_words(text)
+    # The Russian and Chinese revocations have no wording that may as well approve.
+    may_approve = may_revoke and not (is_instruction or is_cessation or _is_russian_or_chinese(text))
+    approves = may_approve and is_approval(sentence.plain)
+    words = _split_subject_words(text) if _is_russian_or_chinese(text) else split_words(text)
+    if approves:
+        words = remove_praise(words)
     return _ParsedSentence(
         start=sentence.start,
         end=sentence.start + len(sentence.text),
@@ -296,6 +368,15 @@ def _parse_sentence(sentence: Sentence, *, is_instruction: bool) -> _ParsedSente
         is_approval=approves,
         is_local=sentence.is_local,
     )
+
+
+def _split_subject_words(text: str) -> list[str]:
+    """Return what a Russian or Chinese sentence is about. Chinese gives pairs: unrelated words share single characters."""
+    subject = _compile_frame().sub(" ", text.lower())
+    words = [word for word in split_words(_HAN.sub(" ", subject)) if word not in RUSSIAN_STOP_WORDS]
+    for run in _HAN.findall(subject.replace("语", "文")):  # 英语 and 英文 are the same language
+        words += list(map("".join, pairwise(run))) or [run]
+    return words
 
 
 def _is_prohibition(sentence: Sentence) -> bool:
@@ -345,15 +426,15 @@ def _iter_candidate_patterns(plain: str) -> Iterator[InstructionPatterns]:
     """Yield the patterns of the languages in which a sentence may be an instruction."""
     languages = {
         language
-        for word in _instruction_keywords.intersection(_split_words(plain))
+        for word in _instruction_keywords.intersection(_split_keywords(plain))
         for language in _languages_by_instruction_keyword[word]
     }
-    return (compile_patterns(PHRASES_BY_LANGUAGE[language]) for language in sorted(languages))
+    return (compile_patterns(ALL_PHRASES[language]) for language in sorted(languages))
 
 
 def is_request(plain: str) -> bool:
     """Return whether a lower-case text begins by telling the assistant what to do."""
-    return any(patterns.request.match(plain) for patterns in map(compile_patterns, PHRASES_BY_LANGUAGE))
+    return any(patterns.task.match(plain) for patterns in _iter_patterns_for_script(plain))
 
 
 def _has_from_now_on_phrase(plain: str) -> bool:
@@ -373,7 +454,7 @@ def _opens_with_filler(plain: str) -> bool:
 def _is_lead_in(plain: str) -> bool:
     """Return whether the words before a colon name no speaker, source or task: "One more thing:", "Before we start:"."""
     lead_in = plain.rstrip(": ")
-    if any(patterns.opening.fullmatch(lead_in) for patterns in map(compile_patterns, PHRASES_BY_LANGUAGE)):
+    if any(patterns.opening.fullmatch(lead_in) for patterns in _iter_patterns_for_script(lead_in)):
         return True
     match _split_words(lead_in):
         case [conjunction, subject, verb]:
@@ -394,6 +475,7 @@ def _is_instruction(sentence: Sentence) -> bool:
     return any(
         _is_standalone_instruction(part, sentence.text, patterns) or _is_lasting_request(part, patterns)
         for patterns in _iter_candidate_patterns(sentence.plain)
+        if patterns.exception is None or not patterns.exception.search(sentence.plain)
         for part in parts
     ) and bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
 
@@ -411,7 +493,8 @@ def _is_lasting_request(plain: str, patterns: InstructionPatterns) -> bool:
     request = patterns.request.match(plain)
     if request is None or (plain.endswith("?") and not request["asking"]):
         return False
-    rest = plain[request.end() :]
+    # Chinese has the time before the verb. After it, 以后 means "after".
+    rest = plain[request.end() :] if patterns.has_spaces else ""
     if patterns.from_now_on.search(request[0] + _IN_THE_FUTURE.sub(" ", rest)):
         return True
     following = [word for word in _split_words(rest) if word not in _COURTESIES][: patterns.words_after_verb]
@@ -428,19 +511,23 @@ def _is_cessation(plain: str) -> bool:
 
 def _iter_revocation_patterns(plain: str) -> Iterator[InstructionPatterns]:
     """Yield the patterns of the languages in which a sentence may end an instruction."""
-    text_words = _split_words(plain)
-    keywords = _revocation_keywords.intersection(text_words) if len(text_words) <= REVOCATION_WORDS_MAX else ()
+    text_words = _split_keywords(plain)
+    keywords = _revocation_keywords.intersection(text_words) if count_words(text_words) <= REVOCATION_WORDS_MAX else ()
     languages = {position for word in keywords for position in _languages_by_revocation_keyword[word]}
-    return (compile_patterns(PHRASES_BY_LANGUAGE[position]) for position in sorted(languages))
+    return (compile_patterns(ALL_PHRASES[position]) for position in sorted(languages))
 
 
 def _extract_topics(sentence: str) -> frozenset[str]:
     """Return the topics of an instruction: its terms, without those common to all instructions."""
     plain = sentence.lower().replace("’", "'")  # noqa: RUF001
     text_words = {strip_accents(strip_contractions(word)) for word in split_words(plain)}
-    topics = {
-        str(term) for word, term in extract_query_terms(sentence, words_max=64).items() if word not in _common_words
-    }
+    if _is_russian_or_chinese(plain):
+        topics = {topic for topic, pattern in _RUSSIAN_AND_CHINESE_TOPICS.items() if pattern.search(plain)}
+        terms = map_words_to_terms(_split_subject_words(plain), words_max=64)
+    else:
+        topics = set()
+        terms = extract_query_terms(sentence, words_max=64)
+    topics.update(str(term) for word, term in terms.items() if word not in _common_words)
     if not _LANGUAGE_NAMES.isdisjoint(text_words):
         topics.add(LANGUAGE_TOPIC)
     if _CALL_ME.search(plain):

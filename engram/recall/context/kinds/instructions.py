@@ -5,9 +5,10 @@ the messages up to the next long pause.
 
 ## Standing instructions
 
-The rules cover English, German, French, Spanish, Portuguese, Italian, Dutch and Swedish. They ignore quoted or pasted text, messages over
-800 characters, text after a colon, a sentence after another request, and what users say to each other. Among named speakers, only its own
-ends an instruction. If the assistant may have refused one, its reply is shown with it.
+The rules cover English, German, French, Spanish, Portuguese, Italian, Dutch, Swedish, Russian and simplified Chinese.
+They ignore quoted or pasted text, messages over 800 characters, text after a colon, a sentence after another request,
+and what users say to each other. Among named speakers, only its own ends an instruction.
+If the assistant may have refused one, its reply is shown with it.
 
 A withdrawal needs explicit wording, too: "Stop answering in French" is recognized, "Enough French" is not. A short complaint about the next
 answer ("that got old fast") also ends an instruction, but about half of those are missed.
