@@ -120,8 +120,8 @@ class InstructionPatterns(NamedTuple):
     negation: re.Pattern[str]
     words_after_verb: int
     """How far after the verb "always" may stand. English has it before: "translate never again" is about these words."""
-    task: re.Pattern[str]
-    """Any request, at the beginning of a sentence."""
+    task: re.Pattern[str] | None
+    """Any request, in a language whose `request` matches only some."""
     exception: re.Pattern[str] | None
     has_spaces: bool
 
@@ -153,7 +153,7 @@ def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
     edge = r"\b" if phrases.has_spaces else ""
     verb_end = r"(?![\w'-])" if phrases.has_spaces else ""
     # Bounded: the phrases overlap ("no", "nunca más", "no nunca más"), so each repetition doubles the ways to match.
-    opening = rf"(?:(?:{phrases.fillers}|{phrases.from_now_on}|{phrases.always}){edge}[\s,–-]*){{0,6}}"  # noqa: RUF001
+    opening = rf"(?:(?:{phrases.fillers}|{phrases.from_now_on}|{phrases.always}){edge}[\s,–-]*+){{0,6}}"  # noqa: RUF001
     verb = rf"(?P<verb>{phrases.verbs}){verb_end}"
     polite_request = rf"(?P<asking>{phrases.polite_requests})\b"
     condition = r"(?:for|when|whenever|if|in) [^,]{2,60}, (?=(?:please )?(?:always|never) )"
@@ -173,7 +173,7 @@ def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
         cessation=re.compile(rf"^{opening}(?:(?:{phrases.polite_requests}) {opening})?(?:{phrases.cessation}){edge}"),
         negation=re.compile(rf"{edge}(?:{phrases.negation}){edge}"),
         words_after_verb=0 if is_english else 2,
-        task=re.compile(rf"^{opening}(?:{phrases.tasks})" if phrases.tasks else rf"^{request}"),
+        task=re.compile(rf"^{opening}(?:{phrases.tasks})") if phrases.tasks else None,
         exception=re.compile(phrases.exceptions) if phrases.exceptions else None,
         has_spaces=phrases.has_spaces,
     )
@@ -434,7 +434,7 @@ def _iter_candidate_patterns(plain: str) -> Iterator[InstructionPatterns]:
 
 def is_request(plain: str) -> bool:
     """Return whether a lower-case text begins by telling the assistant what to do."""
-    return any(patterns.task.match(plain) for patterns in _iter_patterns_for_script(plain))
+    return any((patterns.task or patterns.request).match(plain) for patterns in _iter_patterns_for_script(plain))
 
 
 def _has_from_now_on_phrase(plain: str) -> bool:
