@@ -13,10 +13,14 @@ from msgspec.structs import replace
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.packing.candidates import CarriedMemories, ContextCandidates
 from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.context.selection.followed_requests import (
+    FollowedRequest,
+    depends_on_earlier_turns,
+    find_followed_requests,
+)
 from engram.recall.context.selection.guess_groups import take_guesses
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
-from engram.recall.prompt.followed_requests import FollowedRequest, depends_on_earlier_turns, find_followed_requests
 from engram.recall.search_types import SearchHit
 from engram.recall.text.first_person import is_about_author
 from engram.recall.text.requests import asks_for_something

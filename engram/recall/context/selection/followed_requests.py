@@ -35,7 +35,7 @@ class FollowedRequest(NamedTuple):
 def find_followed_requests(messages: Sequence[MessageRow]) -> list[FollowedRequest]:
     """Return the requests that the user's last message may be about, the likeliest first."""
     followed = list(islice(_walk_back(messages), FOLLOW_UPS_MAX))
-    with_subject = [each for each in followed if _has_subject(messages[each.position].text)]
+    with_subject = [each for each in followed if has_subject(messages[each.position].text)]
     if not with_subject:
         return sorted(followed, key=lambda each: depends_on_earlier_turns(messages[each.position].text))[:REQUESTS_MAX]
     others = [each._replace(is_likely=False) for each in followed if each not in with_subject]
@@ -68,7 +68,8 @@ def _is_likely_follow_up(text: str) -> bool:
     return estimate_specificity(text) < LIKELY_SPECIFICITY_MAX
 
 
-def _has_subject(text: str) -> bool:
+def has_subject(text: str) -> bool:
+    """Return whether a message more likely is a request of its own than a follow-up."""
     return not _is_likely_follow_up(text) or (is_about_author(text) and not depends_on_earlier_turns(text))
 
 
