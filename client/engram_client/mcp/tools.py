@@ -344,7 +344,8 @@ class MemoryTools:
             explain=True,
         )
         # A strict node leaves messages out instead of guessing them. Where all of them match, there was nothing to guess.
-        if not has_guesses(context) and (context.omitted or not list_items(context, "memories")):
+        has_omissions = any((each.section, each.reason) != ("files", "threshold") for each in context.omitted)
+        if not has_guesses(context) and (has_omissions or not list_items(context, "memories")):
             return []
         shown = {each.location for each in matches}
         memories, passages = (

@@ -78,7 +78,7 @@ def _complete_sections(
     if inputs.request.include_date:
         sections.append(build_today_section(inputs.now_ms, utc_offset_min, inputs.count_tokens))
     # A response lists no other empty section.
-    return sort_for_display(each for each in sections if each.rows or each.name == "core")
+    return sort_for_display(each for each in sections if each.rows or each.unrelated_rows or each.name == "core")
 
 
 def _add_guesses(

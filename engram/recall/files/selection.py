@@ -4,13 +4,14 @@ Passages are ranked by words and meaning, with the statistics of the files alone
 also *fit* the question: by its cosine and that of its whole file, and by the share and the rarity of the question's words that it has.
 A strict context has only such passages. A broad one has the best of a ranking that trusts words less, and those that do not fit are guesses.
 Only that ranking uses the vectors of another model: the fit is calibrated on the built-in ones.
+That model also judges whether guesses are worth their room: see `relevance`.
 """
 
 import re
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
-from itertools import accumulate, chain
-from operator import attrgetter
+from itertools import accumulate, chain, groupby
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -22,6 +23,16 @@ from engram.projections.primary.rows import EmbeddingSpace, SessionRow
 from engram.recall.files.dates import find_asked_spans, is_within, names_date
 from engram.recall.files.index import FileDetails, PassageBlock
 from engram.recall.files.references import FileEntry, asks_for_file_names, find_referenced_files
+from engram.recall.files.relevance import (
+    CALIBRATIONS,
+    CHANCE_PASSAGES_MIN,
+    Flags,
+    Relevance,
+    compute_chances,
+    judge_relevance,
+    mark_small_files,
+    mark_unread_files,
+)
 from engram.recall.index.builtin_vectors import embed_query
 from engram.recall.ranking.bm25 import idf, merge_word_forms, row_bm25
 from engram.recall.ranking.exact_match import compute_identifier_lift, find_terms_and_identifiers
@@ -46,6 +57,13 @@ BROAD_WORDS_WEIGHT: Final = 5.0
 """Deviations of the cosine that all words of a question are worth. Standardized BM25 puts one chance word above the nearest vector."""
 BROAD_SIZE_WEIGHT: Final = 0.5
 
+RELATED_WORDS_WEIGHT: Final = 2.5
+RELATED_BUILTIN_WEIGHT: Final = 0.5
+"""If a model finds the files related, the built-in vectors take over a part of the words' weight: they match synonyms, too."""
+
+LITERAL_SHARE_MIN: Final = 0.7
+"""A passage with this share of a question's BM25 is never unrelated: a model overlooks a name in a text on something else."""
+
 COVERAGE_WEIGHT: Final = 0.5
 RARITY_WEIGHT: Final = 0.04
 RARITY_MAX: Final = 20.0
@@ -53,8 +71,6 @@ SUBJECT_WEIGHT: Final = 0.5
 SUBJECT_PRIOR_PASSAGES: Final = 5
 """The mean cosine of a file counts as if it had so many unrelated passages more: that of a short file is mostly chance."""
 CHANCE_WEIGHT: Final = 0.1
-CHANCE_PASSAGES_MIN: Final = 30
-"""Among more passages more fit by chance. Each file gets the same share of that, so large ones do not silence a small one."""
 
 LEADING: Final = 3
 LEADING_FIT_MIN: Final = 0.2
@@ -147,6 +163,18 @@ class PassageSelection(NamedTuple):
     """Those whose vectors ranked."""
     lists_files: bool = False
     """Whether it asks which files there are. `passages` then has the first of each, the newest file first."""
+    relevance: Relevance | None = None
+    """None if no model has judged."""
+    unrelated: Sequence[ChosenPassage] = ()
+    """The guesses that the model has ruled out, the best first."""
+
+
+class _Judgement(NamedTuple):
+    """What a calibrated model says of a question."""
+
+    relevance: Relevance
+    is_unread: Flags
+    """Of each passage: whether it says nothing of its file."""
 
 
 class _Scores(NamedTuple):
@@ -160,6 +188,7 @@ class _Scores(NamedTuple):
     is_about_files: bool
     bm25: Floats
     file_sizes: Numbers
+    judgement: _Judgement | None
 
 
 def select_passages(
@@ -186,16 +215,19 @@ def select_passages(
     if query.is_broad and scores.is_about_files and not scores.has_better_model:
         # Shared words are no chance then, and say as much as these vectors: the two rankings take turns.
         best = np.column_stack([best, top_k_positions(scores.ranks, CANDIDATES)]).ravel()
+    is_unrelated = _mark_unrelated(scope, scores) & ~is_match
     first = _order_named(named, scores, ranks)
     first = first[np.isin(first, [*chain(*dated)], invert=True).argsort(kind="stable")]
     is_match[first] = True
+    is_unrelated[first] = False
     if not named and (likely := dated or _find_topic(scope, starts, query, embedder)):
         leading, are_fitting = _rank_likely(likely, scores, ranks)
         is_match[leading] |= are_fitting | bool(dated and names_date(query.request or query.text))
+        is_unrelated[leading] = False
         best = np.concatenate([leading, best])
     best = best[is_match[best]] if named or not query.is_broad else best
     chosen: dict[int, ChosenPassage] = {}
-    for positions, tokens_max in ((first, query.max_tokens), (best, np.inf)):
+    for positions, tokens_max in ((first, query.max_tokens), (best[~is_unrelated[best]], np.inf)):
         tokens = 0
         for position in dict.fromkeys(positions.tolist()):
             each = chosen.setdefault(position, _choose(scope, starts, position, is_guess=not is_match[position]))
@@ -204,7 +236,20 @@ def select_passages(
     indexes = [(block.model_rows or block).rows if vectors_of else block.rows for block in blocks]
     models = sorted({space.model for index in indexes for space in index.chunks}) if query.explain else ()
     named_files = {_choose(scope, starts, span.start).file_key for span in named}
-    return PassageSelection(list(chosen.values()), named_files, scope.degraded, models)
+    unrelated = [_choose(scope, starts, position, is_guess=True) for position in best[is_unrelated[best]].tolist()]
+    relevance = scores.judgement.relevance if scores.judgement else None
+    return PassageSelection(
+        list(chosen.values()), named_files, scope.degraded, models, relevance=relevance, unrelated=unrelated
+    )
+
+
+def _mark_unrelated(scope: FileScope, scores: _Scores) -> Flags:
+    """Return for each passage whether the model rules it out as a guess."""
+    if scores.judgement is None or scores.judgement.relevance != "unrelated":
+        return np.zeros(len(scores.ranks), np.bool_)
+    owners = groupby(scope.blocks, itemgetter(0))
+    is_small: Flags = np.concatenate([mark_small_files([block for _, block in blocks]) for _, blocks in owners])
+    return ~(scores.judgement.is_unread | is_small)
 
 
 def _choose(scope: FileScope, starts: Sequence[int], position: int, *, is_guess: bool = False) -> ChosenPassage:
@@ -277,16 +322,6 @@ def _score_passages(
     size_penalties = np.log(np.maximum(file_sizes, CHANCE_PASSAGES_MIN)).repeat(file_sizes)
     ranks = standardize_scores(bm25) + meanings - size_penalties
     ranks += compute_identifier_lift(exact, ranks, question, IDENTIFIER_MARGIN)
-    has_better_model = False
-    if vectors_of is not None:
-        models = {block.model_rows.space.model for block in blocks if block.model_rows}
-        has_better_model = is_english_query(query) or ENGLISH_MODELS.isdisjoint(models)
-        model_indexes = [(block.model_rows or block).rows for block in blocks]
-        _, meanings = fuse_scores(
-            bm25, compute_dense_similarities(model_indexes, vectors_of(word_idf), size), (0.0, 1.0)
-        )
-    broad_ranks = meanings + BROAD_WORDS_WEIGHT * bm25 / (term_idf.sum() or 1.0) - BROAD_SIZE_WEIGHT * size_penalties
-    broad_ranks += compute_identifier_lift(exact, broad_ranks, question, IDENTIFIER_MARGIN)
     weights = np.zeros(len(slots))
     for word, term in query.terms.items():
         weights[slots[term]] = 1.0 + informativeness(word)
@@ -294,14 +329,53 @@ def _score_passages(
     words = COVERAGE_WEIGHT * shared / max(weights.sum(), 1.0) + RARITY_WEIGHT * np.minimum(shared, RARITY_MAX)
     fits = cosines + words + _compute_file_fits(cosines, file_sizes).repeat(file_sizes)
     is_about_files = fits[top_k_positions(ranks, LEADING)].max() >= LEADING_FIT_MIN
-    return _Scores(ranks, broad_ranks, fits, has_better_model, is_about_files, bm25, file_sizes)
+    word_shares = bm25 / (term_idf.sum() or 1.0)
+    has_better_model, judgement = False, None
+    if vectors_of is not None:
+        models = {block.model_rows.space.model for block in blocks if block.model_rows}
+        has_better_model = is_english_query(query) or ENGLISH_MODELS.isdisjoint(models)
+        model_indexes = [(block.model_rows or block).rows for block in blocks]
+        similarities = compute_dense_similarities(model_indexes, vectors_of(word_idf), size)
+        _, meanings = fuse_scores(bm25, similarities, (0.0, 1.0))
+        if has_better_model:
+            has_words = is_about_files or len(exact.rows) > 0 or word_shares.max() >= LITERAL_SHARE_MIN
+            judgement = _judge(blocks, file_sizes, vectors_of, has_words=has_words)
+    broad_ranks = _rank_broadly(meanings, cosines, word_shares, judgement) - BROAD_SIZE_WEIGHT * size_penalties
+    broad_ranks += compute_identifier_lift(exact, broad_ranks, question, IDENTIFIER_MARGIN)
+    return _Scores(ranks, broad_ranks, fits, has_better_model, is_about_files, bm25, file_sizes, judgement)
+
+
+def _judge(
+    blocks: Sequence[PassageBlock], file_sizes: Numbers, vectors_of: VectorFunction, *, has_words: bool
+) -> _Judgement | None:
+    """Return None unless a calibrated model has read a file. A question that has the files' words is never unrelated."""
+    space = next((block.model_rows.space for block in blocks if block.model_rows), None)
+    if space is None or space.model not in CALIBRATIONS:
+        return None
+    # No weights: they stress the words that the files lack, and so move a question in everyday words away from them.
+    vectors = {space: vectors_of({})[space]}
+    indexes = [(block.model_rows or block).rows for block in blocks]
+    similarities = compute_dense_similarities(indexes, vectors, int(file_sizes.sum()))
+    is_unread = mark_unread_files(similarities.has_vector, file_sizes)
+    if is_unread.all():
+        return None
+    relevance = judge_relevance(similarities, file_sizes, CALIBRATIONS[space.model])
+    return _Judgement("uncertain" if has_words and relevance == "unrelated" else relevance, is_unread)
+
+
+def _rank_broadly(
+    meanings: Floats, builtin_cosines: Floats, word_shares: Floats, judgement: _Judgement | None
+) -> Floats:
+    if judgement is None or judgement.relevance != "related":
+        return meanings + BROAD_WORDS_WEIGHT * word_shares
+    both = meanings + standardize_scores(builtin_cosines, RELATED_BUILTIN_WEIGHT)
+    return standardize_scores(both) + RELATED_WORDS_WEIGHT * word_shares
 
 
 def _compute_file_fits(cosines: Floats, file_sizes: Numbers) -> Floats:
     """Return what each file adds to the fit of its passages: for being about the question's subject, less for its chances."""
     subjects = np.add.reduceat(cosines, file_sizes.cumsum() - file_sizes) / (file_sizes + SUBJECT_PRIOR_PASSAGES)
-    chances = np.log(np.maximum(file_sizes * len(file_sizes), CHANCE_PASSAGES_MIN))
-    fits: Floats = SUBJECT_WEIGHT * subjects - CHANCE_WEIGHT * chances
+    fits: Floats = SUBJECT_WEIGHT * subjects - CHANCE_WEIGHT * compute_chances(file_sizes)
     return fits
 
 

@@ -69,6 +69,8 @@ class Admission:
 
     def admit_section(self, section: ListSection) -> ListSection:
         """Return a list section as it may be shown. Its pieces can be masked, but no rule withholds one."""
+        if section.unrelated_rows:
+            section = replace(section, unrelated_rows=list(map(self._mask_unrelated, section.unrelated_rows)))
         masked: dict[int, ContextPiece] = {}
         for row in section.rows:
             kind: PieceKind = "guessed_passage" if section.is_guess(row) else PIECE_KINDS[section.name]
@@ -88,6 +90,12 @@ class Admission:
             by_priority=[masked.get(id(row), row) for row in section.by_priority],
             masked_rows=list(masked.values()),
         )
+
+    def _mask_unrelated(self, passage: ContextPiece) -> ContextPiece:
+        """An explanation quotes a passage that is left out."""
+        decision = admit(Line("guessed_passage", passage.text), self._evidence)
+        assert decision.text is not None, "no rule withholds a piece"
+        return replace_text(passage, decision.text, self._count_tokens(decision.text)) if decision.rules else passage
 
     def needs_pleas(self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]) -> bool:
         """Return whether the context has anything that a plea could be about."""

@@ -3,11 +3,15 @@
 ## Passages
 
 * A passage has up to 800 bytes, and as much again of footnotes. It never crosses a page or a heading.
-* If no passage matches, files get at most 500 unused tokens. Where a context has no [guesses](rules.md#guesses), it has no guessed
-  passages.
+* The recall model judges by the nearest passage whether a request is about the files. If so, guessed passages get up to 2 000 tokens: half
+  of the unused budget, and what guessed messages leave. If not, they get none, and `omitted` lists the ten best as `threshold`.
+* If it is in doubt and no passage matches, files get at most 500 unused tokens. So do files that it has not read, an owner's small files
+  if they have 500 tokens together, and all files without that model. Where a context has no [guesses](rules.md#guesses), it has no
+  guessed passages.
 * A request gets a whole file by its name with the extension, or in English by a part of the name. The newest file is "this" or "it" for an
   hour and three messages, "the document" for a day, and "the file I uploaded" at any time.
-* A follow-up keeps its file: if one of the user's last six messages clearly meant a file, its five best passages come first.
+* A follow-up keeps its file: if one of the user's last six messages clearly meant a file, its five best passages come first. With the
+  recall model, a short follow-up also gets the passages of the request that it is about, as guesses.
 * A passage has the date in its nearest heading or its file's name: `2026-05-14`, `20260514`, `14.05.2026`, `14 May 2026` or `May_2026`. In
   `03-04-2026` the day is first. Dates in the text do not count, and searches use none.
 * A node indexes about 1 MB a second, after an upgrade or rebuild and on a follower at the first question. A context waits two seconds for
@@ -37,7 +41,10 @@ from engram.recall.context.layout.response_items import Item
 from engram.recall.context.layout.sections import ListSection, OwnedLines
 from engram.recall.context.message_recall import MessageSearcher
 from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
+from engram.recall.context.selection.carried_passages import carry_passages, list_followed_requests
+from engram.recall.context.selection.query import ContextQuery
 from engram.recall.files.index import FileDetails
+from engram.recall.files.relevance import GUESSES_TOKENS_MAX
 from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
 from engram.recall.text.date_parsing import MINUTE_MS
 
@@ -47,8 +54,10 @@ FILES_TOKENS_MAX: Final = 2_000
 FILES_SHARE: Final = 1 / 2
 """Their share of the budget before messages get theirs."""
 
-GUESSES_TOKENS_MAX: Final = 500
-"""What files get of the unused budget if no passage fits the question."""
+RELATED_SHARE: Final = 1 / 2
+"""Of what the conversation leaves: the share of related files before guessed messages, if no passage fits."""
+
+UNRELATED_REPORTED_MAX: Final = 10
 
 GUESSES_SHARE: Final = 1 / 3
 """Of what the conversation and the fitting passages leave: the share of guessed messages if a passage fits, else of guessed passages."""
@@ -106,32 +115,58 @@ class _PassageSection(ListSection, frozen=True, kw_only=True):
 
 async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -> FilesSection:
     """Return the passages of the user's and the agent's files that the question needs, in the order of their files."""
-    request, sessions = inputs.request, inputs.sources.file_sessions
-    if not sessions or inputs.question is None or request.max_tokens <= 0:
+    if not inputs.sources.file_sessions or inputs.question is None or inputs.request.max_tokens <= 0:
         return FilesSection()
+    selection = await _select_passages(searcher, inputs, inputs.question)
+    if not selection.passages and not selection.unrelated:
+        return FilesSection((), selection.degraded, selection.models)
+    return FilesSection((_build_section(selection, inputs),), selection.degraded, selection.models)
+
+
+async def _select_passages(
+    searcher: MessageSearcher, inputs: ContextInputs, question: ContextQuery
+) -> PassageSelection:
+    request = inputs.request
+    sessions = inputs.sources.file_sessions
     query = PassageQuery(
-        inputs.question.text,
+        question.text,
         inputs.now_ms,
         request.max_tokens,
         is_filtered=request.files == "relevant",
         is_broad=inputs.guess_tokens > 0,
-        request=inputs.question.own_text,
+        request=question.own_text,
         topic_index=_find_topic_index(inputs.sources.recent),
         recall_horizon=inputs.recall_horizon,
         explain=request.explain,
         local_now_ms=inputs.now_ms + inputs.sources.utc_offset_min * MINUTE_MS,
-        is_about_period=bool(inputs.question.period),
+        is_about_period=bool(question.period),
         earlier_requests=_list_earlier_requests(inputs),
     )
     selection = await searcher.select_passages(sessions, query)
-    if not selection.passages:
-        return FilesSection((), selection.degraded, selection.models)
+    if selection.relevance is None or selection.named_files or not query.is_filtered:
+        return selection
+    # A client's own query of a session is a search, and follows up on nothing.
+    conversation = inputs.sources.recent if question.message else inputs.sources.previous_turns
+    alone = query._replace(request=None, is_about_period=False, earlier_requests=())
+    earlier = [
+        await searcher.select_passages(sessions, alone._replace(text=row.text))
+        for row in list_followed_requests(question, conversation)
+        if row.tokens < PASTED_TOKENS_MIN
+    ]
+    return carry_passages(selection, earlier, question)
+
+
+def _build_section(selection: PassageSelection, inputs: ContextInputs) -> ListSection:
     pieces = list(_build_pieces(selection, inputs))
-    tokens_max = request.max_tokens if selection.named_files else FILES_TOKENS_MAX
+    unrelated = PassageSelection(selection.unrelated[:UNRELATED_REPORTED_MAX])
+    is_related = selection.relevance == "related"
+    tokens_max = inputs.request.max_tokens if selection.named_files else FILES_TOKENS_MAX
     match_tokens, tokens_max = _limit_guesses(pieces, inputs, tokens_max)
+    if is_related and not match_tokens:
+        tokens_max = max(tokens_max, _limit_related_guesses(inputs))
     if match_tokens < FILES_TOKENS_MAX:  # there is room for all that fit, and no guess may take it
         pieces.sort(key=attrgetter("chosen.is_guess"))
-    section = _PassageSection(
+    return _PassageSection(
         name="files",
         heading=_choose_heading(pieces, len(selection.named_files) - 1),
         named_files=selection.named_files,
@@ -143,9 +178,10 @@ async def read_files_section(searcher: MessageSearcher, inputs: ContextInputs) -
         build_item=_build_item,
         token_budget=lambda max_tokens: min(int(max_tokens * FILES_SHARE), match_tokens),
         tokens_max=tokens_max,
+        final_tokens_max=FILES_TOKENS_MAX if is_related else 0,
+        unrelated_rows=list(_build_pieces(unrelated, inputs)),
         is_guess=attrgetter("chosen.is_guess"),
     )
-    return FilesSection((section,), selection.degraded, selection.models)
 
 
 def _list_earlier_requests(inputs: ContextInputs) -> list[str]:
@@ -173,6 +209,11 @@ def _limit_guesses(pieces: Sequence[_PassagePiece], inputs: ContextInputs, token
     share = 1 - GUESSES_SHARE if matches else GUESSES_SHARE
     total_tokens = match_tokens + int(share * max(unused_tokens, 0))
     return min(match_tokens, tokens_max), min(total_tokens, tokens_max if matches else GUESSES_TOKENS_MAX)
+
+
+def _limit_related_guesses(inputs: ContextInputs) -> int:
+    conversation_tokens = sum([row.tokens for row in (*inputs.sources.opening, *inputs.sources.recent)])
+    return min(int(RELATED_SHARE * (inputs.request.max_tokens - conversation_tokens)), FILES_TOKENS_MAX)
 
 
 def _choose_heading(pieces: Sequence[_PassagePiece], missing_count: int = 0) -> str:

@@ -57,6 +57,10 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """Returns its share of a context's budget, which it gets after facts and before messages; None: `budget_fill` has a rule for it."""
     tokens_max: int = 0
     """After all others, it gets unused tokens until it has so many."""
+    final_tokens_max: int = 0
+    """With `tokens_max`: after guessed messages, too, it gets unused tokens until it has so many."""
+    unrelated_rows: Sequence[ContextPiece] = ()
+    """Pieces that are only reported as left out."""
     is_guess: Callable[[Any], bool] = lambda _: False
     """Returns whether a piece may be unrelated to the question."""
     masked_rows: Sequence[ContextPiece] = ()

@@ -20,7 +20,8 @@ Room is reserved for the user's last message, and the budget is filled in this o
 | with a query | memories get up to nine tenths of the rest, then come summaries and the conversation |
 | without a query | the newest messages; then summaries (a quarter of the rest), memories (a third) and the older conversation |
 
-Unused room goes to more facts, memories and summaries, then to long answers, and then to guesses. If not all facts or statements fit, those
+Unused room goes to more facts, memories and summaries, then to long answers, to guesses, and last to more passages of related files.
+If not all facts or statements fit, those
 that share words with the question win, then the newest. Short memories are preferred, so that one long answer does not push out five. Of
 the turn under way, at most 4 096 messages or 16 million characters are read. `omitted` does not list older messages that the search did not
 offer.
@@ -222,6 +223,14 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     _add_groups(allocation, carried.groups, min(spent_max - allocation.spent, carried.extra_tokens))
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def extend_sections(allocation: BudgetAllocation, spent_max: int) -> None:
+    """Give what the guesses leave of `spent_max` to the sections that can use it."""
+    for section in allocation.candidates.sections:
+        if section.tokens_max and section.final_tokens_max:
+            spent = sum(allocation.section_costs.get(section.name, {}).values())
+            _fill_section(allocation, section.name, min(section.final_tokens_max - spent, spent_max - allocation.spent))
 
 
 def _add_groups(allocation: BudgetAllocation, groups: Iterable[Sequence[SearchHit]], remaining_tokens: int) -> None:

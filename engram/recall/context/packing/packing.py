@@ -48,7 +48,7 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.allocation import BudgetAllocation
-from engram.recall.context.packing.budget_fill import add_guesses, add_long_answers, allocate_budget
+from engram.recall.context.packing.budget_fill import add_guesses, add_long_answers, allocate_budget, extend_sections
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
@@ -135,6 +135,7 @@ def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCo
         allocation = add_long_answers(allocate_budget(candidates, max_tokens, budget, costs), budget_with_guesses)
         certain_tokens = allocation.spent
         add_guesses(allocation, budget_with_guesses)
+        extend_sections(allocation, budget_with_guesses)
         packed = _render_allocation(candidates, allocation, costs)
         if packed.tokens <= room:
             return packed
@@ -238,6 +239,7 @@ def _list_omitted_pieces(
             for row in section.rows
             if id(row) not in row_costs
         ),
+        *(OmittedPiece(each.name, row, "threshold") for each in candidates.sections for row in each.unrelated_rows),
         *hits,
         *_list_other_omitted_memories(candidates, allocation),
         *(OmittedPiece("conversation", message, "budget") for message in messages),
