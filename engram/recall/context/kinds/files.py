@@ -139,7 +139,7 @@ async def _select_passages(
         recall_horizon=inputs.recall_horizon,
         explain=request.explain,
         local_now_ms=inputs.now_ms + inputs.sources.utc_offset_min * MINUTE_MS,
-        is_about_period=bool(question.period),
+        is_about_period=question.is_only_about_period,
         earlier_requests=_list_earlier_requests(inputs),
     )
     selection = await searcher.select_passages(sessions, query)
