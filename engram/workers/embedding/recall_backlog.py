@@ -23,7 +23,8 @@ SMALL_QUERY_SESSIONS_MAX: Final = 16
 OWNERS_MAX: Final = 10_000
 
 REVIEW_GROWTH: Final = 1 / 8
-"""An owner's model is chosen again when their history has grown by this share."""
+REVIEW_TEXTS_MAX: Final = 256
+"""An owner's model is chosen again when their history has grown by this share, or by so many texts: it may have been erased."""
 
 KeyT = TypeVar("KeyT")
 ValueT = TypeVar("ValueT")
@@ -165,7 +166,8 @@ class RecallBacklog:
                     await self._count(model, dict.fromkeys(message_counts, owner))
                 else:
                     queue.remove(owner)
-        self._choices.put(owner, _ModelChoice(model, REVIEW_GROWTH * sum(message_counts.values())))
+        texts_until_review = min(REVIEW_GROWTH * sum(message_counts.values()), REVIEW_TEXTS_MAX)
+        self._choices.put(owner, _ModelChoice(model, texts_until_review))
 
     async def _count(self, model: RecallModelName, owners: Mapping[int, Owner]) -> None:
         if not owners:
