@@ -17,11 +17,19 @@ _word: Final = re.compile("\u2581[^\u2581]*")
 """SentencePiece begins each word with this mark, and no piece spans two words."""
 
 
+class _Piece(msgspec.Struct, array_like=True, gc=False):
+    """No tuple: those would start the garbage collector again and again, while decoding holds the GIL."""
+
+    text: str
+    score: float
+    """Its log probability."""
+
+
 class _UnigramModel(msgspec.Struct, tag="Unigram"):
     unk_id: int
     """The last of the special tokens, which come first."""
-    vocab: list[tuple[str, float]]
-    """Pieces with their log probabilities, by id."""
+    vocab: list[_Piece]
+    """By id."""
 
 
 class UnigramTokenizer:
@@ -32,14 +40,14 @@ class UnigramTokenizer:
         fields = msgspec.json.decode(definition, type=dict[str, msgspec.Raw])
         model = msgspec.json.decode(fields["model"], type=_UnigramModel)
         # As strings, two Latin letters have the hash of one Chinese character.
-        hashes = np.fromiter((hash(piece.encode()) for piece, _ in model.vocab), np.int64)
+        hashes = np.fromiter((hash(piece.text.encode()) for piece in model.vocab), np.int64)
         self._ids = hashes.argsort().astype(np.int32)
         self._hashes = hashes[self._ids]
-        self._scores = np.fromiter((score for _, score in model.vocab), np.float64)[self._ids]
-        self._piece_length_max = max(len(piece) for piece, _ in model.vocab)
+        self._scores = np.fromiter((piece.score for piece in model.vocab), np.float64)[self._ids]
+        self._piece_length_max = max(len(piece.text) for piece in model.vocab)
 
-        model.vocab = [each for number, each in enumerate(model.vocab) if number <= model.unk_id or len(each[0]) == 1]
-        self._characters = np.array([piece for piece, _ in model.vocab])
+        model.vocab = [each for number, each in enumerate(model.vocab) if number <= model.unk_id or len(each.text) == 1]
+        self._characters = np.array([piece.text for piece in model.vocab])
         """An array: the strings lie scattered among the other pieces, and would keep all their memory from being freed."""
         reduced = msgspec.json.encode({**fields, "model": model, "added_tokens": []})
         self._encode_characters = create_encoder(reduced.decode(), add_special_tokens=True)
