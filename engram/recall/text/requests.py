@@ -37,4 +37,6 @@ def may_decide_foreign_order(answer: str, request: str) -> bool:
     """Return whether a short answer may decide on an order that no rule can read: it is not known to be a mere "all right"."""
     if not is_foreign(request) or has_first_person(split_words(request[:CHARACTERS_MAX])[:1]):
         return False
+    if not is_foreign(f"{request[:CHARACTERS_MAX]} {answer}"):  # one odd word in an English exchange
+        return False
     return any(_ASSENT.isdisjoint(meanings[:2]) for _, meanings in translate_words(answer[:CHARACTERS_MAX]))
