@@ -88,7 +88,7 @@ EMBEDDERS: Mapping[str, EmbedderChoice] = {
     "openai": "openai",
 }
 RECALL_MODES: Final[Mapping[str, RecallModeChoice]] = {"strict": "strict", "broad": "broad", "full": "full"}
-RECALL_MODELS: Final[Mapping[str, RecallModelChoice]] = {
+RECALL_MODEL_CHOICES: Final[Mapping[str, RecallModelChoice]] = {
     "auto": "auto",
     "minilm": "minilm",
     "multilingual": "multilingual",
@@ -446,7 +446,7 @@ EMBEDDER_MODEL = Setting[str | None](
 RECALL_MODEL = Setting[RecallModelChoice](
     "ENGRAM_RECALL_MODEL",
     "auto",
-    parsers.choice_parser(RECALL_MODELS),
+    parsers.choice_parser(RECALL_MODEL_CHOICES),
     group=Group.SEARCH,
     description="The [model that ranks broad contexts](models.md#the-recall-model) of long histories, beside the built-in "
     "embedder. The data folder remembers the choice.\n\n"

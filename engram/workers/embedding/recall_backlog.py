@@ -128,8 +128,10 @@ class RecallBacklog:
                 self._scanned_key = rows[-1][0] if len(rows) == PAGE_SESSIONS else None
             if names := [self._changed.pop() for _ in range(min(len(self._changed), PAGE_SESSIONS))]:
                 await self._count_changed(names)
+            if not models:
+                return 0
             text_count = sum(queue.text_count for queue in self._queues.values())
-            return text_count + len(self._changed) + (self._scanned_key is not None) if models else 0
+            return text_count + len(self._changed) + (self._scanned_key is not None)
 
     def take_turn(self, model: RecallModelName) -> tuple[int, Owner] | None:
         """Return the key and the owner of the session whose turn it is; None if no text waits. `recount` it afterwards."""
@@ -146,19 +148,24 @@ class RecallBacklog:
         owners = await self._store.run_query(partial(recall_vectors.find_owners, names=names), is_small=is_small)
         choices = {owner: choice for owner in owners.values() if (choice := self._choices.get(owner))}
         for model in self._queues:
-            await self._count(
-                model,
-                {key: owner for key, owner in owners.items() if owner in choices and choices[owner].model == model},
-            )
-        if due := {owner for owner in owners.values() if owner not in choices or choices[owner].texts_until_review < 0}:
+            with_model = {owner for owner, choice in choices.items() if choice.model == model}
+            await self._count(model, {key: owner for key, owner in owners.items() if owner in with_model})
+        settled = {owner for owner, choice in choices.items() if choice.texts_until_review >= 0}
+        if due := set(owners.values()) - settled:
             query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=BROAD_TOKENS)
             for owner, message_counts in (await self._store.run_query(query)).items():
-                await self._choose_model(owner, message_counts)
+                await self._assign_model(owner, message_counts)
 
-    async def _choose_model(self, owner: Owner, message_counts: Mapping[int, int]) -> None:
+    async def _choose_model(self, message_counts: Mapping[int, int]) -> RecallModelName:
+        is_available = "multilingual" in self._queues
+        if self.has_foreign_owner and not is_available:  # a sample would change nothing
+            return "minilm"
         is_foreign = await self._store.run_query(partial(needs_multilingual_model, message_counts=message_counts))
         self.has_foreign_owner |= is_foreign
-        model: RecallModelName = "multilingual" if is_foreign and "multilingual" in self._queues else "minilm"
+        return "multilingual" if is_foreign and is_available else "minilm"
+
+    async def _assign_model(self, owner: Owner, message_counts: Mapping[int, int]) -> None:
+        model = await self._choose_model(message_counts)
         previous = self._choices.get(owner)
         if previous is None or previous.model != model:
             for name, queue in self._queues.items():
@@ -175,9 +182,9 @@ class RecallBacklog:
         query = partial(recall_vectors.count_pending, model=model, session_keys=owners)
         counts = await self._store.run_query(query, is_small=len(owners) <= SMALL_QUERY_SESSIONS_MAX)
         for session_key, owner in owners.items():
-            new_count = self._queues[model].set_count(owner, session_key, counts[session_key])
+            added_count = self._queues[model].set_count(owner, session_key, counts[session_key])
             if choice := self._choices.get(owner):
-                choice.texts_until_review -= new_count
+                choice.texts_until_review -= added_count
 
 
 def _rotate(queue: dict[KeyT, ValueT]) -> tuple[KeyT, ValueT]:
