@@ -1,4 +1,4 @@
-"""The shared deadline for tests that wait for something but do not test timing."""
+"""The shared deadlines for tests that wait for something but do not test timing."""
 
 import time
 from collections.abc import Callable
@@ -6,6 +6,9 @@ from threading import Event
 
 DEADLINE_S = 60.0
 """Long enough that only a hang reaches it: a busy machine must not fail a test."""
+
+EMBEDDED_S_MAX = 300.0
+"""For whatever waits for the recall model, which has a low priority and gets little of a busy machine."""
 
 
 def wait_until(

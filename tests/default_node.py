@@ -11,9 +11,6 @@ from tests.test_recall_model_node import CHORES, FACT
 HISTORY = [{"role": "user", "content": text} for text in (*CHORES[:35], FACT, *CHORES[35:70])]
 """Just long enough for the recall model."""
 
-EMBEDDED_S_MAX = 300.0
-"""The model has a low priority, and gets little of a busy machine."""
-
 PATIENT_QUERIES = f"""
 from engram.recall.ranking import query_vectors
 query_vectors.QUERY_EMBEDDING_TIMEOUT_S = {DEADLINE_S}

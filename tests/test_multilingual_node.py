@@ -8,7 +8,7 @@ from huggingface_hub.constants import HF_HUB_CACHE
 
 from engram.inference.builtin_embedder import MODEL as BUILTIN
 from engram.inference.pretrained.sentence_model import MINILM, MINILM_NAME, MULTILINGUAL, MULTILINGUAL_NAME
-from tests.deadlines import wait_until
+from tests.deadlines import EMBEDDED_S_MAX, wait_until
 from tests.default_node import prepare_default_environ
 from tests.inference.pretrained.hub import require_model
 from tests.server_process import ServerProcess, find_free_port
@@ -45,10 +45,16 @@ TASKS = [
     for deed in ("pinté", "medí", "pedí", "devolví", "limpié", "moví", "aseguré", "vendí")
 ]
 
+NORMAL_PRIORITY = "import os; os.nice = lambda increment: 0\n"
+"""At its low priority, this model would take minutes beside other tests."""
+
 
 @pytest.fixture
 def environ(tmp_path: Path) -> dict[str, str]:
-    return AUTO | prepare_default_environ(tmp_path, frontends=0)
+    environ = AUTO | prepare_default_environ(tmp_path, frontends=0)
+    with (tmp_path / "sitecustomize.py").open("a") as file:
+        file.write(NORMAL_PRIORITY)
+    return environ
 
 
 def test_each_owner_of_a_new_folder_gets_the_model_of_their_language(tmp_path: Path, environ) -> None:
@@ -92,9 +98,9 @@ def test_english_does_not_wait_for_the_download_and_stands_in_if_that_fails(tmp_
         }
         with ServerProcess(tmp_path, find_free_port(), environ) as node:
             write(node, "mixed", [*TASKS, "We adopted a puppy."])
-            wait_until(lambda: "0 of 480 MB" in str(call(node, "GET", "/ready")))
+            wait_until(lambda: "0 of 480 MB" in str(call(node, "GET", "/ready")), within_s=EMBEDDED_S_MAX)
             write(node, "english", CHORES[:70], user="bob")
-            wait_until(lambda: len(list_vectors(node)) >= 70)
+            wait_until(lambda: len(list_vectors(node)) >= 70, within_s=EMBEDDED_S_MAX)
             silent_hub.close()
             settle(node)
 

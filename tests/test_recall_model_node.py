@@ -17,7 +17,7 @@ from engram.inference.builtin_embedder import MODEL as BUILTIN
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from tests.cluster import waiting
 from tests.cluster.cluster_process import Cluster, ClusterOptions
-from tests.deadlines import DEADLINE_S, wait_until
+from tests.deadlines import DEADLINE_S, EMBEDDED_S_MAX, wait_until
 from tests.fake_note_taker import FakeNoteTaker
 from tests.inference.pretrained.hub import minilm
 from tests.inference.pretrained.tiny import write_model
@@ -69,7 +69,7 @@ def count_pending(node: ServerProcess) -> int:
 
 
 def settle(node: ServerProcess) -> None:
-    wait_until(lambda: not count_pending(node), lambda: node.log)
+    wait_until(lambda: not count_pending(node), lambda: node.log, within_s=EMBEDDED_S_MAX)
 
 
 def build_path(query: str = QUESTION, user: str = "ann", **options) -> str:
@@ -219,7 +219,7 @@ def test_files_and_notes_get_vectors_and_a_replaced_file_keeps_them_for_the_past
         call(node, "PUT", "/files/a.md?user_id=ann", f"{manual}# Health\n{FACT}")
         call(node, "PUT", "/files/small.md?agent_id=bot", "The office is closed on Sundays.")
         write(node, "noted", ["[likes] I like long runs"])
-        wait_until(lambda: len(list_vectors(node, "name <> ''")) == 2)
+        wait_until(lambda: len(list_vectors(node, "name <> ''")) == 2, within_s=EMBEDDED_S_MAX)
         settle(node)
         context, old = read(node, max_tokens=900), list_vectors(node, "name <> ''")
 
@@ -327,7 +327,7 @@ async def test_the_next_leader_goes_on_and_all_members_give_the_same_context(tmp
         async def has_begun() -> bool:
             return bool(list_vectors(cluster.nodes[leader]))
 
-        await waiting.wait_until(has_begun, "the leader has recorded vectors", within_s=DEADLINE_S)
+        await waiting.wait_until(has_begun, "the leader has recorded vectors", within_s=EMBEDDED_S_MAX)
         await cluster.nodes[leader].kill_now()
         await cluster.find_leader(others := set(cluster.ports) - {leader})
         await cluster.post_to_leader("/sessions/later/messages", build_batch("ann", ["We adopted a puppy."]))
@@ -335,7 +335,7 @@ async def test_the_next_leader_goes_on_and_all_members_give_the_same_context(tmp
         async def is_done() -> bool:
             return all(len(list_vectors(cluster.nodes[each])) == len(CHORES) + 2 for each in others)
 
-        await waiting.wait_until(is_done, "every message has vectors", within_s=DEADLINE_S)
+        await waiting.wait_until(is_done, "every message has vectors", within_s=EMBEDDED_S_MAX)
         await cluster.launch(leader)
         await cluster.wait_ready([leader])
         index = await cluster.wait_settled(cluster.ports)

@@ -13,8 +13,8 @@ from engram.inference.pretrained.sentence_model import MINILM_NAME
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.http_requests import format_response, get_header, send_request
 from tests.cluster.waiting import deadline, pause, wait_until
-from tests.deadlines import DEADLINE_S
-from tests.default_node import EMBEDDED_S_MAX, HISTORY, prepare_default_environ
+from tests.deadlines import DEADLINE_S, EMBEDDED_S_MAX
+from tests.default_node import HISTORY, prepare_default_environ
 from tests.drills.test_forgetting_cluster import wait_for_marker
 from tests.test_recall_model_node import FACT, QUESTION, find_on_disk, get_models, list_vectors
 

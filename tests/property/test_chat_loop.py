@@ -24,8 +24,8 @@ from engram_client import ConflictError, Engram, Prompt, Session, User
 from tests.chat_apis.rules import CHECKS, drop_cache_markers, sign_prefix
 from tests.chat_apis.sdks import Sdks, count_text_tokens
 from tests.chat_apis.server import ModelServer
-from tests.deadlines import wait_until
-from tests.default_node import EMBEDDED_S_MAX, HISTORY, prepare_default_environ
+from tests.deadlines import EMBEDDED_S_MAX, wait_until
+from tests.default_node import HISTORY, prepare_default_environ
 from tests.node.frontends.test_frontends import FRONTENDS, Client, frontend_pids
 from tests.node.frontends.test_keyed_frontends import OPERATOR, Node
 from tests.server_process import ServerProcess, find_free_port
