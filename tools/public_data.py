@@ -59,9 +59,9 @@ def write_xz_json(value: object, output: Path) -> None:
     output.write_bytes(lzma.compress(json.dumps(value).encode(), preset=1))
 
 
-def cut_list(name: str, length: int | None, folder: Path, output: Path) -> None:
-    """Keep the first `length` entries of a JSON list, or all of them."""
-    write_xz_json(json.loads((folder / name).read_bytes())[:length], output)
+def cut_list(name: str, stop: int | None, folder: Path, output: Path, *, start: int = 0) -> None:
+    """Keep a slice of a JSON list."""
+    write_xz_json(json.loads((folder / name).read_bytes())[start:stop], output)
 
 
 def cut_questions(name: str, question_ids: Collection[str], folder: Path, output: Path) -> None:
@@ -129,6 +129,19 @@ _RAFT_SCRIPTS: Final = {
     ),
 }  # fmt: skip
 
+LOCOMO_TUNED_COUNT: Final = 5
+"""engram was tuned on the first so many conversations of `locomo10.json`."""
+
+BEAM_UNTUNED_CHATS: Final = range(11, 21)
+
+_LOCOMO: Final = Dataset(
+    target="data/locomo_dev.json.xz",
+    base_url=f"{_GITHUB}/snap-research/locomo/3eb6f2c585f5e1699204e3c3bdf7adc5c28cb376/data",
+    files=["locomo10.json"],
+    sha256="79fa87e90f04081343b8c8debecb80a9a6842b76a7aa537dc9fdf651ea698ff4",
+    build=partial(cut_list, "locomo10.json", LOCOMO_TUNED_COUNT),
+)
+
 _LONGMEMEVAL_QUESTIONS: Final = (
     "031748ae_abs", "09d032c9", "0edc2aef", "2788b940", "35a27287", "38146c39", "4d6b87c8", "57f827a0", "6a1eabeb",
     "6d550036", "71017277", "75832dbd", "81507db6", "852ce960", "95228167", "9ee3ecd6", "a89d7624", "c4a1ceb8",
@@ -144,12 +157,16 @@ DATASETS: Final = (
         sha256="c08fbfdfc5e6b181f12c56c129f8fbb9f9f3033ffec49502890834a886f8f051",
         build=shutil.copytree,
     ),
+    _LOCOMO,
+    _LOCOMO._replace(
+        target="data/locomo_untuned.json.xz", build=partial(cut_list, "locomo10.json", None, start=LOCOMO_TUNED_COUNT)
+    ),
     Dataset(
-        target="data/locomo_dev.json.xz",
-        base_url=f"{_GITHUB}/snap-research/locomo/3eb6f2c585f5e1699204e3c3bdf7adc5c28cb376/data",
-        files=["locomo10.json"],
-        sha256="79fa87e90f04081343b8c8debecb80a9a6842b76a7aa537dc9fdf651ea698ff4",
-        build=partial(cut_list, "locomo10.json", 5),
+        target="data/locomo_plus.json.xz",
+        base_url=f"{_GITHUB}/xjtuleeyf/Locomo-Plus/059f4e3d38f7f1f96765e8e2cb7de3097551bffb/data",
+        files=["locomo_plus.json"],
+        sha256="af2fc6e5e0e88735e28d8dd1ef474b718861a73beb21779809e3b9e1a4fe3d23",
+        build=partial(cut_list, "locomo_plus.json", None),
     ),
     Dataset(
         target="data/locomo_audit_errors.json.xz",
@@ -165,6 +182,13 @@ DATASETS: Final = (
         truncated=(5, 7, 10),
         sha256="2ed70fd3f44c46b7ffaeae2ba61eeeb4bd0b505dd05dd0abcbe5e86e220b4058",
     ),
+    _beam_dataset(
+        tier="100K",
+        key_prefix="",
+        numbers=BEAM_UNTUNED_CHATS,
+        truncated=(11, 12, 16, 17, 18, 19, 20),
+        sha256="eae1d525608961b267796f8bfa61a7d1ec53933b6f9ec944c3f1d612cbcb7557",
+    )._replace(target="data/beam_100k_untuned.json.xz"),
     _beam_dataset(
         tier="500K",
         key_prefix="500K-",

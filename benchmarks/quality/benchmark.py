@@ -41,8 +41,7 @@ class Benchmark(NamedTuple):
 def build_run_config(options: argparse.Namespace, benchmark: Benchmark) -> RunConfig:
     """Return the configuration of a new run."""
     settings = {name: getattr(options, name) for name in SETTINGS} | dict(benchmark.settings)
-    if options.questions:
-        settings["questions"] = options.questions
+    settings |= {name: value for name in ("questions", "sample", "compare") if (value := getattr(options, name))}
     size = options.dataset.stat().st_size if options.dataset.is_file() else "folder"
     return RunConfig(
         run_id=f"quality-{secrets.token_hex(4)}",

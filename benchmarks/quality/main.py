@@ -1,8 +1,9 @@
 """The common part of the three quality benchmarks: check the options, start servers, run, write the results and show them."""
 
 import argparse
+import hashlib
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 from rich.console import Console
@@ -10,7 +11,8 @@ from rich.console import Console
 from benchmarks.quality import plot, servers
 from benchmarks.quality.benchmark import Benchmark, build_run_config
 from benchmarks.quality.client import ServerError
-from benchmarks.quality.data import InvalidDatasetError
+from benchmarks.quality.comparison import ComparisonRun
+from benchmarks.quality.data import BenchmarkQuestion, InvalidDatasetError
 from benchmarks.quality.qa import QaRun
 from benchmarks.quality.report import ServerInfo, aggregate_metrics, format_markdown, print_metrics
 from benchmarks.quality.results import (
@@ -32,10 +34,11 @@ def run_benchmark(options: argparse.Namespace, prog: str, load: Callable[[], Ben
     """Run a benchmark; return the exit code. An error in the input or of a server is reported in one line."""
     try:
         _check_options(options)
-        benchmark = _select_questions(load(), options.questions)
+        benchmark = _select_questions(load(), options.sample, options.questions)
         _check_question_ids(benchmark)
         if options.mode == "qa":
-            return 0 if QaRun(options, benchmark).run() else EXIT_INCOMPLETE
+            run_type = ComparisonRun if options.compare else QaRun
+            return 0 if run_type(options, benchmark).run() else EXIT_INCOMPLETE
         _run_retrieval(options, benchmark)
     except (InvalidDatasetError, ServerError, OSError) as error:
         sys.stderr.write(f"{prog}: {error}\n")
@@ -47,16 +50,26 @@ def run_benchmark(options: argparse.Namespace, prog: str, load: Callable[[], Ben
 
 
 def _check_options(options: argparse.Namespace) -> None:
-    for name in ("learn", "judge", "dry_run"):
+    for name in ("learn", "judge", "compare", "dry_run"):
         if getattr(options, name) and options.mode != "qa":
             raise InvalidDatasetError(f"--{name.replace('_', '-')} needs --mode qa")
     if options.learn and not options.start_engram:
         raise InvalidDatasetError("--learn is for a node that is started: add --start-engram")
 
 
-def _select_questions(benchmark: Benchmark, count: int) -> Benchmark:
-    haystacks = [haystack._replace(questions=haystack.questions[: count or None]) for haystack in benchmark.haystacks]
+def _select_questions(benchmark: Benchmark, sample_size: int, count: int) -> Benchmark:
+    haystacks = [
+        haystack._replace(questions=_sample(haystack.questions, sample_size)[: count or None])
+        for haystack in benchmark.haystacks
+    ]
     return benchmark._replace(haystacks=haystacks)
+
+
+def _sample(questions: Sequence[BenchmarkQuestion], size: int) -> Sequence[BenchmarkQuestion]:
+    if not size:
+        return questions
+    # By a hash, since `random.sample` may change with the version of Python.
+    return sorted(questions, key=lambda each: hashlib.sha256(each.question_id.encode()).digest())[:size]
 
 
 def _check_question_ids(benchmark: Benchmark) -> None:

@@ -124,6 +124,12 @@ def _add_run_options(parser: argparse.ArgumentParser) -> None:
         default=0,
         help="only the first N of each conversation; 0: all",
     )
+    group.add_argument(
+        "--sample",
+        type=make_integer_parser(0, 10**9),
+        default=0,
+        help="only N random questions of each conversation, the same in every run; 0: all",
+    )
     group.add_argument("--resume", action="store_true", help="go on after an interrupted run, with the same options")
     group.add_argument(
         "--progress-every", type=make_integer_parser(1, 10**9), default=50, help="a line every N questions (50)"
@@ -185,6 +191,11 @@ def _add_judged_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("notes and verdicts, in QA")
     group.add_argument("--learn", action="store_true", help="a model takes notes first; needs --start-engram")
     group.add_argument("--judge", action="store_true", help="a model judges each answer")
+    group.add_argument(
+        "--compare",
+        action="store_true",
+        help="answer from a default `prompt`, from plain top-k and from the whole history; needs --judge and --start-engram",
+    )
     for prefix in ("notes", "judge"):
         group.add_argument(f"--{prefix}-model", help="default: --llm-model")
         group.add_argument(f"--{prefix}-base-url", type=_parse_url, help="default: --llm-base-url")

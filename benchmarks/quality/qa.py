@@ -96,7 +96,7 @@ class QaRun:
     def _show_estimate(self) -> bool:
         """Print the cost of what is left to do; return whether there is any."""
         unanswered, state = self._find_unanswered(), self._ledger.state
-        usage: dict[Step, Usage] = {"answers": cost.estimate_answers(unanswered, self._options.max_tokens)}
+        usage: dict[Step, Usage] = {"answers": self._estimate_answers(unanswered)}
         if self._options.learn and unanswered:
             haystacks = [haystack for haystack in self._benchmark.haystacks if haystack.questions]
             usage["notes"] = cost.estimate_notes(haystacks, state.unread_messages)
@@ -113,6 +113,9 @@ class QaRun:
         sys.stdout.write("\n".join(lines) + "\n\n")
         sys.stdout.flush()
         return any(each.calls for each in usage.values())
+
+    def _estimate_answers(self, questions: Sequence[BenchmarkQuestion]) -> Usage:
+        return cost.estimate_answers(questions, self._options.max_tokens)
 
     def _build_node_settings(self) -> dict[str, str]:
         if not self._is_extended:

@@ -53,7 +53,7 @@ from tests.server_process import ServerProcess, find_free_port
 from tools.public_data import CONVERSATIONS_DIR, HOW_TO_DOWNLOAD
 
 RUNS_FILE: Final = "agent_runs_dev.json.xz"
-BUDGETS: Final = {"service": (4000, 8000), "coding": (16_000, 32_000)}
+BUDGETS: Final = {"service": (4000, 8000), "coding": (8000, 16_000, 32_000)}
 COLUMNS: Final = ("task", "resume", "said", "calls", "values", "lines", "newest", "recent", "cached", "bill", "fits")
 
 BASELINES: Final[Mapping[str, Policy]] = {

@@ -98,7 +98,7 @@ def load_conversations(name: str, folder: Path) -> list[Conversation]:
     Raises:
         FileNotFoundError: It is not in `folder`.
     """
-    data = _read_xz_json(folder / (FILES | MORE_FILES)[name])
+    data = read_xz_json(folder / (FILES | MORE_FILES)[name])
     match name:
         case "LongMemEval":
             return [_parse_longmemeval_entry(entry) for entry in data if _is_answerable(entry)]
@@ -108,7 +108,8 @@ def load_conversations(name: str, folder: Path) -> list[Conversation]:
             return [parse_beam_entry(entry) for entry in data.values()]
 
 
-def _read_xz_json(path: Path) -> Json:
+def read_xz_json(path: Path) -> Json:
+    """Return the content of a file that `make data` has written."""
     with lzma.open(path, "rt", encoding="utf-8") as file:
         return json.load(file)
 
@@ -142,7 +143,7 @@ def parse_longmemeval_time(text: str) -> datetime:
 
 def parse_locomo_entries(entries: Json, folder: Path) -> list[Conversation]:
     """Return LoCoMo's conversations, with the audit's evidence if `folder` has that."""
-    audit = _read_xz_json(folder / AUDIT_FILE) if (folder / AUDIT_FILE).exists() else []
+    audit = read_xz_json(folder / AUDIT_FILE) if (folder / AUDIT_FILE).exists() else []
     return [_parse_locomo_entry(entry, audit) for entry in entries]
 
 

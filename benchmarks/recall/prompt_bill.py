@@ -20,6 +20,7 @@ from rich.progress import track
 from rich.table import Table
 
 from benchmarks.recall.datasets import Conversation, load_conversations
+from benchmarks.recall.prompt_client import PromptClient
 from engram.inference.tokens import load_encoding
 from engram_client import Engram, User
 from engram_client.wire import Role
@@ -60,7 +61,9 @@ def main() -> int:
     ):
         for number, (memory, length, history) in enumerate(track(runs, "chats", console=Console(stderr=True))):
             user = engram.user(f"user-{number}")
-            bills[memory, length].append(_play(user, _prepare(user, history, memory, TURN_LENGTHS[length])))
+            exchanges = _prepare(user, history, memory, TURN_LENGTHS[length])
+            PromptClient(server.url).wait_for_vectors()
+            bills[memory, length].append(_play(user, exchanges))
     columns = list(next(iter(bills.values()))[0])
     table = Table("earlier memory", "turns", *columns, caption=f"tokens for each turn; the mean of {HISTORIES} chats")
     for row, results in bills.items():

@@ -1,4 +1,4 @@
-"""LongMemEval, LoCoMo and BEAM as histories in the form that `long_histories` reads."""
+"""LongMemEval, LoCoMo, LoCoMo-Plus and BEAM as histories in the form that `long_histories` reads."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -7,18 +7,82 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.recall.datasets import Conversation, Question, parse_beam_entry, parse_locomo_entries
-from tools.public_data import CONVERSATIONS_DIR
+from benchmarks.recall.datasets import (
+    STEP,
+    Conversation,
+    DatasetMessage,
+    Question,
+    load_conversations,
+    parse_beam_entry,
+    parse_locomo_entries,
+    read_xz_json,
+)
+from engram.events import Role
+from tools.public_data import BEAM_UNTUNED_CHATS, CONVERSATIONS_DIR, LOCOMO_TUNED_COUNT
 
 Json = Any
 
-LOCOMO_TUNED_COUNT: Final = 5
-"""engram was tuned on the first so many conversations of `locomo10.json`."""
-
-BEAM_UNTUNED_CHATS: Final = range(11, 21)
+PUBLISHED_FILES: Final = {
+    "LoCoMo-6-10": "locomo_untuned.json.xz",
+    "BEAM-11-20": "beam_100k_untuned.json.xz",
+    "LoCoMo-Plus": "locomo_plus.json.xz",
+}
+"""The sets of docs/benchmarks.md."""
 
 REQUEST_DELAY: Final = timedelta(days=1)
 """A request comes so long after the last message, unless the data has a later time for it."""
+
+
+def load_set(name: str, folder: Path) -> list[Conversation]:
+    """Return the conversations of a set that `make data` has put into `folder`.
+
+    Raises:
+        FileNotFoundError: It is not there.
+    """
+    if name not in PUBLISHED_FILES:
+        return load_conversations(name, folder)
+    data = read_xz_json(folder / PUBLISHED_FILES[name])
+    match name:
+        case "LoCoMo-6-10":
+            return parse_locomo_entries(data, folder)
+        case "BEAM-11-20":
+            return [parse_beam_entry(entry) for entry in data.values()]
+        case _:
+            return insert_cues(data, load_set("LoCoMo-6-10", folder))
+
+
+def insert_cues(samples: Sequence[Json], backgrounds: Sequence[Conversation]) -> list[Conversation]:
+    """Deal LoCoMo-Plus's samples to conversations of LoCoMo. Each cue becomes a short chat, which its request needs.
+
+    The cues are spread evenly over a conversation's time. Speakers lose their names, or the cues would stand out.
+    """
+    cues = list(dict.fromkeys(sample["cue_dialogue"] for sample in samples))
+    conversations = []
+    for number, background in enumerate(backgrounds):
+        first, last = background.messages[0], background.messages[-1]
+        user_name = first.text.partition(":")[0]
+        messages = []
+        for message in background.messages:
+            role, text = _parse_speaker(message.text, user_name)
+            messages.append(message._replace(role=role, text=text))
+        own_cues, questions = cues[number :: len(backgrounds)], []
+        for position, cue in enumerate(own_cues):
+            session, began = f"cue{position}", first.when + (last.when - first.when) * position / len(own_cues)
+            messages += [
+                DatasetMessage(f"{session}-{turn}", *_parse_speaker(line, "A"), began + turn * STEP, session)
+                for turn, line in enumerate(cue.splitlines())
+            ]
+            requests = [
+                _parse_speaker(each["trigger_query"], "A")[1] for each in samples if each["cue_dialogue"] == cue
+            ]
+            questions += [Question(text, last.when, frozenset({f"{session}-0"}), frozenset()) for text in requests]
+        conversations.append(Conversation(messages, questions))
+    return conversations
+
+
+def _parse_speaker(line: str, user_name: str) -> tuple[Role, str]:
+    name, _, text = line.partition(":")
+    return "user" if name == user_name else "assistant", text.strip()
 
 
 def load_untuned_locomo(path: Path) -> list[Conversation]:

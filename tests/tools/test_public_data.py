@@ -17,6 +17,7 @@ import pytest
 
 from benchmarks.recall.agent_runs import RUNS_FILE
 from benchmarks.recall.datasets import AUDIT_FILE, FILES, MORE_FILES
+from benchmarks.recall.public_histories import PUBLISHED_FILES
 from engram.settings.config import Config
 from tests.server_process import PROJECT
 from tools.public_data import DATASETS, Dataset, cut_list, cut_questions, fetch_missing, join_chats
@@ -162,7 +163,10 @@ def test_a_source_that_fails_does_not_stop_the_others(
 
 
 def test_every_file_that_the_benchmarks_read_is_downloaded() -> None:
-    needed = {f"data/{name}" for name in (*FILES.values(), *MORE_FILES.values(), AUDIT_FILE, RUNS_FILE)}
+    needed = {
+        f"data/{name}"
+        for name in (*FILES.values(), *MORE_FILES.values(), *PUBLISHED_FILES.values(), AUDIT_FILE, RUNS_FILE)
+    }
 
     assert {dataset.target for dataset in DATASETS} == {*needed, "raft-testdata"}
 

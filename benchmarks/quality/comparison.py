@@ -1,0 +1,156 @@
+"""`--compare`: a model answers each question from engram's prompt, from plain top-k with as many tokens, and from the whole history.
+
+The model has the same instructions each time, and the judge is not told the source of an answer.
+"""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from datetime import datetime
+from itertools import groupby
+from statistics import fmean
+from typing import Final
+
+from rich.console import Console
+
+from benchmarks.quality import cost, servers
+from benchmarks.quality.benchmark import Benchmark
+from benchmarks.quality.client import ServerError
+from benchmarks.quality.data import BenchmarkQuestion, Haystack, InvalidDatasetError, Turn
+from benchmarks.quality.models import ChatModel, Usage
+from benchmarks.quality.qa import QaRun
+from benchmarks.quality.results import QaResult
+from benchmarks.quality.run import LONG_AGO, create_progress
+from benchmarks.recall.plain_contexts import PlainContexts
+from benchmarks.recall.prompt_client import PromptClient
+from benchmarks.recall.public_histories import REQUEST_DELAY
+from engram.errors import ConfigError
+from engram.inference.chat import ChatError, ChatMessage, ChatRequest
+from engram.inference.pretrained.recall_model import load_recall_model
+from engram.inference.tokens import TokenCounter
+
+PROMPT: Final = "prompt"
+TOP_K: Final = "top-k"
+WHOLE_HISTORY: Final = "whole history"
+SOURCES: Final = (PROMPT, TOP_K, WHOLE_HISTORY)
+
+SYSTEM: Final = """Answer the question at the end of the user's message from the earlier conversations that it shows. Be brief. \
+Turn a time such as "last week" into a date, by the date of its message. You may draw conclusions. If nothing points to an answer, \
+reply exactly: I don't know"""
+
+ESTIMATED_PROMPT_TOKENS: Final = 3_000
+
+
+class ComparisonRun(QaRun):
+    """A QA run that has each question once for each source. The source is its kind, so the report counts by source."""
+
+    def __init__(self, options: argparse.Namespace, benchmark: Benchmark) -> None:
+        """Raise InvalidDatasetError if the options do not suit a comparison."""
+        if options.learn or not (options.judge and options.start_engram):
+            raise InvalidDatasetError("--compare needs --judge and --start-engram, and does not work with --learn")
+        haystacks = [each._replace(questions=list(_repeat_for_sources(each.questions))) for each in benchmark.haystacks]
+        super().__init__(options, benchmark._replace(haystacks=haystacks))
+        self._tokens = TokenCounter()
+
+    def _estimate_answers(self, questions: Sequence[BenchmarkQuestion]) -> Usage:
+        usage = Usage()
+        for haystack in self._benchmark.haystacks:
+            whole_tokens = sum(self._tokens.count_all([_format_line(turn) for turn in haystack.turns]))
+            for question in set(questions).intersection(haystack.questions):
+                tokens = whole_tokens if question.kind == WHOLE_HISTORY else ESTIMATED_PROMPT_TOKENS
+                usage += cost.estimate_answers([question], tokens)
+        return usage
+
+    def _answer_all(self) -> None:
+        # Only a lasting folder gets the recall model by itself.
+        settings = self._build_node_settings() | {"ENGRAM_RECALL_MODEL": "minilm"}
+        unanswered = set(self._find_unanswered())
+        with (
+            closing(self._open_model("answers")) as model,
+            servers.connect_to_server(self._options, settings) as memory,
+        ):
+            for number, haystack in enumerate(self._benchmark.haystacks):
+                if questions := [each for each in haystack.questions if each in unanswered]:
+                    history = _History(PromptClient(memory.url), f"user-{number}", haystack, self._tokens)
+                    with create_progress(Console(stderr=True)) as progress:
+                        for question in progress.track(questions, description=f"asking {haystack.name}"):
+                            self._results.add(self._answer_from(model, history, question))
+                            self._results.flush()
+
+    def _answer_from(self, model: ChatModel, history: "_History", question: BenchmarkQuestion) -> QaResult:
+        turn = history.build_turn(question.kind, question.text)
+        messages = [ChatMessage(role="system", content=SYSTEM), ChatMessage(role="user", content=turn)]
+        try:
+            hypothesis, answer_error = self._complete("answers", model, ChatRequest(messages, {"temperature": 0})), None
+        except ChatError as error:
+            hypothesis, answer_error = "", str(error)
+        return QaResult(
+            question_id=question.question_id,
+            question_type=question.kind,
+            question=question.text,
+            answer=question.answer,
+            context=turn,
+            hypothesis=hypothesis,
+            context_ms=0,
+            answer_error=answer_error,
+        )
+
+    def _describe_run(self, rows: Sequence[QaResult]) -> list[str]:
+        lines = [
+            f"- Data: `{self._options.dataset.name}`; model: `{self._options.llm_model}`",
+            f"- Prompts and answers: `{self._results.path.name}`",
+        ]
+        for source in SOURCES:
+            tokens = self._tokens.count_all([row.context for row in rows if row.question_type == source])
+            lines.append(f"- Mean tokens, {source}: {fmean(tokens):.0f}")
+        return lines
+
+
+class _History:
+    """A conversation, stored in the node as a user's chats, and in a plain vector store."""
+
+    def __init__(self, client: PromptClient, user_id: str, haystack: Haystack, tokens: TokenCounter) -> None:
+        try:
+            self._model = load_recall_model(downloads=True)
+        except ConfigError as error:
+            raise ServerError(str(error)) from None
+        self._client, self._user_id, self._tokens = client, user_id, tokens
+        self._now = max(map(_get_time, haystack.turns)) + REQUEST_DELAY
+        self._lines = [_format_line(turn) for turn in haystack.turns]
+        for number, (_, group) in enumerate(groupby(haystack.turns, lambda turn: turn.session)):
+            turns = list(group)
+            messages = [{"role": turn.role, "content": turn.text} for turn in turns]
+            client.write(f"{user_id}-{number}", user_id, _get_time(turns[0]), messages)
+        texts = [turn.text for turn in haystack.turns]
+        self._plain = PlainContexts(texts, tokens.count_all(self._lines), list(self._model.embed(texts)))
+        client.wait_for_vectors()
+
+    def build_turn(self, source: str, question: str) -> str:
+        """Return the user's turn: what a source has for a question, and the question."""
+        if source == WHOLE_HISTORY:
+            return self._format_turn(self._lines, question)
+        prompt = self._client.ask(self._user_id, self._now, [{"role": "user", "content": question}], system=SYSTEM)
+        if source == PROMPT:
+            return prompt.text
+        budget = self._tokens.count(prompt.text) - self._tokens.count(self._format_turn([], question))
+        positions = dict(self._plain.fill(question, self._model.embed([question])[0], budget))["top-k"]
+        return self._format_turn([self._lines[each] for each in sorted(positions)], question)
+
+    def _format_turn(self, lines: Sequence[str], question: str) -> str:
+        return f"Today is {self._now:%A, %Y-%m-%d}. From earlier conversations:\n{''.join(lines)}\n{question}"
+
+
+def _repeat_for_sources(questions: Sequence[BenchmarkQuestion]) -> Iterator[BenchmarkQuestion]:
+    for question in questions:
+        if question.is_abstention:
+            raise InvalidDatasetError(f"--compare is for questions with an answer, and {question.question_id} has none")
+        for source in SOURCES:
+            yield question._replace(question_id=f"{question.question_id}/{source}", kind=source)
+
+
+def _format_line(turn: Turn) -> str:
+    return f"- [{_get_time(turn):%Y-%m-%d}] {turn.role}: {turn.text}\n"
+
+
+def _get_time(turn: Turn) -> datetime:
+    return turn.when or LONG_AGO
