@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from engram.inference.instruction_scope import Sentence, split_sentences
 from engram.inference.secret_detection import has_secret
-from engram.recall.text import chinese_instructions, first_person, query_cues, russian_instructions
+from engram.recall.text import chinese_instructions, first_person, from_now_on, query_cues, russian_instructions
 from engram.recall.text.instruction_feedback import is_approval, remove_praise
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE, InstructionPhrases
 from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE, RUSSIAN_STOP_WORDS
@@ -281,7 +281,7 @@ def is_mostly_instructions(text: str) -> bool:
 
 def remove_instructions(text: str, quotes: Sequence[str]) -> str:
     """Return a message without its instructions, their game or role, and the sentences of `quotes`; but with their clauses about the user."""
-    instructions = {each.start: each.is_local for each in _find_instruction_sentences(text)}
+    instructions = {each.start: each.is_local for each in _find_instruction_sentences(text) if _has_known_wording(each)}
     for each in reversed(split_sentences(text)):
         is_quoted = any(quote in each.text or each.text in quote for quote in quotes)
         if is_quoted or each.start in instructions or (any(instructions.values()) and SETS_UP_ROLE.search(each.plain)):
@@ -311,6 +311,7 @@ class _ParsedSentence(NamedTuple):
     stems: frozenset[int]
     """Hashed beginnings of its own words. Unlike topics they do not depend on which language a short sentence is taken for."""
     is_instruction: bool
+    has_known_wording: bool
     is_prohibition: bool
     may_revoke: bool
     is_cessation: bool
@@ -362,6 +363,7 @@ def _parse_sentence(sentence: Sentence, *, is_instruction: bool) -> _ParsedSente
         topics=_extract_topics(text),
         stems=frozenset(hash(word[:STEM_LETTERS]) for word in words if word not in _common_words),
         is_instruction=is_instruction,
+        has_known_wording=is_instruction and _has_known_wording(sentence),
         is_prohibition=is_instruction and _is_prohibition(sentence),
         may_revoke=may_revoke,
         is_cessation=is_cessation,
@@ -384,7 +386,10 @@ def _is_prohibition(sentence: Sentence) -> bool:
     return any(
         patterns.negation.search(sentence.plain)
         for patterns in _iter_candidate_patterns(sentence.plain)
-        if patterns.request.match(sentence.plain) or patterns.standalone.match(sentence.plain) or "," in sentence.plain
+        if patterns.request.match(sentence.plain)
+        or patterns.standalone.match(sentence.plain)
+        or "," in sentence.plain
+        or _holds_from_now_on(sentence)
     )
 
 
@@ -469,6 +474,12 @@ def _is_lead_in(plain: str) -> bool:
 def _is_instruction(sentence: Sentence) -> bool:
     if len(sentence.text) > SENTENCE_CHARACTERS_MAX or has_secret(sentence.text):
         return False
+    is_lasting = _has_known_wording(sentence) or _holds_from_now_on(sentence)
+    return is_lasting and bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
+
+
+def _has_known_wording(sentence: Sentence) -> bool:
+    """Return whether an instruction is certain. Any other may be a fact, so it replaces none, and is never cut out of its message."""
     clause = sentence.plain.rpartition(", ")[2]
     # "I like examples, please always give me two", but not "as my mother says, always give your best".
     parts = [sentence.plain, clause] if clause.partition(" ")[0] in _COURTESIES else [sentence.plain]
@@ -477,7 +488,12 @@ def _is_instruction(sentence: Sentence) -> bool:
         for patterns in _iter_candidate_patterns(sentence.plain)
         if patterns.exception is None or not patterns.exception.search(sentence.plain)
         for part in parts
-    ) and bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
+    )
+
+
+def _holds_from_now_on(sentence: Sentence) -> bool:
+    """Return whether an English sentence is an instruction with any verb. A role or a game must not reach other chats."""
+    return from_now_on.is_addressed_to_assistant(sentence.plain) and not SETS_UP_ROLE.search(sentence.plain)
 
 
 def _is_standalone_instruction(plain: str, text: str, patterns: InstructionPatterns) -> bool:
@@ -551,11 +567,11 @@ def _supersedes(new: _ParsedSentence, old: _ParsedSentence) -> bool:
     both = new.topics & old.topics
     if not both or (new.is_approval and not old.is_prohibition and new.stems <= old.stems):
         return False
-    return (
-        not new.is_instruction
-        or not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC))
-        or len(both) >= REPLACEMENT_OVERLAP_MIN * min(len(new.topics), len(old.topics))
-    )
+    if not new.has_known_wording:
+        return new.may_revoke
+    return not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC)) or len(
+        both
+    ) >= REPLACEMENT_OVERLAP_MIN * min(len(new.topics), len(old.topics))
 
 
 _WORD = re.compile(r"[^\W\d_]+(?:'t)?")

@@ -20,6 +20,15 @@ INSTRUCTIONS = [
     "From now on I want you to answer in French.",
     "Going forward, use metric units.",
     "From now on don't use tables.",
+    "From now on keep answers short",
+    "Going forward, number the steps.",
+    "From now on don't apologize.",
+    "from now on no emojis",
+    "I'm vegetarian, so from now on leave meat out of any recipes.",
+    "Could you point out my mistakes from now on?",
+    "From now on your summaries need a title.",
+    "Put the total first from now on.",
+    "Please keep answers short from now on, I read these on my phone",
     "Always cite your sources.",
     'Always start a letter with "Dear friend".',
     "When you write code, always add type hints.",
@@ -64,6 +73,19 @@ NON_INSTRUCTIONS = [
     "Can you give me tips to avoid that in the future",
     "Remind me two weeks from now.",
     "From now on I need more sleep.",
+    "From now on Tom cooks.",
+    "from now on tom picks up the kids",
+    "from now on im vegan",
+    "From now on rent is due on the first.",
+    "From now on meetings start at nine.",
+    "From now on act as a pirate.",
+    "From now on you are Max, pirate captain.",
+    "Draft a mail about paying by card from now on.",
+    "what do you expect of prices going forward",
+    "Tom cooks from now on.",
+    "Taking the bus from now on.",
+    "Draft a mail that we close at six from now on.",
+    "Please draft a mail saying we close at six from now on.",
     "Dame las noticias de hoy.",
     "Buche ein Hotel ab morgen.",
     "Puedes siempre contar conmigo.",
@@ -298,3 +320,10 @@ def test_approving_the_subject_of_an_instruction_revokes_only_a_prohibition(
 )
 def test_the_rest_of_a_message_is_unchanged(text: str, rest: str) -> None:
     assert remove_instructions(text, ()) == rest
+
+
+def test_an_instruction_that_may_be_a_fact_hides_nothing() -> None:
+    doubtful, certain = "From now on no long walks.", "Always give me short answers."
+
+    assert active_instructions(certain, doubtful) == [certain, doubtful]
+    assert remove_instructions(f"Saw the doctor. {doubtful}", ()) == f"Saw the doctor. {doubtful}"
