@@ -31,7 +31,7 @@ def answer(user: User, day: datetime, question: str) -> str:
     session = user.session(f"{user.user_id}-{day:%Y-%m-%d}")
     session.add(question, at=day)
     while True:
-        reply = ask_model(session.context(question, format="openai", scope="user", now=day).messages)
+        reply = ask_model(session.prompt(now=day)["messages"])
         session.add_all([reply])
         if "tool_calls" not in reply:
             return str(reply["content"])

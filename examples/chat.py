@@ -5,9 +5,9 @@
     python3 examples/chat.py --session holiday   talk about something else
 
 There is no model in it, so it needs no key: the "assistant" is a rule that repeats the memory which fits best. Put a
-model's answer in the place of `reply`, with the text that `read_context` returns in its prompt, and it is an agent.
+model's answer in the place of `reply`, to the messages that `read_prompt` returns, and it is an agent.
 
-    /pin TEXT    a fact to show in every context    /context  what a model would be given
+    /pin TEXT    a fact to show in every prompt     /prompt   what a model would be given
     /forget      delete the session for good        /quit     or end the input
 """
 
@@ -18,10 +18,9 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 TIMEOUT_S = 30.0
-MAX_TOKENS = 2000
 
 
 class Memory:
@@ -35,7 +34,7 @@ class Memory:
         self._request("POST", "/messages", {"messages": [{"role": role, "content": text} for role, text in turns]})
 
     def pin(self, fact: str) -> None:
-        """Keep a fact that every context shows."""
+        """Keep a fact that every prompt shows."""
         self._request("PUT", "/core-memory", {"fact": fact})
 
     def search(self, query: str) -> list[dict[str, Any]]:
@@ -43,19 +42,15 @@ class Memory:
         results: list[dict[str, Any]] = self._request("POST", "/search", {"query": query, "top_k": 5})["results"]
         return results
 
-    def read_context(self, query: str) -> str:
-        """Return the memories that fit `query`, and the conversation so far, in at most 2000 tokens.
-
-        Without a query, the memories fit what was said last.
-        """
-        parameters = {"max_tokens": str(MAX_TOKENS)} | ({"query": query} if query else {})
+    def read_prompt(self, query: str) -> list[dict[str, str]]:
+        """Return the messages for a model: the conversation, with the memories that fit `query`, or else the last question."""
         try:
-            response = self._request("GET", "/context?" + urlencode(parameters))
+            response = self._request("POST", "/prompt", {"query": query or None})
         except urllib.error.HTTPError as error:
             if error.code == 404:  # noqa: PLR2004 - nothing was said yet
-                return ""
+                return []
             raise
-        return str(response["context"])
+        return list(response["arguments"]["messages"])
 
     def forget(self) -> None:
         """Delete the session, its texts, and every trace of them on disk."""
@@ -89,14 +84,16 @@ def handle_line(memory: Memory, line: str) -> str:
                 return "Pin what? /pin TEXT"
             memory.pin(rest)
             return "Pinned."
-        case "/context":
-            return memory.read_context(rest.strip()) or "(nothing yet)"
+        case "/prompt" | "/context":
+            turns = memory.read_prompt(rest.strip())
+            return "\n".join(f"{turn['role']}: {turn['content']}" for turn in turns) or "(nothing yet)"
         case "/forget":
             memory.forget()
             return "Forgotten."
         case _:
+            memory.add(("user", line))
             text = reply(memory, line)
-            memory.add(("user", line), ("assistant", text))
+            memory.add(("assistant", text))
             return text
 
 

@@ -7,7 +7,6 @@ python examples/langchain_chat.py
 
 import os
 
-from langchain_core.messages import HumanMessage, SystemMessage
 from langchain_openai import ChatOpenAI
 
 from engram_client import Engram
@@ -18,14 +17,11 @@ model = ChatOpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 def answer(memory: Engram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    history = EngramChatMessageHistory(memory.session(f"ann-{day}", user_id="ann"))
-    recalled = memory.user("ann").context(
-        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
-    )
-    reply = model.invoke(
-        [SystemMessage("Answer briefly."), *history.messages, HumanMessage(f"{recalled}\n\n{question}")]
-    )
-    history.add_messages([HumanMessage(question), reply])
+    session = memory.session(f"ann-{day}", user_id="ann")
+    history = EngramChatMessageHistory(session)
+    history.add_user_message(question)
+    reply = model.invoke(session.prompt(system="Answer briefly.")["messages"])
+    history.add_message(reply)
     return str(reply.text)
 
 

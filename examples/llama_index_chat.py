@@ -18,12 +18,11 @@ model = OpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 def answer(memory: Engram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    history = EngramMemory(session=memory.session(f"ann-{day}", user_id="ann"))
-    recalled = memory.user("ann").context(
-        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
-    )
-    reply = model.chat([*history.get(), ChatMessage(f"{recalled}\n\n{question}")]).message
-    history.put_messages([ChatMessage(question), reply])
+    session = memory.session(f"ann-{day}", user_id="ann")
+    history = EngramMemory(session=session)
+    history.put(ChatMessage(question))
+    reply = model.chat([ChatMessage(**turn) for turn in session.prompt(system="Answer briefly.")["messages"]]).message
+    history.put(reply)
     return str(reply.content)
 
 

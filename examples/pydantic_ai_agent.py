@@ -19,6 +19,7 @@ agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}", instructions=
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = client.session(f"ann-{day}", user_id="ann")
+    # Pydantic AI builds the prompt itself, from the whole history, so it gets only a block of memories.
     recalled = await client.user("ann").context(
         question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
     )

@@ -40,7 +40,7 @@ def test_next_process_remembers_earlier_messages(server: ServerProcess) -> None:
 
 
 def test_pinned_fact_is_in_the_context(server: ServerProcess) -> None:
-    completed = chat(server.url, "facts", "/pin Allergic to nuts.", "Hello there.", "/context lunch")
+    completed = chat(server.url, "facts", "/pin Allergic to nuts.", "Hello there.", "/prompt lunch")
 
     assert "Core memories:\n- Allergic to nuts." in completed.stdout
     assert "user: Hello there." in completed.stdout
