@@ -179,3 +179,26 @@ def test_an_agents_files_are_not_called_memory_about_the_user(engram: Engram, us
         assert [each in of_app for each in ("about the user", "receipt.txt", "30 days")] == [False, False, True]
     assert count_text_tokens(prompt) <= prompt.context.tokens
     assert count_text_tokens({"text": block.text}) <= block.tokens
+
+
+NOVELS = "Some for you. " + " ".join(f"One is about a {thing} in a quiet town by the sea." for thing in THINGS[:10])
+
+
+def test_a_cut_that_saves_little_is_undone_if_there_is_room(user: User) -> None:
+    add_history(user)
+    user.session(f"{user.user_id}-books").add_all([("user", "Recommend novels."), ("assistant", NOVELS)])
+    user.add("Where did we leave off?")
+
+    roomy, strict = str(user.prompt()), str(user.prompt(recall="strict"))
+
+    assert (NOVELS in roomy, NOVELS in strict, NOVELS[:50] in strict) == (True, False, True)
+
+
+def test_a_long_request_not_to_mention_something_brings_no_secret(user: User) -> None:
+    add_history(user)
+    tell(user, "My wifi password is Xk9hunter27.")
+    tell(user, f"Please never bring up my divorce again. {NOVELS} Anyway, Xk9hunter27 it is.")
+
+    prompt = str(ask(user, "What is a comet?"))
+
+    assert ("my divorce" in prompt, "Xk9hunter27" in prompt) == (True, False)

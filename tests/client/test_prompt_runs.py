@@ -47,9 +47,9 @@ def test_old_results_shrink_then_steps_become_lines_and_each_mark_names_its_mess
     chat.add_all(write_reads(api, range(16, 90)))
     lines = show(chat.prompt(api))
 
-    assert read_marked(chat, r"INV-0-19 \[… rest in #(\d+)\]", shortened) == write_page(0)
-    assert read_marked(chat, r"read\(ledger/0.csv\) → #(\d+)\n", lines) == write_page(0)
-    assert re.search(r"→ #\d+ has INV-\d+-0 INV-\d+-1 ", lines)
+    assert read_marked(chat, r"INV-0-19\n… .*\n.*INV-0-39.* \[… rest in #(\d+)\]", shortened) == write_page(0)
+    assert read_marked(chat, r"read\(ledger/0.csv\) → #(\d+)\s", lines) == write_page(0)
+    assert re.search(r'→ #\d+ ends ".*INV-\d+-39 is open', lines)
     assert all(f"ledger/{page}.csv" in lines for page in range(90))
     assert (TASK in lines, write_page(89) in lines, GAP in shortened + lines) == (True, True, False)
 
@@ -142,7 +142,7 @@ def test_two_long_results_in_a_row_are_whole(chat: Session) -> None:
 def test_an_agent_that_acts_in_plain_text_gets_lines_too(chat: Session) -> None:
     chat.add_all([each for page in range(90) for each in (("assistant", f"Read {page}"), ("tool", write_page(page)))])
 
-    assert "\n#3 Read 1 → #4\n#5 Read 2 → #6\n" in show(chat.prompt())
+    assert re.search(r"\n#3 Read 1 → #4.*\n#5 Read 2 → #6", show(chat.prompt()))
 
 
 def test_old_screenshots_give_way(chat: Session) -> None:
@@ -233,3 +233,38 @@ def test_a_chat_with_a_rare_call_is_cut_and_keeps_its_answers_whole(chat: Sessio
     text = show(chat.prompt(max_tokens=4_000))
 
     assert (GAP in text, "rest in #" in text) == (True, False)
+
+
+LOG = "".join(f"worker {number % 4} has done a chunk\n" for number in range(60))
+ERROR = "Deadlock. A rerun would convert rows twice."
+
+
+@pytest.mark.parametrize(("steps", "has_lines"), [(16, False), (36, True)])
+def test_an_old_step_keeps_its_finding_its_error_and_a_small_result(
+    chat: Session, steps: int, *, has_lines: bool
+) -> None:
+    finding = "The first pages are in order, and so are their sums. " * 3 + "Yen have no cents."
+    rules = "Thank you for helping. " * 6 + "\nNever merge into main.\nBe kind.\nHave fun."
+    calls = [("backfill", {}, f"<output>\n{LOG}{ERROR}\nexit 2\n</output>"), ("rules", {}, rules)]
+    chat.add_all([*write_reads("openai", range(1)), *write_step("openai", calls, finding)])
+    chat.add_all(write_reads("openai", range(1, steps)))
+
+    text = show(chat.prompt())
+
+    assert (finding in text, ERROR in text, "Never merge into main." in text, LOG in text) == (True, True, True, False)
+    assert ("backfill() →" in text, bool(re.search(r'" has INV-\d+-0 ', text))) == (has_lines, has_lines)
+
+
+def test_a_recalled_result_keeps_its_end(user: User, chat: Session) -> None:
+    chat.add_all(write_step("openai", [("backfill", {}, LOG + ERROR)]))
+    user.add("Did you run the backfill?")
+
+    text = show(user.prompt())
+
+    assert (ERROR in text, LOG in text) == (True, False)
+
+
+def test_continue_does_not_search_for_the_last_output(chat: Session) -> None:
+    chat.add_all([*write_reads("anthropic", range(3)), *PAUSE])
+
+    assert "invoice" not in chat.prompt(explain=True).context.explain.query

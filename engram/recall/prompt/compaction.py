@@ -4,7 +4,7 @@ The room is given away in this order, each time from the newest step back:
 
 1. what the user has said, with the answer before each message, the first task, and the agent's plan for it;
 2. a few whole steps;
-3. a line for each step, and then the ids in its results;
+3. a line for each step, then its outcome, and then the ids in its results;
 4. the real calls with shortened results, and then whole steps.
 """
 
@@ -46,9 +46,10 @@ class Form(IntEnum):
 
     OMITTED = 0
     LINE = 1
-    LINE_WITH_IDS = 2
-    SHORTENED = 3
-    WHOLE = 4
+    LINE_WITH_OUTCOME = 2
+    LINE_WITH_IDS = 3
+    SHORTENED = 4
+    WHOLE = 5
 
 
 class Compaction:
@@ -159,7 +160,7 @@ class Compaction:
         for position in newest_first:
             if not self._raise(position, Form.WHOLE, recent_max):
                 break
-        for form in (Form.LINE, Form.LINE_WITH_IDS, Form.SHORTENED, Form.WHOLE):
+        for form in (Form.LINE, Form.LINE_WITH_OUTCOME, Form.LINE_WITH_IDS, Form.SHORTENED, Form.WHOLE):
             for position in newest_first:
                 is_oversized = form is Form.WHOLE and self.steps[position].tokens > self._room * RECENT_SHARE
                 if not self._raise(position, form, self._room) and not is_oversized:
@@ -190,6 +191,7 @@ class Compaction:
             before = self.steps[position - 1].messages[-1]
             begins_list = step.follows_gap or before.kind != "result"
             tokens += step.line_tokens + HEADING_TOKENS * begins_list
+            tokens += step.outcome_tokens if form >= Form.LINE_WITH_OUTCOME else 0
         return tokens + (step.result_id_tokens if form is Form.LINE_WITH_IDS else 0)
 
 

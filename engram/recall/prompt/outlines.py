@@ -13,7 +13,7 @@ from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.originals import read_item
 from engram.recall.context.packing.tool_calls import count_structure_tokens, drop_thinking
 from engram.recall.prompt.shortening import keep_words, shorten_action
-from engram.recall.prompt.step_lines import LineParts, format_line, read_line_parts
+from engram.recall.prompt.step_lines import Detail, LineParts, format_line, read_line_parts
 
 ID_FIELD_TOKENS: Final = 4
 MADE_UP_ID_TOKENS: Final = 12
@@ -38,7 +38,9 @@ class Outline(NamedTuple):
     thinking_tokens: int
     shortened_tokens: int
     line_tokens: int
+    outcome_tokens: int
     result_id_tokens: int
+    """What these details add to its line."""
     spoken_tokens: int
     """Without calls and results."""
     line: LineParts
@@ -76,6 +78,7 @@ class Outliner:
         def count_form(form: MessageRow) -> int:
             return tokens if form is message else self.count(form)
 
+        line_tokens = self._count_line(message.ordinal, line, Detail.NONE)
         is_request = kind == "request"
         return Outline(
             ordinal=message.ordinal,
@@ -85,17 +88,18 @@ class Outliner:
             tokens=tokens + id_tokens,
             thinking_tokens=count_form(stored) - tokens,
             shortened_tokens=min(count_form(shorten_action(message, self.tokens)), tokens) + id_tokens,
-            line_tokens=self._count_line(message.ordinal, line),
+            line_tokens=line_tokens,
+            outcome_tokens=self._count_line(message.ordinal, line, Detail.OUTCOME) - line_tokens,
             result_id_tokens=sum(self.tokens.count(result.ids) for result in line.results),
             spoken_tokens=0 if kind == "result" else count_form(keep_words(message, self.tokens)),
             line=line,
             short_text=message.text if is_request and len(message.text) <= COMPARED_CHARACTERS_MAX else "",
         )
 
-    def _count_line(self, ordinal: int, line: LineParts) -> int:
+    def _count_line(self, ordinal: int, line: LineParts, detail: Detail) -> int:
         if line.words or line.calls:
-            return self.tokens.count(f"{INDENT}{format_line(ordinal, [line])}")
-        return sum(self.tokens.count(f" → {result.text}\n") for result in line.results)
+            return self.tokens.count(f"{INDENT}{format_line(ordinal, [line], detail)}")
+        return sum(self.tokens.count(f" → {result.format(detail)}\n") for result in line.results)
 
 
 def _classify(message: MessageRow, line: LineParts) -> Kind:

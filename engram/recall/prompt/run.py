@@ -32,6 +32,7 @@ class Step:
     tokens_with_thinking: int = 0
     shortened_tokens: int = 0
     line_tokens: int = 0
+    outcome_tokens: int = 0
     result_id_tokens: int = 0
 
     @property
@@ -86,6 +87,7 @@ def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list
         step.tokens_with_thinking += outline.tokens + outline.thinking_tokens
         step.shortened_tokens += outline.shortened_tokens
         step.line_tokens += outline.line_tokens
+        step.outcome_tokens += outline.outcome_tokens
         step.result_id_tokens += outline.result_id_tokens
     return steps
 

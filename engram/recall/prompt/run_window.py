@@ -1,6 +1,7 @@
 """Writes the messages of a long run in the forms that its layout gives them. Pure."""
 
 from collections.abc import Collection, Mapping, Sequence
+from typing import Final
 
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.layout.token_costs import TokenCosts
@@ -12,8 +13,10 @@ from engram.recall.prompt.compaction import Form
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.run_layout import Piece, RunLayout
 from engram.recall.prompt.shortening import cut_results, cut_text, keep_words, shorten_action, shorten_arguments
-from engram.recall.prompt.step_lines import HEADING, format_line
+from engram.recall.prompt.step_lines import HEADING, Detail, format_line
 from engram.recall.prompt.window import Window
+
+LINE_DETAILS: Final = {Form.LINE: Detail.NONE, Form.LINE_WITH_OUTCOME: Detail.OUTCOME, Form.LINE_WITH_IDS: Detail.IDS}
 
 
 def build_run_window(
@@ -51,7 +54,7 @@ def build_run_window(
 
 def _write_lines(first: MessageRow, pieces: Sequence[Piece], outliner: Outliner) -> MessageRow:
     """They come as a tool's output in the user's turn. In its own turn, a model might learn to write its calls as text."""
-    lines = [format_line(each.step.ordinal, each.line, with_ids=each.form is Form.LINE_WITH_IDS) for each in pieces]
+    lines = [format_line(each.step.ordinal, each.line, LINE_DETAILS[each.form]) for each in pieces]
     text = "\n".join([HEADING, *lines])
     return first._replace(
         role="tool", name=None, text=text, original=None, tokens=TokenCosts(outliner.tokens).count_text(text)

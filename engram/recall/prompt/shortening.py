@@ -27,10 +27,12 @@ from engram.recall.context.packing.originals import replace_original
 MARK: Final = "[… rest in #{number}]"
 MARK_TOKENS: Final = 9
 
-WHOLE_RESULT_CHARACTERS: Final = 100
-"""A result of this length stays whole: it says whether the call has failed."""
+SMALL_RESULT_CHARACTERS: Final = 400
+"""A result of this length stays whole: its start, ids and end would save little."""
 
 RESULT_START_CHARACTERS: Final = 50
+END_LINES: Final = 2
+END_LINE_CHARACTERS: Final = 120
 IDS_MAX: Final = 20
 ID_CHARACTERS_MAX: Final = 120
 SCANNED_CHARACTERS_MAX: Final = 20_000
@@ -47,8 +49,8 @@ _Field = tuple[Message, str]
 
 
 def shorten_action(message: MessageRow, tokens: TokenCounter) -> MessageRow:
-    """Return a message in which each long result has only its start and its ids, and a very long argument its start."""
-    return _rewrite_results(shorten_arguments(message), lambda texts: list(map(_keep_start_and_ids, texts)), tokens)
+    """Return a message in which each long result has only its start, its ids and its end, and a very long argument its start."""
+    return _rewrite_results(shorten_arguments(message), lambda texts: list(map(_shorten_result, texts)), tokens)
 
 
 def cut_results(message: MessageRow, tokens_max: int, tokens: TokenCounter) -> MessageRow:
@@ -122,6 +124,14 @@ def list_ids(text: str) -> list[str]:
     return list(islice(filter(_is_id, words), IDS_MAX))
 
 
+def extract_end(text: str) -> str:
+    """Return the last lines of a text that has several: a command says there how it ended. Closing tags and brackets are skipped."""
+    lines = [line.strip() for line in text[-SCANNED_CHARACTERS_MAX:].splitlines()[1:]]
+    worded = (line for line in reversed(lines) if any(map(str.isalnum, line)) and not line.startswith("</"))
+    last = reversed(list(islice(worded, END_LINES)))
+    return "\n".join(line if len(line) <= END_LINE_CHARACTERS else f"{line[:END_LINE_CHARACTERS]}…" for line in last)
+
+
 def has_media(content: object) -> bool:
     """Return whether a tool's result has a picture or a file."""
     return isinstance(content, list) and extract_attachments([{"content": content}], "").media > 0
@@ -131,11 +141,12 @@ def _add_mark(text: str, message: MessageRow) -> str:
     return f"{text} {MARK.format(number=message.ordinal)}".lstrip()
 
 
-def _keep_start_and_ids(text: str) -> str:
-    if len(text) <= WHOLE_RESULT_CHARACTERS:
+def _shorten_result(text: str) -> str:
+    if len(text) <= SMALL_RESULT_CHARACTERS:
         return text
-    start = text[:RESULT_START_CHARACTERS]
-    shortened = " ".join([f"{start}…", *(each for each in list_ids(text) if each not in start)])
+    start, end = text[:RESULT_START_CHARACTERS], extract_end(text)
+    ids = [each for each in list_ids(text) if each not in start and each not in end]
+    shortened = " ".join([f"{start}…", *ids]) + (f"\n… {end}" if end else "")
     return shortened if len(shortened) + len(MARK) < len(text) else text
 
 

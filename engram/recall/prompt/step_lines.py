@@ -1,6 +1,7 @@
 """Writes an old step of an agent as a line: `#12 Checking first. read(app/db.py) → #13`. Pure."""
 
 from collections.abc import Iterator, Sequence
+from enum import IntEnum
 from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
@@ -11,15 +12,28 @@ from engram.chat_formats.render import Message, restore_sanitized
 from engram.chat_formats.tool_use import ToolCall, list_calls
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing.call_ids import read_item_ids
-from engram.recall.prompt.shortening import WHOLE_RESULT_CHARACTERS, has_media, list_ids, read_result_text
+from engram.recall.prompt.shortening import SMALL_RESULT_CHARACTERS, extract_end, has_media, list_ids, read_result_text
 
 HEADING: Final = "[your earlier steps, shortened]"
 HEADING_TOKENS: Final = 10
 
+WHOLE_RESULT_CHARACTERS: Final = 100
+"""A result of this length is in every line: it says whether the call has failed."""
+
 WORDS_CHARACTERS: Final = 100
+DETAILED_WORDS_CHARACTERS: Final = 400
 VALUE_CHARACTERS: Final = 100
 ARGUMENTS_CHARACTERS: Final = 160
 VALUES_MAX: Final = 40
+
+
+class Detail(IntEnum):
+    """What a line has besides its calls. Each level includes those before it."""
+
+    NONE = 0
+    OUTCOME = 1
+    """More of the agent's words, small results, and the end of long ones."""
+    IDS = 2
 
 
 class Phrase(NamedTuple):
@@ -27,8 +41,13 @@ class Phrase(NamedTuple):
 
     call_id: str
     text: str
+    outcome: str = ""
     ids: str = ""
-    """Those of a long result, to be put after `text`."""
+    """The details of a result, to be put after `text`."""
+
+    def format(self, detail: Detail) -> str:
+        """Return it with so much detail."""
+        return "".join((self.text, self.outcome, self.ids)[: detail + 1])
 
 
 class LineParts(NamedTuple):
@@ -57,10 +76,10 @@ def read_line_parts(message: MessageRow) -> LineParts:
             words.append(block["text"])
     if message.role == "tool" and not results:
         results.append(_describe_result("", message.text, message.ordinal))
-    return LineParts(_clip(" ".join(words), WORDS_CHARACTERS), calls, results)
+    return LineParts(_clip(" ".join(words), DETAILED_WORDS_CHARACTERS), calls, results)
 
 
-def format_line(number: int, parts: Sequence[LineParts], *, with_ids: bool = False) -> str:
+def format_line(number: int, parts: Sequence[LineParts], detail: Detail = Detail.NONE) -> str:
     """Return the line of a step. A result follows its call, which is found by its id, or else by its position."""
     calls = [call for each in parts for call in each.calls]
     results = [result for each in parts for result in each.results]
@@ -68,13 +87,14 @@ def format_line(number: int, parts: Sequence[LineParts], *, with_ids: bool = Fal
     ordered: Sequence[Phrase | None] = results
     if len(by_id) == len(results) and "" not in by_id:
         ordered = [*(by_id.pop(call.call_id, None) for call in calls), *by_id.values()]
-    pairs = (_join_pair(call, result, with_ids=with_ids) for call, result in zip_longest(calls, ordered))
-    return " ".join(filter(None, [f"#{number}", *(each.words for each in parts), "; ".join(pairs)]))
+    pairs = (_join_pair(call, result, detail) for call, result in zip_longest(calls, ordered))
+    words = (_clip(each.words, WORDS_CHARACTERS) if detail is Detail.NONE else each.words for each in parts)
+    return " ".join(filter(None, [f"#{number}", *words, "; ".join(pairs)]))
 
 
-def _join_pair(call: Phrase | None, result: Phrase | None, *, with_ids: bool) -> str:
+def _join_pair(call: Phrase | None, result: Phrase | None, detail: Detail) -> str:
     text = call.text if call else ""
-    return f"{text} → {result.text}{result.ids if with_ids else ''}".lstrip() if result else text
+    return f"{text} → {result.format(detail)}".lstrip() if result else text
 
 
 def _read_item(message: MessageRow, item: Message) -> LineParts:
@@ -113,11 +133,19 @@ def _format_values(arguments: object) -> Iterator[str]:
 def _describe_result(call_id: str, content: object, number: int) -> Phrase:
     """Return a short result in quotes, which it cannot close; of any other, the number of its message."""
     text = read_result_text(content)
-    if len(text) > WHOLE_RESULT_CHARACTERS or (content and not text) or has_media(content):
-        # Paths are long, and those that mattered are in the lines of later calls.
-        ids = " ".join(each for each in list_ids(text) if "/" not in each)
-        return Phrase(call_id, f"#{number}", ids and f" has {ids}")
-    return Phrase(call_id, msgspec.json.encode(" ".join(text.split())).decode())
+    is_only_text = (text or not content) and not has_media(content)
+    if is_only_text and len(text) <= WHOLE_RESULT_CHARACTERS:
+        return Phrase(call_id, _quote(text))
+    if is_only_text and len(text) <= SMALL_RESULT_CHARACTERS:
+        return Phrase(call_id, f"#{number}", f" {_quote(text)}")
+    end = extract_end(text)
+    # Paths are long, and those that mattered are in the lines of later calls.
+    ids = " ".join(each for each in list_ids(text) if "/" not in each and each not in end)
+    return Phrase(call_id, f"#{number}", end and f" ends {_quote(end)}", ids and f" has {ids}")
+
+
+def _quote(text: str) -> str:
+    return msgspec.json.encode(" ".join(text.split())).decode()
 
 
 def _clip(text: str, length: int) -> str:

@@ -181,6 +181,8 @@ class Admission:
     def _admit_hit(
         self, kind: MessageKind, hit: SearchHit, lead: SearchHit, request: SearchHit | None = None
     ) -> SearchHit | None:
+        if hit.uncut is not None:  # the rules see only the passage, so the rest must never be shown
+            hit = replace(hit, uncut=None)
         message = hit.message
         key = message_key(message)
         decision = admit(

@@ -86,7 +86,7 @@ class NotedMessages:
             # The conversation is shown word for word.
             if addition and (hit.characters_max or hit.reason in {"guess", "plea"}):
                 text = message.text + addition
-                marked.append(replace(hit, message=message._replace(text=text, tokens=count_tokens(text))))
+                marked.append(replace(hit, message=message._replace(text=text, tokens=count_tokens(text)), uncut=None))
             else:
                 marked.append(hit)
         return marked

@@ -50,6 +50,10 @@ class BudgetAllocation:
     """Those of `memories` that were added last: guesses, and long answers with their requests."""
     companions: dict[MessageKey, SearchHit] = field(default_factory=dict)
     """Those of `memories` that were added as pleas, or for the sake of another."""
+    uncut: dict[MessageKey, MessageRow] = field(default_factory=dict)
+    """The whole messages of those `memories` that are passages, in the order of adding."""
+    completed: set[MessageKey] = field(default_factory=set)
+    """Those of `memories` that were passages, and are whole now."""
     included_texts: set[str] = field(default_factory=set)
     """Texts of the messages already included, and of the question."""
 
@@ -155,6 +159,7 @@ class BudgetAllocation:
             return False
         for message in messages:
             self.add_memory(message, costs[0] if len(messages) == 1 else self.memory_cost(message))
+        self.uncut |= {message_key(hit.message): hit.uncut for hit in hits if hit.uncut is not None}
         return True
 
     def _select_missing(self, hits: Sequence[SearchHit], added: Collection[MessageKey]) -> dict[MessageKey, SearchHit]:

@@ -96,6 +96,10 @@ PRIORITY_HITS: Final = 10
 SHORT_MESSAGE_TOKENS: Final = 50
 """A message of up to this many tokens is added right after its anchor hit."""
 
+SMALL_REST_TOKENS: Final = 150
+SMALL_RESTS_SHARE: Final = 1 / 8
+"""A passage that lacks no more becomes whole. Such rests may add this share of the tokens for long answers."""
+
 NO_CONVERSATION_PARTS: Final[Mapping[MessageKey, Sequence[MessageRow]]] = {}
 
 LINE_OVERHEAD_TOKENS: Final = 20
@@ -180,6 +184,7 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         plea_tokens=0,
         guesses={},
         companions={},
+        uncut={},
         included_texts=texts,
     )
     _add_pleas(result, allocation.budget)
@@ -231,6 +236,19 @@ def extend_sections(allocation: BudgetAllocation, spent_max: int) -> None:
         if section.tokens_max and section.final_tokens_max:
             spent = sum(allocation.section_costs.get(section.name, {}).values())
             _fill_section(allocation, section.name, min(section.final_tokens_max - spent, spent_max - allocation.spent))
+
+
+def complete_passages(allocation: BudgetAllocation, spent_max: int) -> None:
+    """Undo the cuts that save little, in room that nothing else needs: "I'll take the first" misleads after a list that lacks its first item."""
+    spent_max = min(spent_max, allocation.spent + int(allocation.candidates.long_answer_tokens * SMALL_RESTS_SHARE))
+    for key, whole in allocation.uncut.items():
+        passage = allocation.memories[key]
+        if whole.tokens - passage.tokens > SMALL_REST_TOKENS:
+            continue
+        cost = max(allocation.memory_cost(whole) - allocation.memory_cost(passage), 1)
+        if allocation.spent + cost <= spent_max:
+            allocation.add_memory(whole, cost)
+            allocation.completed.add(key)
 
 
 def _add_groups(allocation: BudgetAllocation, groups: Iterable[Sequence[SearchHit]], remaining_tokens: int) -> None:

@@ -48,7 +48,13 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.allocation import BudgetAllocation
-from engram.recall.context.packing.budget_fill import add_guesses, add_long_answers, allocate_budget, extend_sections
+from engram.recall.context.packing.budget_fill import (
+    add_guesses,
+    add_long_answers,
+    allocate_budget,
+    complete_passages,
+    extend_sections,
+)
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
@@ -136,6 +142,7 @@ def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCo
         certain_tokens = allocation.spent
         add_guesses(allocation, budget_with_guesses)
         extend_sections(allocation, budget_with_guesses)
+        complete_passages(allocation, budget_with_guesses)
         packed = _render_allocation(candidates, allocation, costs)
         if packed.tokens <= room:
             return packed
@@ -343,6 +350,10 @@ def _partition_hits(
         key = message_key(hit.message)
         if key in allocation.memories:
             included.setdefault(key, hit)
+    included |= {
+        key: replace(included[key], message=allocation.memories[key], left_out_tokens=None)
+        for key in allocation.completed
+    }
     return list(order_chronologically(included, candidates.utc_offset_min)), omitted
 
 

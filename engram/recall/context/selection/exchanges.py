@@ -10,9 +10,11 @@ from typing import Final
 from engram.projections.primary.rows import MessageKey
 from engram.recall.context.selection.actions import select_rest_of_action
 from engram.recall.context.selection.long_answers import TERMS_MIN as LONG_ANSWER_TERMS_MIN
+from engram.recall.context.selection.long_answers import is_revision
 from engram.recall.context.selection.memories import is_uninformative
 from engram.recall.index.session import HAS_INSTRUCTION, MAY_REFUSE
 from engram.recall.ranking.candidates import SelectedRow
+from engram.recall.ranking.rank import Booleans
 from engram.recall.ranking.scope_rows import IS_ACTION, NO_ROW
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.search_types import SearchHit
@@ -29,6 +31,7 @@ CHANGES_MAX: Final = 4
 """So many short exchanges after a long answer may change it."""
 
 PARTNER_CHARACTERS: Final = 300
+REVISION_CHARACTERS: Final = 1_200
 
 
 def select_partners(proposed: Iterable[SelectedRow], timeline: Timeline) -> list[SelectedRow]:
@@ -44,6 +47,18 @@ def select_partners(proposed: Iterable[SelectedRow], timeline: Timeline) -> list
         elif timeline.frame.by_assistant[row] and timeline.term_count(row) >= LONG_ANSWER_TERMS_MIN:
             partners += _select_changes(row, timeline)
     return partners
+
+
+def select_revision(match: SelectedRow, timeline: Timeline, is_eligible: Booleans) -> list[SelectedRow]:
+    """Return the answer that revises the long one of a match, as a guess: "make it shorter" matches no question."""
+    draft = timeline.find_answer(match.row) if timeline.by_user[match.row] else match.row
+    if draft is None or timeline.frame.is_action[draft] or timeline.term_count(draft) < LONG_ANSWER_TERMS_MIN:
+        return []
+    request = timeline.frame.follow_ups.item(draft)
+    answer = None if request == NO_ROW else timeline.find_answer(request)
+    if answer is None or not (is_eligible[answer] and is_revision(answer, draft, timeline)):
+        return []
+    return [SelectedRow(answer, "guess", None, REVISION_CHARACTERS, match.fit)]
 
 
 def find_short_question(row: int, timeline: Timeline) -> int | None:

@@ -86,13 +86,14 @@ def _add_revisions(own_values: dict[int, float], timeline: Timeline, is_long: Bo
     for row in sorted(own_values, key=own_values.__getitem__)[-ANSWERS_MAX:]:
         for later in range(row + 1, min(row + 1 + LATER_ROWS, len(is_long))):
             if is_long[later] and episodes[later] == episodes[row]:
-                change = REVISION_GAIN if _is_revision(later, row, timeline) else -LATER_DISCOUNT
+                change = REVISION_GAIN if is_revision(later, row, timeline) else -LATER_DISCOUNT
                 inherited = own_values[row] + change
                 values[later] = max(values.get(later, inherited), inherited)
     return values
 
 
-def _is_revision(later: int, row: int, timeline: Timeline) -> bool:
+def is_revision(later: int, row: int, timeline: Timeline) -> bool:
+    """Return whether a `later` answer may be a new version of the one at `row`."""
     terms = timeline.term_counts
     request = timeline.frame.requests.item(later)
     is_order = terms[request] <= REVISION_REQUEST_TERMS_MAX and not timeline.is_question(request)

@@ -67,7 +67,8 @@ def cut_to_passage(
     else:
         text = finder.extract_passage(hit.message.text, characters_max)
     message = hit.message._replace(text=text, tokens=count_tokens(text))
-    return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
+    uncut = None if hit.left_out_tokens or hit.flags & IS_ACTION else hit.message
+    return replace(hit, message=message, uncut=uncut, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 
 
 def _cut_action(text: str, characters_max: int, finder: PassageFinder) -> str:
@@ -81,11 +82,13 @@ def _cut_action(text: str, characters_max: int, finder: PassageFinder) -> str:
 
 
 def _cut_body(body: str, characters_max: int, finder: PassageFinder) -> str:
-    """Keep the first lines, which have the short arguments, and a passage of the rest."""
+    """Keep the first lines, which have the short arguments, a passage of the rest, and the last lines, which have the outcome."""
     if len(body) <= characters_max:
         return body
     start = body.rfind("\n", 0, characters_max // 3) + 1
-    return f"{body[:start]}{finder.extract_passage(body[start:], characters_max - start)}\n"
+    end = body.find("\n", len(body) - characters_max // 3) + 1 or len(body)
+    passage = finder.extract_passage(body[start:end], characters_max - start - (len(body) - end))
+    return f"{body[:start]}{passage}\n{body[end:]}"
 
 
 def is_uninformative(hit: SearchHit, previous: SearchHit | None) -> bool:

@@ -24,7 +24,7 @@ from engram.recall.context.selection.actions import (
     select_actions_of_exchange,
     select_rest_of_action,
 )
-from engram.recall.context.selection.exchanges import select_partners
+from engram.recall.context.selection.exchanges import select_partners, select_revision
 from engram.recall.context.selection.guess_ranking import (
     CORRECTION_TERMS_MAX,
     add_neighbours,
@@ -151,9 +151,11 @@ class MemorySelector(NamedTuple):
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)
         guesses = rank_guesses(candidates, is_eligible, self.guess_tokens, looks_ahead=self.question.looks_ahead)
+        best = next((each for each in selection.matches if each.reason == "match" and may_be_whole[each.row]), None)
+        revision = select_revision(best, timeline, may_be_whole) if best and self.guess_tokens else []
         return selection._replace(
             long_answers=add_neighbours(rank_long_answers(candidates, may_be_whole), timeline, is_eligible),
-            guesses=add_neighbours(guesses, timeline, is_eligible),
+            guesses=add_neighbours([*revision, *guesses], timeline, is_eligible),
         )
 
     def _select_matches(self, candidates: RankedCandidates) -> dict[int, SelectedRow]:

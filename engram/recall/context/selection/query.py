@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text, visible_text
+from engram.projections.primary.speaker_role import has_user_text, speaker_role, visible_text
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import TimeSpan
@@ -283,7 +283,9 @@ def _collect_previous_turns(text: str, messages: Sequence[MessageRow]) -> Sequen
     last = max(filter(has_user_text, messages), key=attrgetter("ordinal"), default=None)
     is_stored = last is not None and last.text.strip() == text.strip()  # a query may not be yet
     end = last.ordinal if last and is_stored else math.inf
-    earlier = {message.ordinal: message for message in messages if message.ordinal < end and message.text}
+    # A tool's output would only find more output of that tool.
+    spoken = (message for message in messages if speaker_role(message) != "tool")
+    earlier = {message.ordinal: message for message in spoken if message.ordinal < end and message.text}
     if not earlier or not lacks_subject(text):
         return ()
     turns: list[MessageRow] = []
