@@ -15,7 +15,7 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 from playwright.sync_api import Locator, Page, expect
 
 from tests.console.looking import call_api, open_screen, wait_until_idle
-from tests.console.stories import import_stories
+from tests.console.stories import Story, import_sessions, import_stories
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PICTURES = PROJECT / "docs" / "pictures" if os.environ.get("PICTURES") else None
@@ -86,7 +86,7 @@ def test_why_did_it_say_that_yesterday(page: Page) -> None:
 def test_what_was_left_out_and_why(page: Page) -> None:
     walk = Walk(page, "left")
     walk.click(page.locator("#nav").get_by_role("link", name="Traces"))
-    walk.click(page.locator("main a.recall").first)
+    walk.click(page.locator("main a.recall", has_text="New Year"))
 
     expect(page.locator("main")).to_contain_text("of 250 tokens")
     walk.click(page.get_by_role("button", name="left out"))
@@ -115,7 +115,6 @@ SCREENSHOTS = {
     "home": ("", 1280, 840),
     "person": ("#/users/ann", 1280, 840),
     "past": ("#/sessions/weekend?m=weekend-7", 1280, 840),
-    "context": ("#/sessions/new-year/context", 1100, 1440),
 }
 """Pictures of the README and the manual: where each is taken, and how large it is."""
 
@@ -131,3 +130,39 @@ def test_pictures_are_taken(page: Page, name: str, tmp_path: Path) -> None:
     page.screenshot(path=picture)
 
     assert picture.stat().st_size > 0
+
+
+CAKE_STORIES = (
+    Story("lunches", "eva", "helper", 60, "08:10", """
+> My son Leo is allergic to peanuts.
+> Sorry, correction: it's cashews, not peanuts.
++ meat Eats no meat.
+"""),
+    Story("cake", "eva", "helper", 1, "17:30", """
+> I want to bake a birthday cake on Saturday.
+< Lovely! Chocolate or fruit?
+> Chocolate, with nuts on top. What is Leo allergic to again?
+< Cashews, so use berries instead.
+"""),
+)  # fmt: skip
+
+
+def test_the_picture_of_a_prompt_fits_the_first_screen_of_the_readme(
+    page: Page, node: ServerProcess, tmp_path: Path
+) -> None:
+    import_sessions(node.url, CAKE_STORIES)
+    question = call_api(node, "GET", "/sessions/cake/messages/cake-2")
+    call_api(
+        node,
+        "POST",
+        f"/sessions/cake/prompt?as_of={question['index']}",
+        {"system": "You are a family's assistant.", "now": question["timestamp"]},
+    )
+    page.set_viewport_size({"width": 1154, "height": 1200})
+    box = open_screen(page, "#/sessions/cake/context?for=cake-3").locator(".paper").bounding_box()
+    clip = {"x": box["x"] - 12, "y": box["y"] - 12, "width": box["width"] + 24, "height": box["height"] + 24}
+
+    page.screenshot(path=(PICTURES or tmp_path) / "context.png", clip=clip)
+
+    expect(page.locator(".recalled")).to_contain_text("cashews, not peanuts")
+    assert clip["height"] < clip["width"] <= 900

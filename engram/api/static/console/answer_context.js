@@ -9,6 +9,7 @@ import { ignoreForbidden, request } from "./api.js";
 const PRECEDING_MESSAGES = 20;
 const QUERY_MAX = 500;
 const RECALLS_MAX = 200;
+const LAST_RECALLS = 10;
 
 /** The API parameter for each query parameter of the context screen. Any other is in `more`, a JSON object. */
 export const API_PARAMETER_NAMES = {
@@ -27,6 +28,42 @@ export const API_PARAMETER_NAMES = {
   summaries: "summaries",
   format: "format",
 };
+
+/** The query parameters that give what `POST /sessions/ID/prompt` does by default. */
+export const PROMPT_SETTINGS = {
+  today: "true",
+  summaries: "false",
+  more: JSON.stringify({ prompt: "openai", same_agent: true }),
+};
+
+/**
+ * Return the trace of the last context or prompt of a session, if the key may see traces.
+ *
+ * @param {string} id
+ * @param {number | undefined} before A log index.
+ * @param {AbortSignal} signal
+ */
+export async function fetchLastTrace(id, before, signal) {
+  const parameters = { session_id: id, before, limit: LAST_RECALLS };
+  /** @type {RecallList | null} */
+  const list = await request(["recalls"], { parameters, signal }).catch(ignoreForbidden);
+  return list?.recalls.find((recall) => recall.kind === "context");
+}
+
+/**
+ * Return a session's route with the settings of its last trace, if that had no summaries, as a prompt or a chat's context.
+ *
+ * @param {Route} route
+ * @param {AbortSignal} signal
+ * @returns {Promise<Route>}
+ */
+export async function applyChatSettings(route, signal) {
+  const trace = await fetchLastTrace(route.path[1], undefined, signal);
+  if (trace?.parameters.summaries !== false) return route;
+  const { query } = recallToRoute(trace);
+  for (const name of ["q", "at", "now", "sent"]) query.delete(name);
+  return { ...route, query };
+}
 
 /**
  * Return the route of the context screen that repeats a recorded recall, with all of its parameters. The link is complete

@@ -1,19 +1,13 @@
-// Renders the text of a context item by item, each with the reason why it is included.
+// Renders a context in one of its forms: as turns, as a text item by item, as JSON, or as the request for it.
 
 import { buildApiUrl, buildContextRequest, request } from "./api.js";
 import { copyToClipboard, h, setChildren, userText } from "./dom.js";
-import { findItemLoader } from "./editables.js";
-import { linkToFile, renderForgetFile, renderPlace } from "./files.js";
-import { renderMemoryActions } from "./memory_dialog.js";
+import { renderSection } from "./context_pieces.js";
 import { icon } from "./icons.js";
-import { linkTo } from "./router.js";
-import { explainItem, findCandidate, renderScores } from "./explanations.js";
-import { formatCount, formatDate, formatTime } from "./format.js";
+import { renderTurns } from "./prompt_turns.js";
 
 /** @import { Context, Item } from "./answers.d.ts" */
-/** @typedef {{ section: string, item: Item, text: string }} Piece */
-/** @typedef {{ user: string | null, at: unknown }} View The user and the moment of a context. */
-/** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
+/** @import { Section, View } from "./context_pieces.js" */
 
 const PREFIX_LENGTH = 120;
 
@@ -65,31 +59,22 @@ export function splitContextText({ context: text, sections }) {
  */
 export function renderContextText(context, path, parameters, user, wasSent) {
   const text = h("div", { class: "sheet", role: "group", "aria-label": "The text that the model gets" });
-  const sections = splitContextText(context);
+  const view = { user, at: parameters.as_of };
   const sentFormat = context.arguments ? "prompt" : parameters.format in FORMAT_LABELS ? parameters.format : "text";
-  const labels = context.arguments ? { prompt: "Prompt" } : FORMAT_LABELS;
-  let displayedText = context.context;
-  function showAsText() {
-    displayedText = context.context;
-    if (!displayedText) {
-      return setChildren(text, [h("p", { class: "empty" }, "Nothing: no pinned fact, and no memory that matches.")]);
-    }
-    setChildren(
-      text,
-      sections
-        ? sections.map((section) => renderSection(context, section, { user, at: parameters.as_of }))
-        : [h("pre", {}, userText(displayedText))],
-    );
+  let copiedText = "";
+  /** @param {string} format */
+  async function fetchText(format) {
+    if (format === "text") return context.context;
+    if (format === "curl") return formatCurl(path, parameters);
+    if (format === "turns" || format === sentFormat) return formatModelInput(context);
+    return formatModelInput(await request(path, buildContextRequest(path, { ...parameters, format })));
   }
   /** @param {string} format */
   async function showFormat(format) {
-    if (format === "text") showAsText();
-    else {
-      displayedText = format === "curl" ? formatCurl(path, parameters) : formatModelInput(
-        format === sentFormat ? context : await request(path, buildContextRequest(path, { ...parameters, format })),
-      );
-      setChildren(text, [h("pre", {}, userText(displayedText))]);
-    }
+    copiedText = await fetchText(format);
+    if (format === "turns") setChildren(text, renderTurns(context, view));
+    else if (format === "text") setChildren(text, renderItems(context, view));
+    else setChildren(text, [h("pre", {}, userText(copiedText))]);
     for (const button of formats.querySelectorAll("button")) {
       button.setAttribute("aria-pressed", String(button.dataset.format === format));
     }
@@ -97,7 +82,7 @@ export function renderContextText(context, path, parameters, user, wasSent) {
   const formats = h(
     "div",
     { class: "formats", role: "group", "aria-label": "Form" },
-    ...Object.entries({ text: "Text", ...labels, curl: "curl" }).map(([name, label]) =>
+    ...Object.entries(listForms(context)).map(([name, label]) =>
       h(
         "button",
         { "data-format": name, onclick: () => showFormat(name) },
@@ -106,28 +91,42 @@ export function renderContextText(context, path, parameters, user, wasSent) {
       )
     ),
   );
-  // The text lacks tool calls, images and reasoning, which the messages have.
-  const isTextComplete = (context.messages ?? []).every(({ role: _, content, name: _name, ...others }) =>
+  showFormat(context.arguments || (wasSent && !isTextComplete(context)) ? "turns" : "text");
+  const title = context.arguments ? "The prompt" : "The text";
+  const onclick = () => copyToClipboard(copiedText, title);
+  const copy = h("button", { class: "quiet copy", onclick }, icon("copy"), "Copy");
+  return h("div", { class: "paper" }, h("div", { class: "tools" }, h("h2", {}, title), formats, copy), text);
+}
+
+/**
+ * Return the label of each form. A prompt has no "Text": no model gets that.
+ *
+ * @param {Context} context
+ */
+function listForms(context) {
+  if (context.arguments) return { turns: "Turns", prompt: "JSON", curl: "curl" };
+  return { ...(context.messages && { turns: "Turns" }), text: "Text", ...FORMAT_LABELS, curl: "curl" };
+}
+
+/**
+ * The text lacks tool calls, images and reasoning, which the messages have.
+ *
+ * @param {Context} context
+ */
+function isTextComplete({ messages }) {
+  return (messages ?? []).every(({ role: _, content, name: _name, ...others }) =>
     typeof content === "string" && !Object.keys(others).length
   );
-  showFormat(context.arguments || (wasSent && !isTextComplete) ? sentFormat : "text");
-  return h(
-    "div",
-    { class: "paper" },
-    h(
-      "div",
-      { class: "tools" },
-      h("h2", {}, "The text"),
-      formats,
-      h(
-        "button",
-        { class: "quiet copy", onclick: () => copyToClipboard(displayedText, "The text") },
-        icon("copy"),
-        "Copy",
-      ),
-    ),
-    text,
-  );
+}
+
+/**
+ * @param {Context} context
+ * @param {View} view
+ */
+function renderItems(context, view) {
+  if (!context.context) return [h("p", { class: "empty" }, "Nothing: no pinned fact, and no memory that matches.")];
+  const sections = splitContextText(context);
+  return sections?.map((section) => renderSection(context, section, view)) ?? [h("pre", {}, userText(context.context))];
 }
 
 /**
@@ -144,64 +143,4 @@ function formatCurl(path, contextParameters) {
 /** @param {Context} context */
 function formatModelInput({ system, messages, arguments: prompt }) {
   return JSON.stringify(prompt ?? (system ? { system, messages } : messages), null, 2);
-}
-
-/**
- * @param {Context} context
- * @param {Section} section
- * @param {View} view
- */
-function renderSection(context, { name, heading, pieces }, view) {
-  const [title, ...notices] = heading.split("\n");
-  let previousReason = "";
-  return h(
-    "section",
-    { class: `part ${name}` },
-    h("h3", {}, title),
-    notices.map((notice) => h("p", { class: "guess-notice" }, notice)),
-    ...pieces.map((piece, position) => {
-      const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
-      const isSame = short === previousReason && !piece.item.guess; // other repeated reasons are shown once
-      previousReason = short;
-      return renderPiece(context, piece, isSame ? "" : short, full, view);
-    }),
-  );
-}
-
-/**
- * @param {Context} context
- * @param {Piece} piece
- * @param {string} short
- * @param {string} full
- * @param {View} view
- */
-function renderPiece(context, { section, item, text }, short, full, { user, at }) {
-  const load = findItemLoader(section, item, user);
-  const isMessage = ["memories", "conversation", "wishes", "profile"].includes(section);
-  const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
-  const candidate = section === "memories" ? findCandidate(context, item) : undefined;
-  const source = linkTo(
-    ["sessions", item.session_id],
-    item.message_id ? { m: item.message_id } : { m: isMessage ? item.id : null, at: item.index },
-  );
-  return h(
-    "details",
-    { class: item.guess ? "piece guess" : "piece", name: "piece" },
-    h("summary", {}, userText(text, "text"), h("span", { class: "note" }, short)),
-    h(
-      "div",
-      { class: "reason" },
-      h("p", {}, full),
-      candidate?.reason === "match" ? renderScores(candidate.search) : "",
-      h(
-        "p",
-        { class: "sub" },
-        formatCount(item.tokens, "token"),
-        section === "today" ? "" : [" · ", item.session_id ? h("a", { href: source }, timeText) : timeText],
-        item.file && [" · ", h("a", { href: linkToFile(item, at) }, renderPlace(item))],
-      ),
-      item.file && !at && renderForgetFile(item),
-      load && renderMemoryActions(item.excerpt ?? "", load, item.role !== "tool"),
-    ),
-  );
 }

@@ -71,10 +71,6 @@ const GUESS_REASON = {
  * @returns {{ short: string, full: string }}
  */
 export function explainItem(context, section, item, position, count) {
-  const truncationNote = item.left_out_tokens
-    ? ` Its middle, ${formatCount(item.left_out_tokens, "token")}, is left out.`
-    : "";
-  const isLast = position === count - 1;
   switch (section) {
     case "today":
       return {
@@ -123,15 +119,39 @@ export function explainItem(context, section, item, position, count) {
       };
     }
     case "conversation":
-      return {
-        short: isLast ? "the latest message" : "this conversation",
-        full: isLast
-          ? `The latest message is always there.${truncationNote}`
-          : `Part of this conversation. It is there as long as the budget allows, the latest first.${truncationNote}`,
-      };
+      return explainMessage(item, position === count - 1);
     default:
       return explainMemory(context, item);
   }
+}
+
+/**
+ * Return whether an item stands for many steps of a compacted run. Its id is that of only one of them.
+ *
+ * @param {Item} item
+ */
+export function isStepList({ role, excerpt }) {
+  return role === "tool" && Boolean(excerpt?.startsWith("[your earlier steps, shortened]"));
+}
+
+/**
+ * @param {Item} item
+ * @param {boolean} isLast
+ */
+function explainMessage(item, isLast) {
+  if (!item.index) return { short: "the app's system prompt", full: "It came with the request, and is not stored." };
+  const cut = formatCount(item.left_out_tokens ?? 0, "token");
+  if (isStepList(item)) {
+    return {
+      short: "older steps, a line each",
+      full: `The run outgrew the budget, so these steps are shortened by ${cut}. The session has them whole.`,
+    };
+  }
+  const full = isLast
+    ? "The latest message is always there."
+    : "Part of this conversation. It is there as long as the budget allows, the latest first.";
+  if (item.left_out_tokens) return { short: `shortened by ${cut}`, full: `${full} The session has it whole.` };
+  return { short: isLast ? "the latest message" : "this conversation", full };
 }
 
 /**

@@ -1,14 +1,16 @@
 // The side panel of a conversation: what was known at a moment, and the token breakdown of its context.
 
 import { renderForgetButton, renderPinForm } from "./actions.js";
-import { request } from "./api.js";
+import { compareWithTrace, fetchLastTrace, PROMPT_SETTINGS, recallToRoute } from "./answer_context.js";
+import { ApiError, request } from "./api.js";
+import { fetchContext } from "./context_request.js";
 import { h, setChildren, userText } from "./dom.js";
 import { findItemLoader } from "./editables.js";
 import { renderCorrectIcon } from "./memory_dialog.js";
 import { icon } from "./icons.js";
 import { linkTo } from "./router.js";
 import { buildKnowledgeRows } from "./statements.js";
-import { formatCount, formatDate, formatDayAndTime, formatNumber, SECTION_LABELS } from "./format.js";
+import { formatCount, formatDate, formatDayAndTime, formatNumber, SECTION_LABELS, truncate } from "./format.js";
 
 /** @import { Context, Item, KnowledgeView, MessageView, SessionView, SummaryList } from "./answers.d.ts" */
 
@@ -20,7 +22,13 @@ import { formatCount, formatDate, formatDayAndTime, formatNumber, SECTION_LABELS
 export async function renderKnowledgePanel(session, message, signal) {
   const id = session.session_id;
   const parameters = { as_of: message?.index, scope: session.user_id ? "user" : null, explain: true };
-  const context = /** @type {Context} */ (await request(["sessions", id, "context"], { parameters, signal }));
+  const [context, modelInput] = await Promise.all([
+    /** @type {Promise<Context>} */ (request(["sessions", id, "context"], { parameters, signal })),
+    renderModelInput(id, message, signal).catch((error) => {
+      if (error instanceof ApiError) return [h("p", { class: "warning" }, error.message)];
+      throw error;
+    }),
+  ]);
   const facts = context.sections.filter(({ name }) => ["core", "knowledge", "profile"].includes(name))
     .flatMap(({ name, items }) => items.map((item) => ({ ...item, section: name })))
     .sort((a, b) => b.index - a.index);
@@ -34,15 +42,31 @@ export async function renderKnowledgePanel(session, message, signal) {
     session.counts.summaries
       ? renderLazyList("Summaries of older messages", "", () => loadSummaryRows(id, message))
       : "",
-    h("h2", {}, message ? "The model got" : "The model gets"),
-    h(
-      "p",
-      { class: "figure" },
-      h("b", {}, formatNumber(context.tokens)),
-      ` of ${formatNumber(context.max_tokens)} tokens`,
-    ),
-    renderTokenBreakdown(context),
-    h("a", { class: "button", href: linkTo(["sessions", id, "context"], { at: message?.index }) }, "Read the text"),
+    ...modelInput,
+  ];
+}
+
+/**
+ * Return the tokens of the last trace up to a moment; without one, those of a default prompt.
+ *
+ * @param {string} id
+ * @param {MessageView | undefined} message
+ * @param {AbortSignal} signal
+ */
+async function renderModelInput(id, message, signal) {
+  const before = message?.role === "assistant" ? message.index : message && message.index + 1;
+  const trace = await fetchLastTrace(id, before, signal);
+  const query = new URLSearchParams({ ...PROMPT_SETTINGS, ...(message && { at: String(message.index) }) });
+  const route = trace ? recallToRoute(trace) : { path: ["sessions", id, "context"], query };
+  const context = await fetchContext({ route }, "", signal);
+  const hasChanged = compareWithTrace(route, context)?.isSame === false;
+  const tokens = h("b", {}, formatNumber(trace?.tokens ?? context.tokens));
+  return [
+    h("h2", {}, trace ? "The model got" : "A default prompt would have"),
+    trace?.meant ? h("p", { class: "sub" }, "For “", userText(truncate(trace.meant)), "”") : "",
+    h("p", { class: "figure" }, tokens, ` of ${formatNumber(context.max_tokens)} tokens`),
+    hasChanged ? h("p", { class: "sub" }, "The same request gives another text now.") : renderTokenBreakdown(context),
+    h("a", { class: "button", href: linkTo(route.path, route.query) }, "Read the text"),
   ];
 }
 
@@ -127,7 +151,7 @@ async function loadSummaryRows(id, message) {
  * @param {number} [scale] The tokens that the full width represents, when two bars are compared.
  */
 export function renderTokenBreakdown(context, scale) {
-  const sections = context.sections.filter((section) => section.tokens);
+  const sections = listTokenShares(context).filter((section) => section.tokens);
   const totalTokens = sections.reduce((sum, section) => sum + section.tokens, 0);
   const renderSegment = (/** @type {string} */ name, /** @type {number} */ share) => {
     const element = h("i", { class: `part ${name}` });
@@ -152,11 +176,29 @@ export function renderTokenBreakdown(context, scale) {
           "li",
           {},
           h("i", { class: `part ${section.name}` }),
-          SECTION_LABELS[section.name],
+          section.label,
           " ",
           h("b", {}, formatNumber(section.tokens)),
         )
       ),
     ),
   );
+}
+
+/**
+ * Return the tokens by section. The API counts a prompt's system message and the tags of its memory as conversation.
+ *
+ * @param {Context} context
+ * @returns {{ name: string, label: string, tokens: number }[]}
+ */
+function listTokenShares(context) {
+  return context.sections.flatMap(({ name, tokens, items }) => {
+    if (name !== "conversation" || !context.arguments) return [{ name, label: SECTION_LABELS[name], tokens }];
+    const end = items.findIndex((item) => item.role !== "system");
+    const systemTokens = items.slice(0, end < 0 ? undefined : end).reduce((sum, item) => sum + item.tokens, 0);
+    return [
+      { name: "system", label: "system prompt", tokens: systemTokens },
+      { name, label: "conversation and framing", tokens: tokens - systemTokens },
+    ];
+  });
 }
