@@ -24,6 +24,7 @@ pytestmark = pytest.mark.node
 class Demo(NamedTuple):
     process: subprocess.Popen[str]
     url: str
+    prompt_link: str
     links: list[str]
 
 
@@ -42,8 +43,8 @@ def start_demo(folder: Path, *arguments: str, python: Path | None = None, **envi
             output = ""
             while "Ctrl-C" not in output and (line := process.stdout.readline()):
                 output += line
-            urls = re.findall(r"http://\S+$", output, re.MULTILINE) or [""]
-            yield Demo(process, urls[0], urls[1:])
+            urls = re.findall(r"http://\S+$", output, re.MULTILINE) or ["", ""]
+            yield Demo(process, urls[0], urls[1], urls[2:])
         finally:
             process.terminate()
 
@@ -70,11 +71,21 @@ def test_demo_has_three_users(demo: Demo) -> None:
     assert {user["user_id"] for user in get_json(f"{demo.url}/users")["users"]} == {"ann", "kenji", "marta"}
 
 
-def test_first_link_shows_a_message_with_its_correction(demo: Demo) -> None:
+def test_first_link_is_of_an_answer_whose_prompt_has_a_trace(demo: Demo) -> None:
+    [(session_id, answer_id)] = re.findall(r"/sessions/(.+)/context\?for=(.+)", demo.prompt_link)
+    answer = get_json(f"{demo.url}/sessions/{session_id}/messages/{answer_id}")
+
+    trace = get_json(f"{demo.url}/recalls?session_id={session_id}")["recalls"][0]
+
+    assert (answer["role"], trace["index"]) == ("assistant", answer["index"] - 1)
+    assert trace["parameters"]["prompt"] == "openai"
+
+
+def test_context_link_shows_a_message_with_its_correction(demo: Demo) -> None:
     assert re.search(r"allergic to peanuts.*it's cashews", context_of(demo.links[0]), re.DOTALL)
 
 
-def test_first_link_matches_only_messages_about_leo(demo: Demo) -> None:
+def test_context_link_matches_only_messages_about_leo(demo: Demo) -> None:
     memories = context_of(f"{demo.links[0]}&recall=strict").partition("Memories:\n")[2].splitlines()
 
     assert memories
@@ -130,7 +141,7 @@ def test_demo_ignores_settings_and_deletes_its_data(tmp_path: Path, signal_numbe
 
 def test_demo_opens_its_first_link_in_the_browser(tmp_path: Path) -> None:
     with start_demo(tmp_path, BROWSER="/bin/echo %s") as demo:
-        assert demo.process.stdout.readline().strip() == demo.links[0]
+        assert demo.process.stdout.readline().strip() == demo.prompt_link
 
 
 def test_demo_names_a_port_that_is_taken(tmp_path: Path) -> None:

@@ -103,6 +103,9 @@ def test_the_demos_profile_and_traces_are_labelled_as_samples(browser: Browser, 
         sample.get_by_role("link", name="Traces of this user").click()
         expect(sample.locator("a.recall")).to_contain_text(["Sample data"] * 3)
         check_looks(sample, "demo-traces")
+        sample.goto(demo.prompt_link)
+        expect(sample.locator(".fidelity b")).to_have_text("This is what the model got.")
+        expect(sample.locator(".turn .memories")).to_contain_text("it's cashews, not peanuts")
 
     for fragment in ("#/users/bob", "#/recalls"):
         expect(open_screen(page, fragment).locator("main")).not_to_contain_text("Sample data")

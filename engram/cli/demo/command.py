@@ -50,6 +50,9 @@ class TourStop(NamedTuple):
     days_ago: int = 0
 
 
+PROMPT_PATH: Final = "/#/sessions/ann-birthday-party/context?for=m4"
+"""Where the tour begins: "Why this answer?" of Ann's latest answer."""
+
 TOUR: Final = (
     TourStop("A context, and why each line is in it. Ann corrected herself", "What is Leo allergic to?"),
     TourStop("What is true now: Ann has moved", "Which city are we living in?"),
@@ -84,7 +87,7 @@ async def run(options: DemoOptions, output: TextIO, progress: ProgressReporter) 
         output.flush()
         if options.opens_browser and _has_desktop():
             # Some browsers are started in the foreground, and return only when they are closed.
-            Thread(target=webbrowser.open, args=(_link_to(url, TOUR[0], now_ms),), daemon=True).start()
+            Thread(target=webbrowser.open, args=(url + PROMPT_PATH,), daemon=True).start()
 
     with TemporaryDirectory(prefix="engram-demo-") as folder:
         config = Config.from_env(
@@ -113,6 +116,7 @@ def _format_tour(url: str, now_ms: int) -> str:
     stops = "".join(f"  {stop.title}\n    {_link_to(url, stop, now_ms)}\n" for stop in TOUR)
     return (
         f"engram {__version__} serves {url}\n\nIts users, their profiles and the first traces are sample data.\n\n"
+        f"  Why this answer? The prompt that the model got, with the reason for each memory\n    {url}{PROMPT_PATH}\n"
         f"{stops}  All that is stored about Ann, to correct or forget\n"
         f"    {url}/#/users/ann\n  Traces: what was asked for Ann, and what the model got\n    {url}/#/recalls?user=ann\n\n"
         f'In Python: Engram("{url}").user("ann").context("{TOUR[0].question}")\n'
