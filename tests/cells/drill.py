@@ -27,6 +27,7 @@ from engram_client import ConflictError, Engram
 from tests.cells.cell import ENGRAM, Cell, Issuer
 from tests.cells.services import BUCKET, S3, BackupJob, base_environ, check, get_status, run_nginx, wait_until
 from tests.cells.users import read_user, write_user
+from tests.machine_load import note_load_on_error
 
 KILL_POINTS: Final = [(line, delay_s) for line in ("copying", "comparing", "deleting") for delay_s in (0.0, 0.03, 0.1)]
 """The line of progress after which a move is killed, and how much later."""
@@ -225,6 +226,7 @@ def main() -> None:
     folder = Path(tempfile.mkdtemp(prefix="engram-cells-"))
     report(f"starting two cells, nginx and S3 in {folder}, which stays if the drill fails")
     with ExitStack() as stack:
+        stack.enter_context(note_load_on_error())
         drill = Drill(folder, arguments.nodes, stack)
         drill.write_users(arguments.users)
         drill.move_with_kills()

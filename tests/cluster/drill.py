@@ -20,7 +20,6 @@ import random
 import signal
 import sys
 import tempfile
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import nullcontext
@@ -42,6 +41,7 @@ from tests.cluster.every_write import EveryWrite
 from tests.cluster.report import DrillResult
 from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import Workload, WorkloadOptions
+from tests.machine_load import FREE_SHARE_MIN, LoadMonitor, measure_free_share
 
 EXAMPLES_MAX = 5
 """Maximum number of reported cases of each kind."""
@@ -64,9 +64,6 @@ PATIENT_HEARTBEAT_MS, PATIENT_ELECTION_MS = 100, 1000
 PATIENT_OPTIONS = f"--gentle --heartbeat-ms {PATIENT_HEARTBEAT_MS} --election-ms {PATIENT_ELECTION_MS}"
 """On a busy machine the nodes miss heartbeats of 15 ms, and then do nothing but elect leaders."""
 ADVICE = f"If the machine is busy or slow, add {PATIENT_OPTIONS}"
-PROBE_S = 0.5
-FREE_SHARE_MIN = 0.6
-"""A machine is busy if a process that only computes gets less of a core: then more processes want to run than it has cores."""
 
 SMALL_DISK_BYTES = 96 * 1024 * 1024
 
@@ -235,6 +232,12 @@ async def _run_rounds(
     except (AssertionError, OSError, ExceptionGroup) as error:
         outcome.problems += _format_errors(error)
         await cluster.undo_faults()
+    finally:  # a timeout in undoing the faults must not hide what the clients saw
+        _record_client_results(context, outcome)
+
+
+def _record_client_results(context: DrillContext, outcome: DrillResult) -> None:
+    workload, every_write = context.workload, context.every_write
     outcome.rounds, outcome.notes = context.rounds, context.notes
     outcome.acknowledged = workload.messages
     outcome.outcomes = dict(workload.outcomes())
@@ -312,14 +315,6 @@ def _format_errors(error: BaseException) -> list[str]:
     return [f"{type(error).__name__}: {error}"]
 
 
-def measure_free_share() -> float:
-    """Return the share of a core that this process gets now, from 0 to 1."""
-    began_s, used_s = time.perf_counter(), time.process_time()
-    while time.perf_counter() - began_s < PROBE_S:
-        pass
-    return (time.process_time() - used_s) / (time.perf_counter() - began_s)
-
-
 def choose_options(arguments: argparse.Namespace, free_share: float) -> DrillOptions:
     """Return the options of a command line. On a busy machine, say so, and use PATIENT_OPTIONS unless a timeout was given."""
     timeouts = {
@@ -333,9 +328,12 @@ def choose_options(arguments: argparse.Namespace, free_share: float) -> DrillOpt
         keep=arguments.out / "broken" if arguments.out else None,
         **timeouts,
     )
-    if free_share >= FREE_SHARE_MIN or options.is_patient:
+    if free_share >= FREE_SHARE_MIN:
         return options
     busy = f"the machine is busy: a process gets {free_share:.0%} of a core"
+    if options.is_patient:
+        sys.stderr.write(f"{busy}. The drill may time out\n")
+        return options
     if timeouts:
         sys.stderr.write(f"{busy}. If the drill times out, use {PATIENT_OPTIONS}\n")
         return options
@@ -344,7 +342,7 @@ def choose_options(arguments: argparse.Namespace, free_share: float) -> DrillOpt
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run drills, then print and save the results. The exit code is 1 if a guarantee was violated."""
+    """Run drills, then print and save the results. The exit code is 1 unless all passed, however busy the machine was."""
     parser = argparse.ArgumentParser(prog="drill", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--only", action="append", choices=sorted(DRILLS), metavar="NAME", help=", ".join(DRILLS))
     parser.add_argument("--mode", action="append", choices=MODES, help=f"default: {' and '.join(DEFAULT_MODES)}")
@@ -390,13 +388,20 @@ def _run_drills(
     with Progress(*columns, console=console, transient=True) as progress:
         for name, mode in runs:
             task = progress.add_task(name, total=count_rounds(name, drill_options))
-            with tempfile.TemporaryDirectory(prefix="engram-drill-", dir=parent_folder) as folder:
+            with (
+                tempfile.TemporaryDirectory(prefix="engram-drill-", dir=parent_folder) as folder,
+                LoadMonitor() as monitor,
+            ):
                 running = run_drill(
                     name, replace(drill_options, mode=mode), Path(folder), partial(progress.advance, task)
                 )
                 outcome = uvloop.run(_cancel_on_sigterm(running))
+            if not outcome.has_passed:
+                outcome.load = monitor.measure()
             progress.remove_task(task)
-            verdict = outcome.skipped or ("ok" if outcome.has_passed else f"BROKEN: {outcome.problems[0][:300]}")
+            verdict = outcome.skipped or (
+                "ok" if outcome.has_passed else f"{outcome.verdict}: {outcome.problems[0][:300]}"
+            )
             progress.console.print(f"{outcome.label}: {verdict}", markup=False, highlight=False)
             outcomes.append(outcome)
     return outcomes

@@ -2,6 +2,7 @@
 
 import importlib
 import importlib.util
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from rich.table import Table
 from benchmarks.measurement.timing import Timing
 from tests.cluster.cluster_process import Mode
 from tests.cluster.context import RoundResult
+from tests.machine_load import MachineLoad
 
 PREDECESSOR_MS = 763.0
 """The predecessor's median time from killing the leader to the first accepted write."""
@@ -19,6 +21,16 @@ LINE_STYLES = ("-", "--", ":", "-.")
 """One style for each ten lines, as the next ten reuse their colours."""
 TARGETS_MS = (150.0, 500.0)
 """Targets for the median and the 99th percentile."""
+
+SLOW_PROGRESS = re.compile(
+    r"""WaitTimeoutError:\ not\ within\ [\d.]+\ s:\ (
+        a\ leader\ stays | one\ leader\ that\ all\ follow          # elections
+      | (a\ write | what\ was\ begun)\ is\ accepted                # clients
+      | node\ \d+\ (answers | is\ ready | is\ complete | has\ applied)  # starts
+    )""",
+    re.VERBOSE,
+)
+"""The problems that load can cause. Other waits may check a guarantee, such as "no node has the note"."""
 
 
 class DrillResult(msgspec.Struct, kw_only=True):
@@ -51,6 +63,8 @@ class DrillResult(msgspec.Struct, kw_only=True):
     """Descriptions of the violations; the evidence for the counts above comes first."""
     skipped: str = ""
     """Why the drill could not run on this machine."""
+    load: MachineLoad | None = None
+    """Only of a drill that has not passed."""
 
     @property
     def label(self) -> str:
@@ -61,6 +75,17 @@ class DrillResult(msgspec.Struct, kw_only=True):
     def has_passed(self) -> bool:
         """Whether nothing was lost, duplicated, misordered or unequal, and nothing else went wrong."""
         return not self.problems and (self.digests_equal or bool(self.skipped))
+
+    @property
+    def verdict(self) -> str:
+        """`OVERLOADED` if a busy machine made no progress in time, and all acknowledged writes were found intact."""
+        if self.has_passed:
+            return "ok"
+        has_violations = any((self.lost, self.duplicates, self.disordered, self.altered, self.stale_reads))
+        is_intact = not has_violations and (self.digests_equal or not (self.acknowledged or self.sent_once))
+        is_only_slow = bool(self.problems) and all(map(SLOW_PROGRESS.match, self.problems))
+        is_busy = self.load is not None and self.load.is_busy
+        return "OVERLOADED" if is_intact and is_only_slow and is_busy else "BROKEN"
 
 
 def build_table(outcomes: Sequence[DrillResult]) -> Table:
@@ -75,6 +100,7 @@ def build_table(outcomes: Sequence[DrillResult]) -> Table:
             results_table.add_row(outcome.label, timing, "SKIP", outcome.skipped)
             continue
         rounds = outcome.rounds
+        unequal = "-" if outcome.verdict == "OVERLOADED" else "NO"  # it ended before the first write
         results_table.add_row(
             outcome.label,
             timing,
@@ -83,11 +109,11 @@ def build_table(outcomes: Sequence[DrillResult]) -> Table:
             str(outcome.lost),
             str(outcome.duplicates),
             f"{outcome.stale_reads}/{outcome.reads:,}",
-            "yes" if outcome.digests_equal else "NO",
+            "yes" if outcome.digests_equal else unequal,
             _format_quantiles([one.first_write_ms for one in rounds]),
             f"{max((one.gap_ms for one in rounds), default=0):.0f}",
             f"{max((one.slowest_write_ms for one in rounds), default=0):.0f}",
-            "ok" if outcome.has_passed else "BROKEN",
+            outcome.verdict,
         )
     return results_table
 
@@ -98,10 +124,12 @@ def format_notes(outcome: DrillResult) -> list[str]:
     measured = [f"{what}: {_format_quantiles(values, digits=1)}" for what, values in outcome.notes.items()]
     if outcome.sent_once:
         measured.append("sent once: " + ", ".join(f"{count} {what}" for what, count in outcome.sent_once.items()))
-    return [
-        f"{outcome.label}: {line}"
-        for line in (*measured, *logged_errors, *(f"PROBLEM: {problem}" for problem in outcome.problems))
-    ]
+    lines = [*measured, *logged_errors, *(f"PROBLEM: {problem}" for problem in outcome.problems)]
+    if outcome.verdict == "OVERLOADED":
+        lines.append("no acknowledged write was lost or doubled, but the drill timed out, so it has not passed")
+    if outcome.load is not None:
+        lines.append(outcome.load.describe())
+    return [f"{outcome.label}: {line}" for line in lines]
 
 
 def _format_quantiles(values: Sequence[float], *, digits: int = 0) -> str:

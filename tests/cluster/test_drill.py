@@ -1,14 +1,18 @@
 """A drill ends on a machine that is too busy for it, and says which options help."""
 
+import os
 import random
 from argparse import Namespace
+from pathlib import Path
 
 import pytest
 
 from tests.cluster import context
 from tests.cluster.drill import PATIENT_OPTIONS, choose_options
+from tests.cluster.report import SLOW_PROGRESS
 from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import Workload, WorkloadOptions
+from tests.machine_load import LoadMonitor
 
 DEFAULTS = {"seed": 1, "rounds": None, "full": False, "gentle": False, "out": None, "heartbeat_ms": None, "election_ms": None}  # fmt: skip
 
@@ -49,5 +53,20 @@ async def test_the_wait_for_a_leader_that_accepts_writes_has_a_deadline(monkeypa
     cluster, rng = ClusterWithoutWrites(), random.Random(1)
     drill = context.DrillContext(cluster, Workload(cluster.ports, rng, WorkloadOptions()), rng)
 
-    with pytest.raises(WaitTimeoutError, match="a leader stays long enough to accept a write"):
+    with pytest.raises(WaitTimeoutError, match="a leader stays long enough to accept a write") as caught:
         await drill.find_active_leader()
+
+    assert SLOW_PROGRESS.match(f"{caught.typename}: {caught.value}")
+
+
+@pytest.mark.slow
+def test_the_load_counts_neither_sleeping_processes_nor_the_drills_own(tmp_path: Path) -> None:
+    own = os.getpid()
+    for pid, (state, parent) in enumerate([("R", 0), ("S", own), ("R", own + 1), ("R", 0), ("S", 0)], start=own):
+        (tmp_path / str(pid)).mkdir()
+        (tmp_path / str(pid) / "stat").write_text(f"{pid} (a) R 1) {state} {parent} 0")
+
+    with LoadMonitor(tmp_path) as monitor:
+        pass
+
+    assert monitor.measure().runnable_mean == 1

@@ -9,6 +9,10 @@ from rich.console import Console
 from tests.cluster import report
 from tests.cluster.context import RoundResult
 from tests.cluster.report import DrillResult
+from tests.machine_load import MachineLoad
+
+BUSY = MachineLoad(cores=2, runnable_mean=14.5, runnable_max=17, free_share=0.13)
+TIMEOUT = "WaitTimeoutError: not within 30 s: a leader stays long enough to accept a write"
 
 
 def outcome(drill: str = "kill-leader", *, election_ms: int = 100, first_write_ms: float = 90.0) -> DrillResult:
@@ -52,6 +56,26 @@ def test_any_problem_marks_drill_as_broken(broken: dict[str, object]) -> None:
 
     assert not wrong.has_passed
     assert "BROKEN" in render_table(wrong)
+
+
+@pytest.mark.parametrize(
+    ("changes", "verdict"),
+    [
+        ({}, "OVERLOADED"),
+        ({"acknowledged": 0, "digests_equal": False}, "OVERLOADED"),
+        ({"load": MachineLoad(cores=2, runnable_mean=0.2, runnable_max=3, free_share=0.98)}, "BROKEN"),
+        *(({count: 1}, "BROKEN") for count in ("lost", "duplicates", "disordered", "altered", "stale_reads")),
+        ({"digests_equal": False}, "BROKEN"),
+        ({"problems": [TIMEOUT, "node 2 ended with exit code 1"]}, "BROKEN"),
+        ({"problems": ["WaitTimeoutError: not within 60 s: no node has the note"]}, "BROKEN"),
+    ],
+)
+def test_load_explains_only_slow_progress_and_lets_nothing_pass(changes: dict[str, object], verdict: str) -> None:
+    failed = msgspec.structs.replace(outcome(), **{"problems": [TIMEOUT], "load": BUSY, **changes})
+
+    assert not failed.has_passed
+    assert verdict in render_table(failed)
+    assert f"{failed.load.runnable_mean} other processes wanted its 2 cores" in report.format_notes(failed)[-1]
 
 
 def test_problem_is_listed_in_notes() -> None:

@@ -22,7 +22,7 @@ from urllib.parse import quote, urlsplit
 from benchmarks.measurement.http_connection import HttpResponse, build_request, session_path
 from tests.cluster.connections import NO_KEY, Access, MemberConnections
 from tests.cluster.http_requests import format_response, get_header
-from tests.cluster.waiting import pause, wait_until
+from tests.cluster.waiting import WaitTimeoutError, pause, wait_until
 
 BATCH_MESSAGES = 5
 FINISH_S_MAX = 60.0
@@ -286,7 +286,7 @@ class Workload:
             async with asyncio.timeout(FINISH_S_MAX):
                 await self._group.__aexit__(None, None, None)
         except TimeoutError:
-            raise GuaranteeViolationError(f"what was begun is not accepted within {FINISH_S_MAX:g} s") from None
+            raise WaitTimeoutError(f"not within {FINISH_S_MAX:g} s: what was begun is accepted") from None
 
     @property
     def messages(self) -> int:

@@ -33,6 +33,7 @@ from rich.table import Table
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.cluster.waiting import WaitTimeoutError, deadline
+from tests.machine_load import LoadMonitor
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
 CLIENTS = 8
@@ -267,7 +268,11 @@ def main(arguments: Sequence[str]) -> int:
     console = Console()
     table = Table("round", "acknowledged", "unknown", "of these done", "kills", "ready again after s")
     verdict = "every acknowledged message is there, once"
-    with tempfile.TemporaryDirectory() as folder, Progress(console=Console(stderr=True), transient=True) as progress:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        Progress(console=Console(stderr=True), transient=True) as progress,
+        LoadMonitor() as monitor,
+    ):
         task = progress.add_task(f"seed {options.seed}", total=options.rounds)
 
         def note(done: Round) -> None:
@@ -280,6 +285,8 @@ def main(arguments: Sequence[str]) -> int:
             verdict = f"BROKEN: {error}"
     console.print(table)
     console.print(verdict, markup=False)
+    if verdict.startswith("BROKEN"):
+        console.print(monitor.measure().describe(), markup=False)
     console.print(f"replay: make crash ROUNDS={options.rounds} ARGS='--seed {options.seed}'", markup=False)
     return int(verdict.startswith("BROKEN"))
 

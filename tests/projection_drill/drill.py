@@ -28,6 +28,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from benchmarks.measurement.timing import describe_machine
+from tests.machine_load import LoadMonitor
 from tests.projection_drill import report
 from tests.projection_drill.clients import RequestSample, WorkloadOptions
 from tests.projection_drill.context import DrillContext
@@ -197,7 +198,8 @@ def main(arguments: Sequence[str]) -> int:
         keep=options.keep,
     )
     machine = describe_machine()
-    result = _run(drill_options)
+    with LoadMonitor() as monitor:
+        result = _run(drill_options)
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
     for table in report.build_tables(result):
         console.print(table)
@@ -207,6 +209,8 @@ def main(arguments: Sequence[str]) -> int:
         f"nobody could notice: {result.compared} reads are those of a fresh fold" if result.has_passed else "BROKEN"
     )
     console.print(verdict, markup=False)
+    if not result.has_passed:
+        console.print(monitor.measure().describe(), markup=False)
     console.print(
         f"replay: make drill-projections ROUNDS={drill_options.rounds} SEED={drill_options.seed}", markup=False
     )

@@ -23,6 +23,7 @@ from rich.console import Console
 
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.fake_note_taker import FakeNoteTaker
+from tests.machine_load import LoadMonitor
 from tests.server_process import ServerProcess, find_free_port, log_tail
 from tests.soak import report
 from tests.soak.clients import Client
@@ -171,13 +172,15 @@ def main(arguments: Sequence[str]) -> int:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
     log(f"seed {options.seed}, {options.minutes:g} minutes, {options.rate:g} requests a second")
-    with tempfile.TemporaryDirectory(prefix="engram-soak-") as folder:
+    with tempfile.TemporaryDirectory(prefix="engram-soak-") as folder, LoadMonitor() as load_monitor:
         outcome = uvloop.run(run(options, Path(folder), log))
         for table in report.build_tables(outcome.tally, outcome.nodes):
             console.print(table)
         problems = outcome.problems()
     for problem in problems:
         log(f"BROKEN: {problem}")
+    if problems:
+        log(load_monitor.measure().describe())
     log("broken" if problems else "every promise was kept, and nothing went on growing")
     return int(bool(problems))
 
