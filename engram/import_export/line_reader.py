@@ -122,6 +122,17 @@ class _ProblemResponse(msgspec.Struct):
     detail: str = ""
 
 
+def describe_preamble(first_bytes: bytes) -> str | None:
+    """Return what to remove from a file that begins with a code fence or a comment; None if it has neither."""
+    text = first_bytes.decode(json.detect_encoding(first_bytes), errors="replace").lstrip()
+    line = text.partition("\n")[0].rstrip()[:PREVIEW_CHARACTERS]
+    if text.startswith(("```", "~~~")):
+        return f"it begins with the code fence {line!r}: remove that line, and the fence at its end"
+    if text.startswith(("//", "/*", "#")):
+        return f"it begins with the comment {line!r}, which JSON does not allow: remove all comments"
+    return None
+
+
 def describe_file_type(first_bytes: bytes) -> str:
     """Return what a file is that begins like this, and what to do with it."""
     if not first_bytes:

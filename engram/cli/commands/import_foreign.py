@@ -33,7 +33,7 @@ from engram.import_export.importers.json_stream import Record, iter_records, loo
 from engram.import_export.importers.plain_messages import has_speaker
 from engram.import_export.importers.session_resolver import TargetNode
 from engram.import_export.importers.speakers import SKIP
-from engram.import_export.line_reader import describe_file_type
+from engram.import_export.line_reader import describe_file_type, describe_preamble
 from engram.inference.tokens import TokenCounter
 from engram.limits import check_id
 from engram.settings.config import Config
@@ -90,7 +90,7 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
         names = dict(self.columns)
         columns = {use: names[use] for use in get_args(ColumnUse) if use in names}
         roles = {speaker.strip().casefold(): role for speaker, role in self.roles}
-        return OwnerOptions(columns, self.are_replies_in_order, roles)
+        return OwnerOptions(columns, self.are_replies_in_order, roles, dict(self.renamed_users))
 
 
 class _ConvertedChunk(NamedTuple):
@@ -107,7 +107,7 @@ async def run(config: Config, options: ForeignImportOptions, progress: ProgressR
         CorruptionError: A file is damaged; nothing of it is imported.
         StorageError, RemoteError: As `import_.run`.
     """
-    is_foreign = options.kind or options.has_csv_options or any(options.owners)
+    is_foreign = options.kind or options.has_csv_options or any(options.owners._replace(renamed_users={}))
     if not (is_foreign or await asyncio.to_thread(_has_foreign_export, options.files)):
         if options.user_id is not None or options.renamed_users or options.is_dry_run:
             raise ConfigError(
@@ -198,12 +198,16 @@ def _has_csv_suffix(file: InputFile) -> bool:
 
 
 def _is_foreign_input(first_bytes: bytes) -> bool:
-    return _is_foreign_json(first_bytes) if looks_like_json(first_bytes) else looks_like_chat_log(first_bytes)
+    if looks_like_json(first_bytes):
+        return _is_foreign_json(first_bytes)
+    return looks_like_chat_log(first_bytes) or describe_preamble(first_bytes) is not None
 
 
 def _is_foreign_file(file: InputFile, byte_limit: ByteLimit) -> bool:
     if _is_json(file):
         return looks_like_json_array(file.first_bytes) or _is_foreign_export(file, byte_limit)
+    if file.is_named and describe_preamble(file.first_bytes):
+        return True  # the conversion names the cause, whatever the options
     return _open_chat_log(file, byte_limit, None) is not None
 
 
@@ -376,6 +380,8 @@ def _detect_and_open(
 
 
 def _unknown_format_error(file: InputFile, expected_format: str | None) -> CorruptionError:
+    if preamble := describe_preamble(file.first_bytes):
+        return CorruptionError(preamble)
     hint = f"; {_PLAIN_MESSAGES_HINT}" if looks_like_json(file.first_bytes) else ""
     return CorruptionError(
         f"this is not an export of {_format_expected_formats(expected_format)}: {describe_file_type(file.first_bytes)}{hint}"

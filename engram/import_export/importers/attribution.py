@@ -1,6 +1,7 @@
 """Decides whose each message of a session is, or refuses the file: a guess could show one person's words to another."""
 
 import shlex
+import unicodedata
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
@@ -22,6 +23,8 @@ class OwnerOptions(NamedTuple):
     are_replies_in_order: bool = False
     roles: Mapping[str, str] = {}
     """A role or `SKIP`, by speaker in lower case or `OTHER_SPEAKERS`."""
+    renamed_users: Mapping[str, str] = {}
+    """Only to tell which spellings are one user: the conversion renames them."""
 
 
 NO_OWNER_OPTIONS: Final = OwnerOptions()
@@ -109,10 +112,16 @@ def attribute_session(
         CorruptionError: The file does not say whose a message is.
     """
     directory = _Directory(read_turns, options, is_one_conversation=is_one_conversation, has_id=has_id)
+    spellings = _Spellings(options)
+
+    def read_resolved_turns() -> Iterator[Turn]:
+        turns = map(directory.resolve, read_turns())
+        return map(spellings.unify, turns) if is_one_conversation else turns
+
     order = TurnOrder(options, is_one_conversation=is_one_conversation)
     writers: set[str | None] = set()
     doubtful_replies: dict[str, Turn] = {}
-    for turn in map(directory.resolve, read_turns()):
+    for turn in read_resolved_turns():
         order.add(turn)
         if turn.role == "user":
             writers.add(turn.owners.user)
@@ -126,7 +135,39 @@ def attribute_session(
             f"{silent[0].owners.user!r} has the reply {silent[0].label} and no question, so may be one of your staff: pass "
             f"--column sender {column} if that names the writer of each message, or --column user {column} if it names the customer"
         )
-    return map(order.attribute, map(directory.resolve, read_turns()))
+    return map(order.attribute, read_resolved_turns())
+
+
+class _Spellings:
+    """The ids of a conversation's users that differ only in case, Unicode form, or spaces and punctuation around them."""
+
+    def __init__(self, options: OwnerOptions) -> None:
+        self._renamed = options.renamed_users
+        self._first_by_folded: dict[str, str] = {}
+        self._first_by_target: dict[tuple[str, str], RecordOwners] = {}
+
+    def unify(self, turn: Turn) -> Turn:
+        """Return a message with the first spelling of its user, so that a conversation stays whole and in order.
+
+        Raises:
+            CorruptionError: It has another spelling, and no option says whether that is another user.
+        """
+        user = turn.owners.user
+        if user is None:
+            return turn
+        folded = unicodedata.normalize("NFKC", user).strip(" .,;").casefold()
+        if user not in self._renamed and (first := self._first_by_folded.setdefault(folded, user)) != user:
+            looks_alike = unicodedata.normalize("NFC", user) == unicodedata.normalize("NFC", first)
+            spelling = f"in another Unicode form, {first!a}," if looks_alike else repr(first)
+            option = f"--rename-user {shlex.quote(user)}"
+            raise CorruptionError(
+                f"the user {user!r} of the message {turn.label} is spelled {spelling} in the same conversation: pass "
+                f"{option} {shlex.quote(first)} if they are one person, or {option} {shlex.quote(user)} if they are two"
+            )
+        owners = self._first_by_target.setdefault((folded, self._renamed.get(user, user)), turn.owners)
+        if owners.user == user:
+            return turn
+        return turn._replace(owners=owners._replace(agent_id=turn.owners.agent_id))
 
 
 class _Directory:

@@ -252,6 +252,7 @@ class _ChatLog:
                 self._times.add(self._get_time(row), row.line)
                 selected.append(offset)
                 if user := _get_cell(row, layout.user):
+                    user = self._options.owners.renamed_users.get(user, user)
                     has_written[user] = has_written.get(user) or role == "user"
         if silent := next((user for user in has_written if not has_written[user]), None):
             self.hint = f"user {silent!r} has only replies; if the column of users names the writer of each row, pass --column sender NAME"

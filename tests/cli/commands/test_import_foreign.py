@@ -264,3 +264,22 @@ def test_sigterm_leaves_no_temporary_file(tmp_path: Path) -> None:
         process.terminate()
 
     assert (process.returncode, list(temporary.iterdir())) == (130, [])
+
+
+@pytest.mark.parametrize(
+    ("top", "encoding", "options", "cause"),
+    [
+        ("```json", "utf-8", [], "the code fence '```json': remove"),
+        ("\n// of May", "utf-8-sig", ["--user", "ann"], "the comment '// of May'"),
+        ("# of May", "utf-16", ["--from", "chatgpt"], "the comment '# of May'"),
+    ],
+)
+def test_a_fence_or_comment_above_json_is_named(
+    folder: DataFolder, run: Run, tmp_path: Path, top: str, encoding: str, options: list[str], cause: str
+) -> None:
+    file = tmp_path / "log.json"
+    file.write_text(f"{top}\n{CONTENT.decode()}", encoding)
+
+    result = run("import", *options, str(file))
+
+    assert f"log.json: it begins with {cause}" in result.err

@@ -88,8 +88,9 @@ def imported(run: Run, content: object, *options: str) -> dict[tuple[str | None,
 @pytest.mark.parametrize("kind", RECORDS)
 def test_each_record_goes_to_the_owners_that_it_names(folder: DataFolder, run: Run, kind: str) -> None:
     records = [RECORDS[kind](f"text {n}", **owner) for n, (owner, _) in enumerate(SPELLINGS)]
+    options = ["--rename-user", "Ann", "Ann", "--rename-user", " ann ", " ann "] if kind == "one session" else []
 
-    assert imported(run, records) == {owners: [f"text {n}"] for n, (_, owners) in enumerate(SPELLINGS)}
+    assert imported(run, records, *options) == {owners: [f"text {n}"] for n, (_, owners) in enumerate(SPELLINGS)}
 
 
 def test_replies_follow_their_user_and_other_messages_without_one_are_nobodys(folder: DataFolder, run: Run) -> None:
@@ -115,6 +116,12 @@ def test_the_user_option_is_for_records_that_name_none(folder: DataFolder, run: 
     assert imported(run, records, "--user", "cy", "--rename-user", "default", "bob") == {
         ("ann", None): ["a"], ("bob", None): ["b"], ("cy", None): ["c"],
     }  # fmt: skip
+
+
+def test_spellings_of_one_user_are_joined_in_their_order(folder: DataFolder, run: Run) -> None:
+    messages = [message("a", user_id="ANN"), message("b", "assistant", user_id="ann"), message("c", user_id="ANN")]
+
+    assert imported(run, {"messages": messages}, "--rename-user", "ANN", "ann") == {("ann", None): ["a", "b", "c"]}
 
 
 def test_an_owner_may_follow_the_list(folder: DataFolder, run: Run) -> None:

@@ -14,6 +14,8 @@ from engram.import_export.importers.attribution import OwnerOptions
 from engram.import_export.importers.conversation import ForeignConversation
 from tests.import_export.importers.test_csv_messages import read
 
+ONE_ANN = OwnerOptions(renamed_users={"ANN": "ann"})
+TWO_ANNS = OwnerOptions(renamed_users={"ANN": "ANN"})
 IN_ORDER = OwnerOptions(are_replies_in_order=True)
 
 
@@ -74,6 +76,9 @@ def test_reply_goes_to_the_user_whom_the_file_names(form: str, table: str, expec
             "a b",
         ),
         ("role,src,to user,a, bot,,a bot,,b", "--column sender NAME", OwnerOptions({"sender": "src"}), "a a b"),
+        ("role,chat_id,user_id user,1,ann bot,1,ANN", "--rename-user ANN ann", ONE_ANN, "ann ann"),
+        ("role,chat_id,user_id user,1,ann user,1,ANN bot,1,", "--rename-user ANN ann", ONE_ANN, "ann ann ann"),
+        ("role,chat_id,user_id user,1,ann user,1,ANN", "--rename-user ANN ANN", TWO_ANNS, "ann ANN"),
         ("role,user_id user,a bot,sam", "--column user user_id", OwnerOptions({"user": "user_id"}), "a sam"),
         ("role,chat_id,user user,1,3 bot,1,5 user,2,5", "sender user", OwnerOptions({"sender": "user"}), "3 3 5"),
         ("role,chat_id,user_id,who user,1,,a bot,1,5,", "--column user", OwnerOptions({"user": "who"}), "a a"),
@@ -110,6 +115,7 @@ def test_doubt_is_refused_until_an_option_settles_it(
             {"fills_down": True},
             "a a - -",
         ),
+        ("ticket,requester_id,role 1,ann,user 1,ANN,agent", "'ANN' .* line 3", {"owners": ONE_ANN}, "ann ann"),
         ("ticket,requester_id,role 1,a,user ,,user", "--user ID", {"has_default_user": True}, "a -"),
     ],
 )
@@ -125,6 +131,7 @@ def test_doubtful_help_desk_needs_an_option(table: str, option: str, options: di
     [
         ("From,To,Direction +1,+9,inbound +9,+2,outbound-api +9,+1,outbound-reply", "+1 +2 +1"),
         ("chat_id,author_type,author_id 1,user,a 2,lead,b 1,admin,sam", "a b a"),
+        ("ticket,requester_id,role 1,aB,user 2,Ab,user", "aB Ab"),
         ("customer_id,direction a,in b,out", "a b"),
         ("ticket,sender_id,recipient_id,direction 1,a,sam,in 1,tom,sam,out 2,sam,b,out", "a a b"),
     ],
@@ -137,6 +144,8 @@ def test_clear_help_desk_needs_no_option(table: str, expected: str) -> None:
     ("table", "form", "cause"),
     [
         ("role,to bot,4.47701E+11", "csv", "rounded by a spreadsheet"),
+        ("ticket,requester_id,role 1,ann.,user 1,ann,agent", "csv", "is spelled 'ann.'"),
+        ("ticket,requester_id,role 1,zoé,user 1,zoe\u0301,agent", "csv", "another Unicode form"),
         ("role,to bot,a;b", "csv", "may be several people"),
         ("role,user_id,to user,a, bot,,b", "list", "'01' is for 'b'"),
         ("role,user_id Contact,3 User,5", "list", "may mean your staff"),
