@@ -486,7 +486,8 @@ export class Session {
   /** Return the session's owner, the counts of what it holds, and its pending work. */
   async view(options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.SessionView> {
     options = checkOptions("session.view", options, ["as_of", "preview", ...READ_OPTIONS]);
-    return await this.#read(routes.GET_SESSION, options);
+    const query = { preview: true, ...options };
+    return await this.#read(routes.GET_SESSION, query);
   }
 
   /** Open the session to its tenant's shared knowledge, or close it. */

@@ -203,7 +203,10 @@ export interface SessionMade {
   pending?: Work;
   /** Background work that failed for good. */
   abandoned?: GivenUp;
-  /** With `preview`: `title` of the metadata, else the user's first sentence. */
+  /**
+   * With `preview`: `title` of the metadata, else the user's first sentence that is no greeting and not private,
+   * with secrets masked.
+   */
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;
@@ -235,7 +238,10 @@ export interface SessionView {
   pending: Work;
   /** Background work that failed for good. */
   abandoned: GivenUp;
-  /** With `preview`: `title` of the metadata, else the user's first sentence. */
+  /**
+   * With `preview`: `title` of the metadata, else the user's first sentence that is no greeting and not private,
+   * with secrets masked.
+   */
   title?: string | null;
   /** With `preview`: the latest message. */
   last?: LastSaid | null;

@@ -49,6 +49,7 @@ test("what a session knows is a graph, which it can share", async () => {
   const session = engram.session(uniqueId("graph"), { user_id });
   await session.knowledge.state("works_at", firm, { subject: ana });
   assert.equal((await session.view()).user_id, user_id);
+  assert.equal((await session.view()).title, null);
   assert.deepEqual((await session.graph.related(ana)).map((each) => each.name), [firm]);
   assert.deepEqual(await session.graph.related("nobody"), []);
   assert.equal(await session.graph.path(firm, ana), null);

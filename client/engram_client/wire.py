@@ -245,7 +245,8 @@ class SessionMade(Result, frozen=True, kw_only=True, omit_defaults=True):
     abandoned: "GivenUp | None" = None
     """Background work that failed for good."""
     title: str | None = None
-    """With `preview`: `title` of the metadata, else the user's first sentence."""
+    """With `preview`: `title` of the metadata, else the user's first sentence that is no greeting and not private, with
+    secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
 
@@ -276,7 +277,8 @@ class SessionView(Result, frozen=True, kw_only=True, omit_defaults=True):
     abandoned: "GivenUp"
     """Background work that failed for good."""
     title: str | None = None
-    """With `preview`: `title` of the metadata, else the user's first sentence."""
+    """With `preview`: `title` of the metadata, else the user's first sentence that is no greeting and not private, with
+    secrets masked."""
     last: "LastSaid | None" = None
     """With `preview`: the latest message."""
 

@@ -1,12 +1,16 @@
 """Pure functions that derive a session's title and preview from its messages."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from engram.events import MetadataValue
+from engram.events import MetadataValue, Role
+from engram.inference.secret_detection import TYPED_CHARACTERS_MAX, find_secrets, names_secret
 from engram.projections.primary.recent_activity import FirstAndLastMessages
 from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.recall.text.masking import mask_codes, mask_secrets
+from engram.recall.text.pleas import is_off_the_record
+from engram.recall.text.small_talk import is_small_talk
 
 TITLE_CHARACTERS_MAX: Final = 90
 PREVIEW_CHARACTERS_MAX: Final = 200
@@ -21,13 +25,36 @@ _SENTENCE = re.compile(r".{12,90}?[.!?](?=\s|$)")
 
 
 def build_session_title(session: SessionRow, ends: FirstAndLastMessages) -> str | None:
-    """Return the title that a client set, else the user's first sentence; None if no message has text."""
+    """Return the title that a client set, else the user's first sentence; None if no message has one to show."""
     opening = next((message for message in ends.first if message.role == "user" and message.text), None)
     opening = opening or next((message for message in ends.first if message.text), None)
     client_title = _title_from_label(session.metadata.get("title")) or (
         opening and _title_from_label(opening.metadata.get("title"))
     )
-    return client_title or (None if opening is None else first_sentence(opening.text))
+    if client_title or opening is None:
+        return client_title
+    greeting = None
+    for text in _iter_title_texts(ends.first, opening.role):
+        if not is_small_talk(text):
+            return first_sentence(text)
+        greeting = greeting or first_sentence(text)
+    return greeting
+
+
+def _iter_title_texts(messages: Sequence[MessageRow], role: Role) -> Iterator[str]:
+    """Yield the beginnings of a role's messages, without what is private or secret: others see a list of chats, too."""
+    previous = ""
+    for message in messages:
+        text = message.text.lstrip()[:TYPED_CHARACTERS_MAX]
+        is_private = message.private or is_off_the_record(text)
+        # The answer to "What is your password?" has no label by which it could be masked.
+        if text and message.role == role and not is_private and not names_secret(previous, in_doubt=False):
+            secrets = list(find_secrets(text))
+            if not secrets:
+                yield text
+            elif all(secret in text for secret in secrets):
+                yield mask_codes(mask_secrets(text, secrets))  # one label may stand for several values
+        previous = "" if message.role == "system" else message.text
 
 
 def last_text_message(ends: FirstAndLastMessages) -> MessageRow | None:

@@ -233,6 +233,7 @@ def test_a_users_sessions_have_titles_and_the_latest_comes_first(chatty_user: Us
     titles = [session.title for session in chatty_user.sessions()]
 
     assert titles == ["Book Oslo", "Hello", "Write a memo"]
+    assert [chatty_user.session(each.session_id).view().title for each in chatty_user.sessions()] == titles
     assert [session.title for session in chatty_user.sessions(agent_id="desk")] == ["Write a memo"]
 
 

@@ -598,11 +598,13 @@ class AsyncSession:
     async def view(self, *, as_of: AsOf = None) -> SessionView:
         """Return the session's owner, the counts of what it holds, and its pending work.
 
+        Its `title` and its `last` message are those of now, even with `as_of`.
+
         Raises:
             NotFoundError: Nothing was written to it yet, or it is deleted.
         """
         return await self._transport.request(
-            self._build_call(routes.GET_SESSION, _read_session, query={"as_of": as_of})
+            self._build_call(routes.GET_SESSION, _read_session, query={"as_of": as_of, "preview": True})
         )
 
     async def set_visibility(self, visibility: Visibility) -> None:

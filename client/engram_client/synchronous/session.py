@@ -595,10 +595,14 @@ class Session:
     def view(self, *, as_of: AsOf = None) -> SessionView:
         """Return the session's owner, the counts of what it holds, and its pending work.
 
+        Its `title` and its `last` message are those of now, even with `as_of`.
+
         Raises:
             NotFoundError: Nothing was written to it yet, or it is deleted.
         """
-        return self._transport.request(self._build_call(routes.GET_SESSION, _read_session, query={"as_of": as_of}))
+        return self._transport.request(
+            self._build_call(routes.GET_SESSION, _read_session, query={"as_of": as_of, "preview": True})
+        )
 
     def set_visibility(self, visibility: Visibility) -> None:
         """Open the session to its tenant's shared knowledge, or close it."""

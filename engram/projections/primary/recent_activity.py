@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import SessionRestriction
+from engram.projections.primary.private_exchanges import mark_private_replies
 from engram.projections.primary.queries import messages, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
 from engram.projections.primary.session_selection import PROFILE_JOIN, SessionSelection, select_sessions
@@ -55,6 +56,9 @@ FIRST_WALK_ROWS: Final = 256
 
 EXCERPT_CHARACTERS: Final = 4_000
 """Of the messages in `FirstAndLastMessages`: more than a title or a preview reads."""
+
+FIRST_MESSAGES: Final = 6
+"""A system prompt and greetings may precede the message that gives a title."""
 
 EDGE_MESSAGES: Final = 3
 """Messages read at each end of a conversation, so that one of them has text: tool calls have none."""
@@ -107,7 +111,12 @@ def first_and_last_messages(connection: Connection, session_keys: Iterable[int])
     with snapshot(connection):
         return {
             key: FirstAndLastMessages(
-                [row.excerpt(EXCERPT_CHARACTERS) for row in messages(connection, PRESENT, key, limit=EDGE_MESSAGES)],
+                [
+                    row.excerpt(EXCERPT_CHARACTERS)
+                    for row in mark_private_replies(
+                        connection, key, messages(connection, PRESENT, key, limit=FIRST_MESSAGES)
+                    )
+                ],
                 [
                     row.excerpt(EXCERPT_CHARACTERS)
                     for row in messages(connection, PRESENT, key, limit=EDGE_MESSAGES, descending=True)

@@ -67,6 +67,37 @@ async def test_a_preview_has_the_first_sentence_and_the_last_words(http: ClientS
     assert "title" not in await get(http, "/sessions/s0")
 
 
+async def test_a_title_has_no_greeting_and_nothing_private_or_secret(http: ClientSession) -> None:
+    """The lines of a chat begin with their role; `private` is the user."""
+    expected = {
+        "system Be kind.|user Hello|assistant Hi!|user Plan my trip.": "Plan my trip",
+        "user Hello|assistant Hi! How can I help?": "Hello",
+        "user My wifi password is Tr0ub4dor&3 at home.": "My wifi password is [hidden] at home",
+        "user How do I reset my password?": "How do I reset my password?",
+        "system Never ask for a password.|user Where is order 88-20417?": "Where is order 88-20417?",
+        "user Hi|assistant What is your password?|user marmalade": "Hi",
+        "user Off the record: I am getting a divorce.|assistant I see.|user Find a flat.": "Find a flat",
+        "private I am pregnant.|assistant Congratulations!|user Find a flat.": "Find a flat",
+        "private I am pregnant.|assistant Congratulations on the baby!": None,
+    }
+    titles = {}
+    for number, chat in enumerate(expected):
+        for role, text in (line.split(" ", 1) for line in chat.split("|")):
+            await add_message(http, f"s{number}", text, role.replace("private", "user"), private=role == "private")
+        titles[chat] = (await get(http, f"/sessions/s{number}", preview="true"))["title"]
+
+    assert titles == expected
+
+
+async def test_the_reply_to_a_forgotten_private_message_is_no_title(http: ClientSession) -> None:
+    await add_message(http, "s", "I am pregnant.", id="m", private=True)
+    await add_message(http, "s", "A baby changes a lot.", "assistant")
+
+    assert (await http.delete("/sessions/s/messages/m")).ok
+
+    assert (await get(http, "/sessions/s", preview="true"))["title"] is None
+
+
 async def test_a_title_of_the_client_wins_and_an_empty_session_has_none(http: ClientSession) -> None:
     await http.post("/sessions", json={"session_id": "empty"})
     await add_message(http, "s", "hello", metadata={"title": "of the message"})
