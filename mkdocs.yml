@@ -85,10 +85,10 @@ nav:
       - reliability.md
       - benchmarks.md
   - Reference:
+      - rules.md
       - routes.md
       - errors.md
       - settings.md
       - Command line: cli.md
-      - rules.md
       - metrics.md
       - events.md

@@ -7,10 +7,22 @@ import pytest
 from prometheus_client.metrics import MetricWrapperBase
 
 from engram import errors
+from engram.api import fair_queue
+from engram.api.handler_services import REQUEST_WAIT_S
+from engram.api.handlers.deletions import LARGE_ERASURE_WAIT_FACTOR
 from engram.api.http.responses import PROBLEMS
+from engram.api.memory.knowledge import STATEMENTS_MAX
+from engram.file_formats.extractor import PARSER_LIMITS
+from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
+from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
+from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
+from engram.recall.prompt import shortening
+from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
+from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
-from tools.reference import cli_page, events_page, metrics_page, rules_page, settings_page
+from engram.workers.embedding import recall_vectors
+from tools.reference import cli_page, events_page, metrics_page, settings_page
 from tools.reference.markup import BANNER
 from tools.reference.pages import DOCS, render_all_pages
 
@@ -18,6 +30,7 @@ PROJECT = Path(__file__).parents[1]
 FOLDERS = ("", "benchmarks", "client", "client-ts", "deploy/helm/engram", "tests", "tests/everyday")
 PAGES_OUTSIDE_SITE = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
 PAGES = [*PAGES_OUTSIDE_SITE, *sorted(DOCS.glob("*.md"))]
+RULES_PAGE = DOCS / "rules.md"
 
 REFERRING_FOLDERS = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
 """Folders whose files refer to pages of the manual, such as `docs/api.md`."""
@@ -80,12 +93,38 @@ class TestGeneratedPages:
         assert "| `tokens` | integer | cl100k_base tokens of `text`. |" in page
         assert "| `limits` *optional* | [TenantLimits](#tenantlimits) | None: unchanged. |" in page
 
-    def test_rules_have_the_end_of_a_docstring_and_name_its_module(self) -> None:
-        section = rules_page.render_page().split("\n## Guesses\n")[1].split("\n## ")[0]
 
-        assert "are never guessed" in section
-        assert "Selects guesses" not in section
-        assert section.endswith("Source: `engram/recall/context/selection/guess_ranking.py`.\n")
+class TestRulesPage:
+    def test_it_stays_short(self) -> None:
+        assert len(RULES_PAGE.read_text(encoding="utf-8").split()) <= 4_400
+
+    @pytest.mark.parametrize(
+        ("phrase", "limit"),
+        [
+            ("attached file counts as {} tokens", PICTURE_TOKENS),
+            ("keep only their first {} characters", shortening.RESULT_START_CHARACTERS),
+            ("up to {} ids or paths", shortening.IDS_MAX),
+            ("Arguments over {} characters", shortening.WHOLE_ARGUMENT_CHARACTERS),
+            ("Results of up to {} characters", shortening.WHOLE_RESULT_CHARACTERS),
+            ("the profile up to {};", PROFILE_TOKENS_MAX),
+            ("a query's first {} characters", QUERY_CHARS_MAX),
+            ("in messages of up to {} characters", instructions.CHARACTERS_MAX),
+            ("holds {} statements", STATEMENTS_MAX),
+            ("forgetting a user takes over {} seconds", REQUEST_WAIT_S * LARGE_ERASURE_WAIT_FACTOR),
+            ("A passage has up to {} bytes", PASSAGE_BYTES),
+            ("A parser has {} seconds", PARSER_LIMITS.time_s),
+            ("the first {} bytes of an assistant's message", recall_vectors.ANSWER_BYTES_MAX),
+            ("and {} characters of any other", recall_vectors.MESSAGE_CHARACTERS_MAX),
+            ("handles {} requests at a time", fair_queue.ACTIVE_REQUESTS_MAX),
+            ("after waiting {} seconds", fair_queue.QUEUE_TIMEOUT_S),
+            ("if {} of its tenant's are waiting", fair_queue.QUEUED_PER_TENANT_MAX),
+        ],
+    )
+    def test_its_limits_are_those_of_the_code(self, phrase: str, limit: float) -> None:
+        text = " ".join(RULES_PAGE.read_text(encoding="utf-8").split())
+        number = f"{limit:,g}".replace(",", " ")
+
+        assert phrase.format(number) in text
 
 
 class TestErrors:
@@ -116,7 +155,7 @@ def link_resolves(target: Path, anchor: str) -> bool:
 
 class TestPages:
     def test_the_manual_stays_short(self) -> None:
-        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md")]
+        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md") if page != RULES_PAGE]
         written = [text for text in texts if not text.startswith(BANNER)]
 
         assert len(written) <= 26

@@ -12,7 +12,7 @@ from engram.recall.context.admission import rules
 from engram.recall.context.layout.sections import SectionName
 from tests.fake_note_taker import FakeNoteTaker
 from tests.recall.context.users import CHORES, User
-from tests.server_process import ServerProcess, find_free_port
+from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
 
@@ -105,7 +105,7 @@ def ask(user, route, query):
     )
 
 
-def test_the_contract_has_every_route_and_the_reference_every_rule(user):
+def test_the_contract_has_every_route(user):
     paths = user.call("GET", "/api-docs/openapi.json")["paths"]
 
     routes = {
@@ -116,9 +116,17 @@ def test_the_contract_has_every_route_and_the_reference_every_rule(user):
     }
 
     assert routes == set(ROUTES)
-    assert [line.split("`")[1] for line in rules.__doc__.splitlines() if line.startswith("| `")] == [
-        each.name for each in rules.RULES
-    ]
+
+
+def test_the_manual_lists_every_rule_that_explain_can_name():
+    page = (PROJECT / "docs" / "rules.md").read_text(encoding="utf-8")
+    section = page.split("### Admission")[1].split("###")[0]
+    only_adding = {"exchange", "plea"}
+
+    cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
+    listed = [name.strip(" `") for cell in cells for name in cell.split(",")]
+
+    assert listed == [each.name for each in rules.RULES if each.name not in only_adding]
 
 
 @pytest.mark.parametrize("route", ROUTES)

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Final
 
-from tools.reference import api_pages, cli_page, events_page, metrics_page, rules_page, settings_page
+from tools.reference import api_pages, cli_page, events_page, metrics_page, settings_page
 
 DOCS: Final = Path(__file__).parents[2] / "docs"
 
@@ -15,6 +15,5 @@ def render_all_pages() -> dict[str, str]:
         "settings.md": settings_page.render_page(),
         "cli.md": cli_page.render_page(),
         "metrics.md": metrics_page.render_page(),
-        "rules.md": rules_page.render_page(),
         "events.md": events_page.render_page(),
     }

@@ -20,7 +20,7 @@ ENGRAM_DATA_DIR=/var/lib/engram LOG_FORMAT=json engram serve
 * An unknown name that starts with `ENGRAM_` is an error. The exceptions are the variables that Kubernetes adds for a Service, and
   those of the clients and [hooks](coding-agents.md): {", ".join(f"`{name}`" for name in sorted(CLIENT_NAMES))}.
 * Libraries read some variables themselves, also from `.env`: `HF_*` for [pretrained models](models.md), `AWS_*`, `AZURE_*` and
-  `GOOGLE_*` for [buckets](rules.md#lancedb), and `OTEL_RESOURCE_ATTRIBUTES`."""
+  `GOOGLE_*` for [buckets](cluster.md#lancedb-on-s3), and `OTEL_RESOURCE_ATTRIBUTES`."""
 
 _UNLIMITED_MIN = 2**31 - 1
 """A maximum from here on only keeps a number within its type, and is not worth printing."""
