@@ -20,19 +20,9 @@ Design:
   `tool_calls`, which store a framework's messages without loss.
 * `mcp/` is the MCP server, `local` runs a node as a subprocess, and `testing` is a pytest plugin.
 
-## Python client
-
-* Unless you pass them, `Engram.local` ignores `REDIS_URL`, `LOG_LEVEL`, `LOG_FORMAT`, `OTEL_*`, and a cluster's settings without the prefix
-  `ENGRAM_`. It takes `EMBEDDING_MODEL` and `EMBEDDING_DIMENSION` only for a server or a model of your own, and `LANCE_DB_PATH` only if the
-  folder uses it already.
-* `learn` gets its `wait` plus 15 seconds, `answer` three minutes, and an upload 150 seconds and one for each 250 KB. `answer` costs tokens,
-  so it is not retried once the model may have been called. If the only node is on this machine and has never answered, a call fails after
-  five seconds.
-* After a restore from a backup, one read may fail with `foreign_index`; repeat it. The logger `engram_client` reports retries and a local
-  node's warnings.
-* For a node on this machine, `Engram` uses the standard library's `http.client`, which is cheaper, unless you pass `http=httpx2.Client()`.
-* Questions travel in a request's body, so a proxy does not log them, except the `query` of `diff` and of `notes.list`.
-* Before a session's first write, only `view`, `diff`, `message`, `rewind`, `summarize`, `learn` and `answer` raise `NotFoundError`.
+For a node on this machine, `Engram` uses the standard library's `http.client`, which is cheaper, unless you pass
+`http=httpx2.Client()`. Before a session's first write, only `view`, `diff`, `message`, `rewind`, `summarize`, `learn`
+and `answer` raise `NotFoundError`.
 """
 
 from engram_client.asynchronous.client import AsyncEngram

@@ -1,4 +1,7 @@
-"""History for Microsoft's Agent Framework: `Agent(client, context_providers=[EngramHistoryProvider(engram, user_id="ann")])`."""
+"""History for Microsoft's Agent Framework: `Agent(client, context_providers=[EngramHistoryProvider(engram, user_id="ann")])`.
+
+A provider with another `source_id` than the default writes to the session `ID#SOURCE_ID`.
+"""
 
 from collections.abc import Mapping, Sequence
 from hashlib import sha256

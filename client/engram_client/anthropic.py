@@ -1,6 +1,9 @@
 """Anthropic's memory tool on a node: `client.beta.messages.tool_runner(tools=[EngramMemoryTool(engram)], ...)`.
 
 The files that Claude writes are documents, so they are searched like all others: `engram.documents("memories").search("...")`.
+
+A file's key has at most 200 characters. Renaming a folder is not atomic if it has over 100 files or 500 KB. For
+`AsyncAnthropic`, use `AsyncEngramMemoryTool`.
 """
 
 from collections.abc import Iterator, Sequence

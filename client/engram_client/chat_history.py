@@ -2,26 +2,6 @@
 
 To replace a history, an adapter appends a *boundary*: a message without text that lists the ids of the messages with which the
 history now begins. All others stay in the session, and searches still find them.
-
-## Adapters
-
-Shortening hides messages from the framework, while searches and contexts still find them. Erasing deletes them, but keeps facts.
-
-| framework | shortens | erases | also |
-|---|---|---|---|
-| OpenAI Agents SDK | `OpenAIResponsesCompactionSession` | `clear_session()` | Refuses a message over 1 MiB of text, which the others split. If a wrapper compacts from a separate task, the history is erased. |
-| Agent Framework | `CompactionProvider(after_strategy=..., history_source_id="engram")` | `provider.session(id).clear()` | Each further `source_id` has the session `ID#SOURCE_ID`. |
-| LangChain | `history.messages = trim_messages(...)` | `history.clear()` | |
-| LlamaIndex | `memory.set(messages)` | `reset()` | `token_limit` also counts tool calls and images. |
-| Pydantic AI | `replace(session, result.all_messages())` | `session.clear()` | `save` skips stored messages. |
-| Google ADK | | a rewind | `search_memory` returns 10 matches and 200 guesses, which have no `id`; `recall="strict"` turns those off. |
-
-LangGraph's `EngramStore` is no checkpointer, and ignores `embed` and `dims`. Only a namespace's first item sets its user, so to add
-`user_of` later, copy the items. Times to live (`default_ttl`) are in minutes, and restart at a read unless
-`refresh_ttl=False`. An item, like a file of Anthropic's memory tool, has
-at most 256 KiB, and its key 200 characters. That tool does not rename a folder of over 100 files or 500 KB atomically; for `AsyncAnthropic` it is
-`AsyncEngramMemoryTool`. Strands' store drops
-results under `min_score` (0.3).
 """
 
 import json

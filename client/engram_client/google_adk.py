@@ -1,6 +1,8 @@
 """Memory for Google's Agent Development Kit: `Runner(..., memory_service=EngramMemoryService(client))`.
 
 The tools `load_memory` and `preload_memory` search all sessions between the user and this app that were added.
+
+`search_memory` returns up to SEARCH_TOP_K matches and GUESSES_MAX guesses. `recall="strict"` turns the guesses off.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,15 @@
-"""Memory and a budget for LangChain's agents: `create_agent(model, tools, middleware=[EngramMiddleware(session)])`."""
+"""Memory and a budget for LangChain's agents: `create_agent(model, tools, middleware=[EngramMiddleware(session)])`.
+
+* A step is stored before the next call of the model, or at the run's end. If the run fails before that, only a
+  checkpointer has it. Later changes to a stored message are not seen.
+* Input is new from where it goes beyond the session's latest messages. Those are recognized by their ids, or else by
+  the text of the last answer. So a question is stored once if it comes again before any reply, or as the same message
+  object.
+* If a session or its user is deleted during a run, that run's messages are stored again when it goes on.
+* Messages that later middleware adds to a request are outside the budget.
+* Thinking and a provider's own blocks are sent back only with tool calls, while the agent's state has them.
+  `cache_markers` is for OpenAI.
+"""
 
 import asyncio
 import logging

@@ -1,6 +1,9 @@
 """A store for LangGraph's long-term memory: `builder.compile(store=EngramStore(client))`.
 
 Items are documents of the node, under the same namespaces and keys. The node embeds them, so that every item can be found by a question.
+
+The options `embed` and `dims` are ignored, and a key has at most 200 characters. Times to live, such as `default_ttl`,
+are in minutes, and restart at a read unless you pass `refresh_ttl=False`.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""Memory for LlamaIndex: a chat history, and a block for `Memory` that adds relevant memories from all the user's conversations."""
+"""Memory for LlamaIndex: a chat history, and a block for `Memory` that adds relevant memories from all the user's conversations.
+
+The history's `token_limit` also counts tool calls and images.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, Self

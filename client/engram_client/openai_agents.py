@@ -2,6 +2,11 @@
 
 The items of a run are messages of the Responses API, which a node accepts as they are. So contexts and searches include them, tool
 calls too.
+
+A message with over 1 MiB of text is refused, whereas the other adapters split it.
+
+Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. Of an agent that
+runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
 """
 
 import inspect

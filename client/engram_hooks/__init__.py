@@ -12,19 +12,11 @@ takes several times as long to load as a whole hook.
 * `command` is `engram-hooks`: `installer` puts the `hook_command` into the hosts' settings, and the `importer` stores their `transcripts`.
 * `hermes` is a memory provider for Hermes Agent, made of the same parts: docs/coding-agents.md#hermes-agent.
 
-## Hooks
+Prompts that another hook blocks, and what another agent sends in the user's name, are not stored, although the node
+sees a blocked prompt as a query. Standing instructions and open points are found by English phrases. The hooks add no
+passages of files; the tools find those.
 
-* Of a text over 50 000 characters, the beginning and the end are stored. Runs with `codex exec --ephemeral` or
-  `claude --no-session-persistence`, prompts that another hook blocks, and what another agent sends in your name are not. An answer that
-  repeats an earlier private part is.
-* A session that was off once stays off, and is never imported. The import cannot know the setting of a deleted checkout in which the hooks
-  never ran. It needs `zstd` for Codex's compressed transcripts, and restores a deleted session while the host has its transcript.
-* A repository's name is the sessions' `agent_id`; without a remote it is the main checkout's path. Links between names are in `names.jsonl`
-  in the hooks' folder, so they hold on this machine only. `engram-hooks join --undo NAME` separates them.
-* Standing instructions and open points are found by English phrases. The hooks add no passages of files; the tools find them.
-* Codex passes `engram-mcp` only the variables in its `env_vars` in `config.toml`: add those that you use, and `XDG_DATA_HOME` if it is set.
-* The next hook restarts the node when `.env` or the installed version has changed. `engram-hooks stop` stops it until then.
-* A prompt waits in the hooks' folder until its turn ends, and the node sees it as a query, also if it is blocked.
-* `install` follows `CLAUDE_CONFIG_DIR`, `CODEX_HOME` and `HERMES_HOME`, and registers the MCP server as `engram-repository`. A checkout's
-  last name is in `.git/engram-name`.
+A repository's name is its sessions' `agent_id`; without a remote, it is the main checkout's path. A checkout's last
+name is in `.git/engram-name`, and links between names are in `names.jsonl` in the hooks' folder. The installer follows
+`CLAUDE_CONFIG_DIR`, `CODEX_HOME` and `HERMES_HOME`, and registers the MCP server as `engram-repository`.
 """

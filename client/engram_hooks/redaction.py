@@ -1,15 +1,8 @@
 """Removes private parts and secrets from a text. Pure; every pattern takes linear time.
 
-## Redaction
-
-The hooks, and the Python client with `redact=True`, remove `<private>…</private>`, to the end of the text if it is not closed. `[secret]`
-replaces keys with known prefixes, private keys, JWTs, passwords in URLs, webhook URLs and `Authorization` values. It also replaces a value
-with a telling name before it: `STRIPE_KEY=…`, `--password …`, "the token for staging is …". Ids, names of files and `import_events` are not
-redacted. These are not caught:
-
-* a secret without a known prefix or a name before it, such as a bare hexadecimal key or an argument of `login("ann", "…")`;
-* a password of plain words in a sentence, or the later words of an unquoted one;
-* a value that does not look random, if its name only says "key", and a value on another line than its name.
+A `<private>` that is not closed reaches to the end of the text. Webhook URLs and `Authorization` values count as
+secrets. Besides what docs/rules.md#redaction lists, this misses the later words of an unquoted password, and a value
+that does not look random if its name only says "key".
 """
 
 import re

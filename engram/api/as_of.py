@@ -1,12 +1,6 @@
 """Resolves a moment (a log index or a time), as given in `as_of`, `from` or `to`, to a log index.
 
-## Reads of the past
-
-* To repeat a trace, send its `parameters`, its `now`, and its `index` as `as_of`. Parse those that `json_parameters` names first.
-* A time in the future means the present, and a session that did not exist yet gives 404. An id that was used again means the new session.
-* An index that the node has not applied gives 400. To wait for it, pass it as `min_index`, too.
-* `diff` covers at most 10 000 writes, and shows deleted data, and a replaced fact, only as the index of its deletion.
-* `engram replay --serve` fixes the clock at the last event, and needs the embedder that was in use then.
+At any moment, a session id that was used again means the new session.
 """
 
 from engram.api.http.times import parse_time

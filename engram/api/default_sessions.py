@@ -6,12 +6,11 @@ chosen an id of that form for another session, so it is not reserved. Where the 
 
 The ids are hashes, because those of erased sessions are kept. Stored data and both clients depend on the formulas.
 
-## Default sessions
-
-Only authors of clients need these ids. A user's is `user-` and the first 32 hexadecimal digits of the SHA-256 of `engram default session:`
-followed by the user's id. With the header `Engram-Default-Session: true`, the node uses that session if it belongs to the user and the
-key's agent, or if it is free and the key has neither an agent nor a prefix. Otherwise it uses the key's prefix, that id, `.default-`, and
-the first 16 digits of the SHA-256 of `engram default agent:` followed by the agent's id.
+* The plain id is `user-` and the first 32 hexadecimal digits of the SHA-256 of `engram default session:` followed by
+  the user's id. It suits the caller if its session belongs to the user and the key's agent, or if it is free and the
+  key has neither an agent nor a prefix.
+* The owned id is the key's prefix, the plain id, `.default-`, and the first 16 digits of the SHA-256 of
+  `engram default agent:` followed by the agent's id.
 """
 
 import re

@@ -5,16 +5,7 @@ worth 16 KiB of text: after a longer text, its tenant skips as many turns as the
 no short request waits for one to finish. While other tenants are active, a tenant has a cooldown between its long texts, during which it
 gets no slot. Only a few long bodies of a tenant are read at a time: the others are not received yet, so they cost no memory.
 
-## Overload
-
-* Each process handles 64 requests at a time, one of them with over 16 KiB of text. After such a text, a tenant's next one waits up to 2 s
-  if others are active, so use imports for bulk data. A node reads four bodies over 64 KiB per tenant at a time, and 100 MB a second in all.
-* A request gets 503 `overloaded` after waiting 2 s (10 s for long texts), or if 256 of its tenant's are waiting. Health checks, operators'
-  routes, streams, backups, exports and imports never queue.
-* A tenant's `--requests-per-s` applies per node, with bursts of ten seconds' worth. Refused requests write nothing, and have `Retry-After`.
-* A node holds 1 000 connections, or fewer if the open-file limit is below 1 256; it then closes the longest idle one. A connection may be
-  idle for 3 630 s, and leave a response unread for 60 s. A request's head has 8 190 bytes for the first line and 16 KiB per header, within
-  75 s.
+Health checks, operators' routes, streams, backups, exports and imports never queue.
 """
 
 import asyncio

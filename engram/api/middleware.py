@@ -22,7 +22,10 @@ from engram.limits import ID_CHARACTERS_MAX, check_id
 from engram.session_ids import namespace_session_id
 
 MIN_INDEX_CLUSTER_HEADER: Final = "Engram-Min-Index-Cluster"
-"""The `Engram-Cluster` of the response that `min_index` was taken from."""
+"""The `Engram-Cluster` of the response that `min_index` was taken from.
+
+With it, another cluster that has not reached the index answers 409 `foreign_index` at once.
+"""
 
 _CONDITIONAL_HEADERS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFIED_SINCE, hdrs.IF_UNMODIFIED_SINCE)
 

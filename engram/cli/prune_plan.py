@@ -1,16 +1,8 @@
 """What `engram add --prune` erases or renames, and when it must not. Pure.
 
-## Folders
-
-`engram add` follows each `.gitignore`, `.git/info/exclude` and your global ignore file, also for tracked files, but reads no `includeIf`. A
-path that you name is always read. A renamed file takes the place of its old name in one write, and its past begins anew.
-
-Without `--force`, pruning and renaming are refused if a file has failed, a subfolder cannot be read, a folder has become empty as the mount
-point of a missing drive does, several files have become empty, or an empty `refunds.pdf` stands in the place of `refunds.md`.
-
-Another folder of the same name changes nothing, and exits with 1: store it with `--name`. A folder counts as the same if it has the same
-path, the same place in a clone of the same repository, or more than half of the stored files unchanged. The node gets only a hash of its
-location.
+A renamed file takes the place of its old name in one write. A folder counts as the stored one if it has the same path,
+the same place in a clone of the same repository, or more than half of the stored files unchanged. The node gets only a
+hash of its location.
 """
 
 from collections import defaultdict

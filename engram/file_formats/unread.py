@@ -1,4 +1,7 @@
-"""The kinds of content that a file can have and engram does not read. An upload reports how many of each it had."""
+"""The kinds of content that a file can have and engram does not read. An upload reports how many of each it had.
+
+Comments and XFA forms are among the `unsupported_parts`.
+"""
 
 from typing import Literal
 

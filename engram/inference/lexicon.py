@@ -5,6 +5,12 @@ languages can be compared. `tools/lexicon.py` writes the files; `lexicon.NOTICE`
 
 Words are kept as hashes of 32 bits, in their order. One word in 10 000 that is not there is taken for one that is, which costs nothing that
 can be measured.
+
+* It has 30 000 words each of Chinese (simplified), French, German, Italian, Japanese, Portuguese, Russian and Spanish.
+* It has 20 000 of Arabic, Dutch, Korean, Polish, Turkish and Ukrainian.
+* It has 8 000 of Bengali, Bulgarian, Catalan, Czech, Danish, Filipino, Finnish, Greek, Hebrew, Hindi, Hungarian,
+  Icelandic, Indonesian, Latvian, Lithuanian, Macedonian, Malay, Norwegian, Persian, Romanian, Serbo-Croatian (Latin),
+  Slovak, Slovenian, Swedish, Tamil, Urdu and Vietnamese.
 """
 
 import re

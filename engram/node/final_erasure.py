@@ -2,18 +2,8 @@
 
 It runs when the log has stopped and is applied, so no deletion can follow. With nothing to erase it costs a few queries.
 
-## Erasure
-
-A stopping node first finishes its erasures, also those that a killed run has left. If LanceDB has not erased within six seconds, the node
-deletes its local tables, and writes them again after the next start. If that is not possible, as in a bucket, or if Redis does not answer,
-it exits with 1, and the erasure stays pending.
-
-If forgetting a user takes over 25 seconds, the answer is 504: the data is already unreadable, and a retry waits for the erasure. A later
-HTTP write that names no owner recreates its session without one: delete those in `user.forget().sessions` again.
-The id of a session deleted earlier stays if another owner has reused it.
-
-An erasure drops the traces that have a query, a `system` or a filter: those of its session, and those of all users and agents in the
-tenant.
+It includes the erasures that a killed run has left. Local tables of LanceDB that take too long are deleted, and written
+again after the next start.
 """
 
 import asyncio

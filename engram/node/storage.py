@@ -3,20 +3,12 @@
 A standalone node is a cluster of one that no other node can join. With NODE_ID set it also has a transport to other nodes, and
 waits until it belongs to a cluster.
 
-## Data folder
+Besides the files in docs/rules.md#data-folder, the folder has `raft/spare` (reserved space), `address` (the node's
+URL), `feeds.lock`, `.tmp*/` and `clock`. That is the last time that expiry trusted; without it, the log's last time is
+trusted.
 
-| Path | Content | Safe to lose? |
-|---|---|---|
-| `raft/engram.db`, `raft/engram.db-wal` | the log | **no** |
-| `raft/engram.db-mark` | the last flushed position | yes, but the next start cannot detect a truncated log |
-| `projections.db`, `lancedb/` | read models | yes, they are rebuilt |
-| `models.json`, `embedder.json` | the models that the folder remembers | yes, if the next start has their settings |
-| `embedder-consent.json` | since when files and notes may go to an embedding server | yes, but older ones are then sent only on request |
-| `clock` | the last time that expiry trusted | yes, then the log's last time is trusted |
-| `raft/spare`, `address`, `feeds.lock`, `.tmp*/` | reserved space, the node's URL, a lock, temporary files | yes, while the node is stopped |
-
-A second node on the same folder exits with 1; with `LOG_FORMAT=json` its last line has `"folder_locked": true`. An existing folder keeps
-its permissions, and the node warns if they are too wide.
+A second node on the same folder exits with 1, and its last JSON log line has `"folder_locked": true`. An existing
+folder keeps its permissions, and the node warns if they are too wide.
 """
 
 import asyncio

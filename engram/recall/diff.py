@@ -1,6 +1,8 @@
 """What changed in a session, in a namespace of documents, or in all of a user, between two log indexes.
 
 The diff is computed from the read models at both indexes, and from the events of the session's timeline between them.
+
+Deleted data, and a replaced fact, appear only as the index of their deletion.
 """
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence

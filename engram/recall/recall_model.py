@@ -1,4 +1,8 @@
-"""What a broad context needs of the recall models in one process: their vectors of the query, and the stored ones of the messages."""
+"""What a broad context needs of the recall models in one process: their vectors of the query, and the stored ones of the messages.
+
+A model ranks an owner's files or notes only once it has read all of them. For messages, COVERAGE_MIN is enough, and
+erased ones do not count.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterable, Sequence

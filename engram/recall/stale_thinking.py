@@ -1,4 +1,7 @@
-"""Removes Claude's thinking from the `messages` of a context, where it was made after another beginning."""
+"""Removes Claude's thinking from the `messages` of a context, where it was made after another beginning.
+
+The thinking of Mistral and Ollama is treated alike here, whereas a prompt keeps it for the whole turn.
+"""
 
 from typing import Final
 

@@ -3,14 +3,10 @@
 A pass first finds the horizon: the last entry such that it and all before it are older than HISTORY_DAYS. Then it reduces the log
 up to there. It stores no progress: entries that are reduced already stay as they are, and an interrupted pass starts again.
 
-## History
-
-`ENGRAM_HISTORY_DAYS` removes events without effect, replaced vectors, and the reasons of failures that later succeeded. Each node does this
-at its start and every six hours, by its own clock, for entries that a snapshot covers. Within that period, re-embedded messages match only
-by words for `as_of`, and a rebuilt node has other digests. The log's file shrinks at the next start, if it has over 4 MB, four times its
-content, and at most 256 MB of content.
-
-Replaced versions expire by the smaller of both settings, checked every minute. No quota counts them; `engram tenant list` shows their size.
+A pass runs at the start and then periodically, by the node's own clock, on entries that a snapshot covers. It removes
+events without effect, replaced vectors, and the reasons of failures that later succeeded. For the reduced period, a
+rebuilt node has other digests. The log's file shrinks at the next start, if it is mostly empty and its content is small
+enough to copy.
 """
 
 import asyncio

@@ -3,25 +3,21 @@
 On a node with a chat model, `add` extracts facts; on others, messages are stored word for word, as by mem0 with `infer=False`.
 Nothing of mem0 is needed. docs/mem0.md says what differs.
 
-## mem0
+The pieces of a split text are numbered by `text_piece`. An owner's id has at most 200 characters, and no spaces.
 
-A memory holds 256 KiB; longer text is split, and numbered by `text_piece`. Owner ids have at most 200 characters, without spaces.
-
-A filter must name an owner. `AND`, `OR` and `NOT` nest, the operators are `eq`, `ne`, `in`, `nin`, `gt`, `gte`, `lt`, `lte`, `contains` and
-`icontains`, and `"*"` matches anything but null. Names other than the memory's own fields, `memory_ids` and `keywords` refer to
-metadata, and `categories` raises `ValueError` unless that has it. Times without an offset are
-UTC. The client checks negations and ids itself, on at most 100 000 memories. `delete_all` and `batch_delete` refuse unknown arguments and
-empty conditions.
+Filters also take `memory_ids` and `keywords`, while `categories` raises ValueError unless the metadata has it. `"*"`
+matches anything but null, and times without an offset are UTC. The client checks negations and ids itself, on at most
+100 000 memories. `delete_all` and `batch_delete` refuse unknown arguments and empty conditions.
 
 With a chat model:
 
-* `add` waits up to `memory.learn_wait_s` (20) seconds for the notes, and then returns the messages. `infer=False` stores verbatim; use it
-  for groups.
-* The model reads a copy in a session `mem0-<hash>`. That copy and its notes do reach contexts, even after `expiration_date`.
-* `search` returns a message's notes, and the rest of its text that no note quotes. `delete` erases the whole message with its last note.
-* A note that replaces another is an `ADD`. Notes belong to the user and agent, across runs and collections. `prompt` is ignored.
-* An `add` that races with the deletion of its owners' last message can lose its notes, but not its text. Reads load all of the user's
-  notes.
+* The model reads a copy of the messages in a session `mem0-<hash>`. `memory.learn_wait_s` says how long `add` waits for
+  it, and `prompt` is ignored.
+* `search` returns a message's notes, and the rest of its text that no note quotes. `delete` erases the whole message
+  with its last note.
+* A note that replaces another is an `ADD`. Notes belong to the user and agent, across runs and collections, and a read
+  loads all of the user's.
+* An `add` that races with the deletion of its owners' last message can lose its notes, but not its text.
 * `update` takes 300 characters for a note. Changing a message's text drops its notes.
 """
 

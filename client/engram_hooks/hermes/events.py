@@ -24,6 +24,8 @@ from engram_hooks.turns import Json, build_answer, build_prompt, clean_prompt
 
 START_S_MAX: Final = 6.0
 NODE_S_MAX: Final = 3.0
+"""How long a prompt waits for a node that starts, and for one that hangs."""
+
 SPOOL_S_MAX: Final = 1.0
 TOOL_TOKENS: Final = 1_200
 LISTED_MAX: Final = 30

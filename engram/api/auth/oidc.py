@@ -31,6 +31,8 @@ REFRESH_INTERVAL_S_MIN: Final = 60.0
 
 REFRESH_AFTER_S: Final = 3600.0
 KEYS_EXPIRE_S: Final = 86_400.0
+"""How long known keys last while the key set cannot be refreshed."""
+
 FETCH_TIMEOUT_S: Final = 10.0
 JWKS_BYTES_MAX: Final = 1024 * 1024
 

@@ -2,15 +2,6 @@
 
 A token is a JWT (EdDSA) whose `kid` is the id of the key, signed with the key's own secret. Its claims can only restrict the access
 of the key, and it is invalid as soon as the key is.
-
-## Tokens
-
-To sign a token with a JWT library, use EdDSA, put the key's id in `kid`, and set `exp`. `rights` (a list), `user_id`, `agent_id` and
-`session_prefix` restrict it; other claims, except `iat` and `nbf`, are refused. The 32-byte Ed25519 seed is the first 43 characters of the
-key's last part, as a base-62 number (`0-9A-Za-z`).
-
-An issuer's clock may be a minute ahead. Its key set is refreshed hourly, and at most once a minute for an unknown key; while it is
-unreachable, known keys last a day. The node tries `HTTPS_PROXY`, then a direct connection, and trusts `SSL_CERT_FILE`.
 """
 
 from collections.abc import Callable

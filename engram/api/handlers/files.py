@@ -1,4 +1,7 @@
-"""Files of users and agents: upload, list, read and forget them. `search.py` finds their passages."""
+"""Files of users and agents: upload, list, read and forget them. `search.py` finds their passages.
+
+For a key without `read`, every upload is a new version, and errors name no stored sizes.
+"""
 
 import asyncio
 from bisect import bisect_right

@@ -3,21 +3,11 @@
 The entries of such a request are tagged with its hash, and the fold keeps a receipt for each. The leader looks for receipts before it
 proposes, so the fold decides nothing by them, and members of older versions agree with it.
 
-## Retries
+This covers `rewind`, `mentions/forget`, every `DELETE`, `PUT` and `PATCH` of memory, statements with ids, and
+`/documents/batch`. A retry waits until the text is erased, and reports what the first attempt erased.
 
-* A longer batch with the same `Idempotency-Key` adds only its new messages. A different message at any position is 409, and nothing is
-  written.
-* With a key, a request that erases or replaces counts once, also after a restart or a change of leader. That covers `rewind`,
-  `mentions/forget`, every `DELETE`, `PUT` and `PATCH` of memory, statements with ids, and `/documents/batch`. A retry waits until the text
-  is erased, and reports what the first attempt erased. The same key with another path, query or body is a new request.
-* A rewind and a `DELETE` of all messages spare those that were stored after the request began, by more than 0.1 seconds for an edit. A key
-  does not stop a late attempt to add a message from creating a deleted session again.
-* A write that began before its user or file was forgotten, or over a second before its session, fact or document was deleted, gets 409
-  `deleted_meanwhile`. An import counts it as `forgotten` instead. A node compares with its last 50 000 deletions since its start.
-* A request begins when its headers arrive. Send `Engram-Age-Ms` with a retry, or with each request of a longer job, to say when that began.
-* `Engram-Cluster` is a tag that changes at a restore, and when a node becomes a cluster. Send it as `Engram-Min-Index-Cluster` beside
-  `min_index`, and another cluster that has not reached the index answers 409 `foreign_index` at once. After a forwarded write,
-  `Engram-Leader-Url` has the leader's URLs.
+A request begins when its headers arrive, less its `Engram-Age-Ms`. A rewind and a `DELETE` of all messages spare those
+that were stored after that. An import counts what was deleted meanwhile as `forgotten`, and does not fail.
 """
 
 from collections.abc import AsyncIterator, Sequence

@@ -1,4 +1,7 @@
-"""The files of one tenant's users and agents."""
+"""The files of one tenant's users and agents.
+
+The name of a file matches in either Unicode form.
+"""
 
 import asyncio
 import unicodedata

@@ -1,4 +1,8 @@
-"""What mentions a subject in one tenant's memory: listed, and erased in the versions that were listed."""
+"""What mentions a subject in one tenant's memory: listed, and erased in the versions that were listed.
+
+Neither the log nor the audit records the subject. An item that was changed after the listing stays, unless it is
+replaced in the very moment of its deletion.
+"""
 
 import asyncio
 from collections import Counter, defaultdict

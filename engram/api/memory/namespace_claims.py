@@ -3,16 +3,8 @@
 The first write owns a namespace, names are predictable, and searches go by prefix. Without these rules Ann's key could put text where
 searches for Bob find it, or take the namespace that Carl's documents will be written to.
 
-## Restricted keys
-
-A key for a user has that user's files, and can read those of agents. A key for an agent has only that agent's files, and one with a prefix
-has none; neither can forget or compare a user. For a key without `read`, every upload is a new version and can replace a file, and errors name no stored sizes.
-
-A namespace of documents belongs to its first writer. A key for Ann gets 403 for a new one that is above or below another user's, has
-another user's id before her own, or could be meant for a future user: once Bob owns `users.bob`, she cannot create `users.carl`. The same
-holds for agents. These rules do not protect a name such as `settings`, nor `users.carl` while no
-user has a namespace under `users`, so send `user_id` with every request: if someone else has taken the
-namespace, you then get 409.
+So her key gets 403 for a new namespace that is above or below another user's, has another user's id before her own, or
+could be meant for a future user. The same holds for agents.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,8 @@
-"""Reads a mail, a mailbox, or a web page that was saved as one (MHTML). The library's parser would take half a minute for a mailbox."""
+"""Reads a mail, a mailbox, or a web page that was saved as one (MHTML). The library's parser would take half a minute for a mailbox.
+
+The subject becomes the heading, followed by senders, recipients, date and text. Other headers, such as `Reply-To`, are
+not read. Lines that `format=flowed` has wrapped stay apart.
+"""
 
 import re
 from collections import Counter

@@ -1,4 +1,9 @@
-"""Decides whose each message of a session is, or refuses the file: a guess could show one person's words to another."""
+"""Decides whose each message of a session is, or refuses the file: a guess could show one person's words to another.
+
+A reply goes to its recipient, to the writer of the message that it answers, or to the one user who waits for an answer.
+Other messages go to their session's only user, else to `--user`, else to nobody. `--user` is refused for an export of
+several Claude or Zep accounts.
+"""
 
 import shlex
 import unicodedata

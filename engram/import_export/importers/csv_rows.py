@@ -1,4 +1,7 @@
-"""The rows of a CSV file, in the encodings and with the separators that spreadsheets and databases write."""
+"""The rows of a CSV file, in the encodings and with the separators that spreadsheets and databases write.
+
+Commas, semicolons, tabs, pipes and Excel's `sep=` line are detected.
+"""
 
 import csv
 import io

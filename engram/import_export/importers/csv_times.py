@@ -1,4 +1,7 @@
-"""The times in a column of a table. One program wrote them all, so `25/12/2026` in one row tells what `03/04/2026` means in another."""
+"""The times in a column of a table. One program wrote them all, so `25/12/2026` in one row tells what `03/04/2026` means in another.
+
+A date with dots has the day first, and `46143.375` is Excel's serial number.
+"""
 
 import re
 from collections.abc import Iterable, Sequence

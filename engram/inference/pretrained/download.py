@@ -2,6 +2,9 @@
 
 That client cannot be interrupted, and some of its requests have no timeout. So it runs in a child process, which is
 killed when nothing arrives any more, or when this process stops. It does not resume, so partial files are removed.
+
+`HF_HUB_DOWNLOAD_TIMEOUT` and `HF_HUB_ETAG_TIMEOUT` can lengthen the wait. A login that `hf auth login` has saved is not
+sent for the default models.
 """
 
 import os

@@ -1,6 +1,8 @@
 """Finds out whether an embedding server cuts long texts off without saying so, as Ollama and Text Embeddings Inference do.
 
 Two texts that differ only at the end get the same vector if the model does not read that far.
+
+The test runs before the first long message, unless `EMBEDDING_CHUNK_BYTES` is set.
 """
 
 import asyncio

@@ -11,15 +11,10 @@ process to record the events. It proxies every other request to the main process
   forwards the other requests, and `main_client` calls the main process.
 * Between them, `rpc_methods` lists the messages, `shared_state` is shared memory, and `fd_passing` sends open connections.
 
-## Frontend processes
+The main process also serves documents, statements, notes, imports, exports, streams, reads with `as_of` and
+linearizable reads. With `ENGRAM_FRONTS=auto`, it serves a single busy connection itself. A frontend that dies is
+restarted, and its clients must resend their requests.
 
-* They answer prompts and the common reads, and prepare writes of messages, with the same guarantees. The main process handles other writes, documents,
-  statements, notes, imports, exports, streams, reads with `as_of`, linearizable reads, rate-limited tenants and `ENGRAM_OPERATOR_KEY`.
-* Work is spread by connection, so keep connections open, and let a proxy use several. With `auto`, the main process serves a single busy
-  one.
-* `ENGRAM_RECALL_CACHE_MB` is divided among the processes by their shares of the latest searches. Each frontend that serves a user caches
-  that user's indexes, so if you set it, allow for a copy in each.
-* `/metrics` covers all processes. One that dies is restarted: resend its requests.
-* A node also has a low-priority process for LanceDB and verification, which ends after an idle minute, and temporary ones for texts over 64
-  KB.
+A node has other processes, too: one at low priority for LanceDB and verification, which ends when it is idle, and
+temporary ones for long texts.
 """

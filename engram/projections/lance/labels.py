@@ -2,6 +2,8 @@
 
 `labels` has `key=text` for a string and `key:=JSON` for another value, one for each item if the value is a list. At the same position
 `label_keys` has the label's prefix if the value is a single string or number, so that a filter can look that value up and compare it.
+
+In a key, `%`, `=` and `:` are percent-encoded.
 """
 
 import json

@@ -3,11 +3,8 @@
 They cannot be deleted in place: SQLite would move their neighbours, and leave copies that no later erasure finds (see
 `schema`). VACUUM would stop all writes, and a rebuild from the log would lose receipts and saved indexes and vectors.
 
-## Disk space
-
-The log and LanceDB use the room of deleted data again at once. `projections.db` is rewritten without it once more than
-2 000 messages and other items were deleted or replaced, and more than remain. That needs room for a copy. Meanwhile reads
-and writes go on; a deletion takes effect, but is answered only afterwards. On Windows it happens only at a start.
+A copy is due when the blanked rows outnumber both `schema.BLANKED_MAX` and the live rows. A deletion during the copy
+takes effect, but is answered only afterwards. On Windows, the file is replaced only at a start.
 """
 
 # ruff: noqa: S608 - statements are put together from the schema's own names

@@ -1,15 +1,7 @@
 """Which messages nothing may be derived from: those that an app marked as private, and their replies.
 
-## Private messages
-
-* The reply to a private message is all that the assistant and tools say after it, up to the user's next own text.
-  Neither gives a note, an extracted statement or a line of a summary, or is sent to the chat model for one.
-  That holds for the reply even after the private message is forgotten.
-* A context or a search has them only if the present question clearly asks for them. It must match well, and either
-  have few words that they lack ("garage code"), or ask to recall something ("where did I", "remind me"; English only).
-  They are no standing instruction.
-* Their own conversation, lists, mentions, `explain`, events and exports have both, and the embedder reads them.
-* The mark cannot be changed: the same id with another mark is 409 `message_conflict`. A replacement needs its own mark.
+Neither gives a note, an extracted statement or a line of a summary, or is sent to the chat model for one. That holds
+for the reply even after the private message is forgotten.
 """
 
 # ruff: noqa: S608 - queries are put together from constants; values are always bound

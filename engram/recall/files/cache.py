@@ -1,4 +1,8 @@
-"""Keeps the indexes of files in memory, and has them brought up to date. Only the event loop may use it."""
+"""Keeps the indexes of files in memory, and has them brought up to date. Only the event loop may use it.
+
+Indexing takes about a second for each MB of text. The default cache holds the indexes of 30 to 55 MB, and others are
+opened from disk.
+"""
 
 import asyncio
 from collections.abc import Sequence

@@ -1,29 +1,9 @@
 """Decides which items are listed for a subject, and why. An item is optional if it may be about something else, or has much else in it.
 
-## Mentions
-
-A subject has at most 200 characters, and a word besides those like "my". Its words match in any order and form. Pictures, speakers' names
-and namespaces without a user are not read. A node makes two lists at a time. Neither the log nor the audit records the subject.
-
-| `reason` | erased by default | The item |
-|---|---|---|
-| `names` | yes | names the subject; a file by its name, or in most of its sentences |
-| `repeats` | yes | is a reply that repeats a detail, or has the subject's distinctive number, code or address |
-| `answers` | yes | answers a question about the subject, or plainly corrects the message before it |
-| `tool_call` | yes | is the call of a listed result, or its result; models refuse one without the other |
-| `derived` | like its message | is a note, statement or summary that was made from a listed message |
-| `passing` | no | is a file or long text that is mostly about other things |
-| `old_version` | no | named the subject in a version that `as_of` still shows; erasing it also erases the current one |
-| `nearby` | no | belongs to the same exchange, or may be a correction: "No, almonds." |
-| `same_detail` | no | has the subject's name or round number: "Ana called." after "my sister Ana" |
-| `similar` | no | has a word like "stepsister", the words in different sentences, or a word in what may be another sense |
-| `related` | no | is one of the ten items nearest in meaning, or in the exchange of a listed one |
-| `other_person` | no | has "Tom's sister", and the subject is "my sister" |
-| `system_prompt` | no | is a system message |
-| `current_turn` | no | belongs to a turn whose tool call has waited for less than 15 minutes |
-| `session_metadata`, `agent_file`, `summary_only` | never | has no `ref`: delete the session, the agent's file, or a message of the summary |
-
-What was changed after the listing stays, and is counted as `changed`, unless it is replaced in the very moment of its deletion.
+docs/rules.md#mentions explains the reasons. A subject needs a word besides those like "my", and its words match in any
+order and form. Words in different sentences, or in what may be another sense, are only `similar`. A file names the
+subject by its name, or in most of its sentences. Corrections are recognized in the languages of standing instructions,
+except Swedish.
 """
 
 import re

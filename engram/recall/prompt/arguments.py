@@ -1,31 +1,8 @@
 """A packed prompt as the arguments of a provider's call: the app's words, the conversation, and what is recalled. Pure.
 
-## Prompts
-
-The rules of [messages for a model](rules.md#messages-for-a-model) apply, and these:
-
-* Roles alternate, and the user is first and last. Neighbouring turns of one role are joined, and a missing turn is filled with a note such
-  as `(no answer)`. A system message after the opening ones, of which eight count, comes in a user's turn as `system: …`.
-* The system message may take three quarters of `max_tokens`. A longer `system` is refused; a longer stored one is shortened, with a mark.
-* The chat is whole if it fits beside facts, files and matches. These take at most two fifths of what the system message leaves, and matches
-  alone a quarter. Guesses get the rest.
-* A longer chat begins with `[… messages left out …]`, and `omitted` lists the ten messages before that. It leaves up to 2 400 tokens
-  for recalled messages (4 000 in a large budget), and its cut moves by a sixth or a third of the room at a time. Where a cut after
-  a long message would leave little, that message is shortened instead, and only the system message stays cached.
-* If `SHORT_TERM_COUNT` is set, a long chat has so many to twice as many messages. Otherwise the limits are 20 000 messages and 16 million
-  characters. A default session shows a private message only while it is among the last 40.
-* Without `max_matches`, matches beyond the best 20 get only the room of guesses.
-* A short message, or one with a word such as "that", keeps the best matches of the request before it, for up to four turns. If it has few
-  uncommon words, it keeps more: in place of up to half of its guesses, and after a personal request in up to 1 000 further tokens. Secrets are
-  masked again. With `query`, `long_term_top_k` or `similarity_threshold` nothing is kept.
-* A whole memory of 256 to 2 000 tokens opens the first turn while it fits beside the whole chat, except after a mere greeting. A second
-  block has what only the question brings: passages of files, or a secret that it asks for.
-* The memory and the date are those of the question. One that has waited over an hour gets the current date, and its turn keeps no thinking.
-  A `now` within an hour of the node's clock sets only the time zone. After an answer, the block is a turn of its own.
-* While tools run, the prompt only grows, unless something is erased or room is lacking. Then guesses give way, and then it is compacted.
-* Cache markers that were stored with messages are left out. With OpenAI's markers, `arguments` also has `prompt_cache_options`.
-* If an item of the Responses API is missing, or its reasoning takes over a quarter of the budget and does not fit, the others come back
-  without reasoning and ids.
+The block of memories begins the user's last turn; after an answer, it is a turn of its own. A small memory opens the
+first turn instead, except after a mere greeting. A second block then has what only the question brings: passages of
+files, or a secret that it asks for. With OpenAI's cache markers, the arguments also have `prompt_cache_options`.
 """
 
 from engram.chat_formats.render import Message

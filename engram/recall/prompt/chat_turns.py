@@ -2,6 +2,8 @@
 
 A provider caches, and takes Claude's thinking back, only if the prompt began alike before. So each step of a turn is
 read as of that moment.
+
+A question that has waited longer than PROMPT_DELAY_MS_MAX gets the current date, so its turn keeps no thinking.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,22 +1,10 @@
 """The layout of a long run: its compacted steps, and then its last batch. Pure.
 
-## Long runs
+The last batch of steps is whole, so all before it changes only when a new batch begins, and can be cached until then.
+Only that batch keeps Claude's thinking. `compaction` chooses the forms of the earlier steps. Recalled messages can
+bring back what was shortened before the question.
 
-A conversation that does not fit is compacted if calls and results make up over a quarter of its latest messages or of their tokens, or if
-the turn under way has outgrown its room. A step is a reply with its results.
-
-* The last batch of steps is whole, and has a third of what the task leaves. So all before it changes only when a batch begins. Only that
-  batch keeps Claude's thinking. Recalled messages get up to a sixth, and can bring back what was shortened before the question.
-* The user's latest message, the latest long one and the first one are whole; one may have three quarters of the room. In a default
-  session, the first has no such right. The user's other messages and the answers before them get half of the rest, newest first. Long
-  ones among them keep their beginning and end. Before the oldest line, at most 256 are read, and one that repeats the next is left out.
-* A shortened result has 50 characters, its first 20 ids or paths, and no pictures. Arguments over 4 000 characters keep 200.
-* A line has 100 characters of the assistant's words, 160 of each call's arguments, and results of up to 100. Of a longer result it has
-  the number, and the ids if there is room. When even the lines do not fit, the oldest give way to `[… messages left out …]`.
-* A newest step that does not fit beside the task is cut to its beginning and end.
-* In `sections`, a shortened message has `left_out_tokens`. A list of lines is one item, with the id of the first message that it stands
-  for. `omitted` has the last ten messages without a line.
-* With `SHORT_TERM_COUNT`, messages beyond that limit are left out, also a task.
+Consecutive lines become one item of `sections`, with the id of the first message that they stand for.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

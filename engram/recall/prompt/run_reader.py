@@ -21,6 +21,7 @@ ANCHOR_TOKENS_PER_PAGE: Final = 1_024
 """Batches begin anew every so many pages, and less often in a large room. So a run need not be read from its start."""
 
 EARLIER_REQUESTS_MAX: Final = 256
+"""The user's messages that are read from before the oldest step that could be a line."""
 
 PLAN_MESSAGES: Final = 2
 """The first words after a request may follow an item with reasoning."""

@@ -34,6 +34,8 @@ RESULT_START_CHARACTERS: Final = 50
 END_LINES: Final = 2
 END_LINE_CHARACTERS: Final = 120
 IDS_MAX: Final = 20
+"""A longer result keeps its start and so many ids or paths, but no pictures."""
+
 ID_CHARACTERS_MAX: Final = 120
 SCANNED_CHARACTERS_MAX: Final = 20_000
 

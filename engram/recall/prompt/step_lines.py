@@ -24,6 +24,8 @@ WORDS_CHARACTERS: Final = 100
 DETAILED_WORDS_CHARACTERS: Final = 400
 VALUE_CHARACTERS: Final = 100
 ARGUMENTS_CHARACTERS: Final = 160
+"""What a line has of the assistant's words, of one value, and of all arguments of a call."""
+
 VALUES_MAX: Final = 40
 
 

@@ -2,6 +2,9 @@
 
 A chat that fits is whole. A longer one is cut where its length, counted from its start, passes a multiple of a step. So
 the cut stays in its place for several turns, and a provider can cache what follows it.
+
+Where a cut after a long message would leave little, that message is shortened instead, and only the system message
+stays cached. `omitted` lists the last messages before a cut.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -38,6 +38,7 @@ TEXT_CHARACTERS_MAX: Final = 32 * 1024
 """The passage is looked for in so much of a text."""
 
 TIMEOUT_S: Final = 2.0
+"""If the reranker takes longer, or has too many searches to read, the hits keep their order."""
 
 _THIRD_PERSON: Final = {"I": "", "me": "", "my": "'s", "My": "'s", "I'm": " is", "I've": " has"}
 """What follows the speaker's name in place of each word."""

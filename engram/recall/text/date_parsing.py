@@ -3,6 +3,8 @@
 The same in other languages: "am 7. Mai 2023", "il y a trois jours", "la semana pasada". They are relative to a given
 moment, in days of the user's clock. A text without times gives no spans; impossible dates ("30 February") are skipped.
 Nothing here fails, and nothing reads a clock.
+
+"This week" is understood only in Chinese, English and Russian.
 """
 
 import re

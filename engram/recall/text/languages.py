@@ -4,29 +4,6 @@ The language of a text is not given, and not stored. A text is taken for the lan
 has most of the commonest words, if those are more than it has of English. What is also an English word does not count,
 so that an English text is hardly ever taken for another. A short text in another language may still be taken for English, so messages are
 indexed with both forms of their words.
-
-## Languages
-
-| feature | languages |
-|---|---|
-| word forms and time expressions | Armenian, Catalan, Danish, Dutch, English, Estonian, Finnish, French, German, Greek, Hindi, Hungarian, Indonesian, Italian, Lithuanian, Nepali, Norwegian, Portuguese, Romanian, Russian, Serbian, Spanish, Swedish, Tamil, Turkish |
-| regular word forms | Arabic, Belarusian, Bulgarian, Czech, Hebrew, Macedonian, Persian, Polish, Ukrainian |
-| matching by character pairs | Burmese, Chinese, Japanese, Khmer, Korean, Lao, Thai |
-| time expressions, too | Arabic, Chinese, Japanese, Korean |
-| "this week" | Chinese, English, Russian |
-| standing instructions | Chinese (simplified), Dutch, English, French, German, Italian, Portuguese, Russian, Spanish, Swedish |
-| corrections that are forgotten with their message | the same, except Swedish |
-| greetings and short replies | English, and the languages of the lexicon |
-| 30 000 words in the lexicon | Chinese (simplified), French, German, Italian, Japanese, Portuguese, Russian, Spanish |
-| 20 000 words | Arabic, Dutch, Korean, Polish, Turkish, Ukrainian |
-| 8 000 words | Bengali, Bulgarian, Catalan, Czech, Danish, Filipino, Finnish, Greek, Hebrew, Hindi, Hungarian, Icelandic, Indonesian, Latvian, Lithuanian, Macedonian, Malay, Norwegian, Persian, Romanian, Serbo-Croatian (Latin), Slovak, Slovenian, Swedish, Tamil, Urdu, Vietnamese |
-
-Other languages match by exact words. The built-in embedder translates a text's first 1 024 characters with the lexicon, which is
-model-labelled and licensed under CC BY-SA 4.0 (`engram/inference/lexicon.NOTICE`).
-
-The rules for greetings, short replies and questions about a period use the lexicon, too. A translated message is a greeting only if each
-of its words is part of one, and it has no question mark. It is searched together with the previous turns only if it names no subject; in
-doubt, a prompt adds their memories to its own. A translated question about a period gets that period's messages and the usual guesses.
 """
 
 from collections.abc import Collection, Mapping

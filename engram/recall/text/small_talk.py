@@ -1,4 +1,9 @@
-"""Messages that are no query by themselves: a greeting needs no memory, and "yes please" needs the turns before it."""
+"""Messages that are no query by themselves: a greeting needs no memory, and "yes please" needs the turns before it.
+
+Other languages than English are translated with the lexicon. Such a message is a greeting only if each of its words is
+part of one, and it has no question mark. It is searched together with the previous turns only if it names no subject;
+in doubt, a prompt adds their memories to its own.
+"""
 
 import math
 import re

@@ -18,6 +18,8 @@ TEXT_BYTES_MIN: Final = 20
 """A shorter text, such as "ok, thanks", does not tell its language."""
 
 FOREIGN_SHARE_TO_START: Final = 0.5
+"""An owner gets the multilingual model when more than this share of the sample is not English."""
+
 FOREIGN_SHARE_TO_STAY: Final = 1 - COVERAGE_MIN
 """With less, English queries would be ranked by MiniLM."""
 

@@ -1,19 +1,11 @@
 """Gets the recall models on every node that needs them, and on the leader records their vectors of messages, notes and files.
 
-## Recall model
+The vectors are events in the log, so all members, `as_of` and a replay give the same context. A node that lacks the
+model says `degraded`. Each model embeds a text once at most, and stored vectors that cover more of a message than
+today's limits still rank.
 
-* It embeds in the background, on one core, and pauses only while the node is busy and no core is free. Tenants take turns, and within
-  them owners: the user, else the agent, else the session. `engram_recall_vectors_pending` counts what waits.
-* It ranks once it has read three quarters of an owner's messages, or all of their files or notes. Erased messages do not count.
-* It changes only contexts with `recall=broad` or `full`, without a threshold or limit, on a node with the built-in embedder.
-* An owner gets the multilingual model when more than half of a sample of 64 texts is not English, and MiniLM again at a quarter or less.
-  The sample is of the user's messages, filled up with excerpts of files. Each model embeds a text once at most.
-* MiniLM reads only English texts and questions. It stands in while the multilingual model cannot be downloaded, or a member is too old.
-* It reads the first 400 bytes of an assistant's message, cut after a sentence where possible, and the first 12 800 characters of any
-  other message. The rest is found only by its words, so it ranks lower, and a small context can miss it.
-  Stored vectors that cover more of a message still rank.
-* Its vectors are events in the log, so all members, `as_of` and `engram replay` give the same context. A backup has them, and an export
-  does not. `explain` names the models that ranked, and a node that lacks the model says `degraded`.
+The work takes one core. Tenants take turns, and within them owners: the user, else the agent, else the session. MiniLM
+reads only English. It stands in while the multilingual model cannot be downloaded, or a member is too old for it.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""Embeds passages of files, and notes, with the embedder in use. Every node does that for itself, and records nothing in the log."""
+"""Embeds passages of files, and notes, with the embedder in use. Every node does that for itself, and records nothing in the log.
+
+The vectors are in `projections.db`, so `as_of` uses today's, and a rebuild embeds them again. The built-in vectors rank
+until all are done, and always for `recall=strict`.
+"""
 
 import asyncio
 import logging

@@ -1,6 +1,13 @@
 """Reads Word, PowerPoint, Excel, OpenDocument, RTF and EPUB files.
 
 A module for each format rewrites what anydoc would misread, anydoc builds a tree of the result, and `rendering` writes its text.
+
+Excel's dates are written as 2024-01-31, and a negative number that it shows only in red gets its sign. Known limits:
+
+* In .doc files, list numbers inside tables are lost, and later ones may be too low.
+* In a filtered .xls sheet, rows that were hidden by hand are read. In .xlsb and Excel 95, filtered rows are lost, and
+  so are signs that are only a colour. Above `long_sheets.TREE_CELLS_MAX`, a merged value stands only in its first cell.
+* PowerPoint's shapes are read in the order in which they were drawn. Strikethrough in .ppt files is not shown.
 """
 
 import gc

@@ -2,6 +2,10 @@
 
 PDFium gives the text in the order in which it is drawn, which keeps columns of prose apart. `segments` cuts that text at its gaps, and the
 other modules take tables, fields, footnotes and headings out of it by position. What they leave stays in PDFium's lines.
+
+Known limits: records of two lines, tight headers and charts can give a wrong table. Ink and drawn round boxes are not
+read. "first-class" can lose its hyphen at the end of a line. Damaged fonts can give wrong text, and the letters of the
+Arabic ligature lam-alef are swapped.
 """
 
 import gc

@@ -2,17 +2,10 @@
 
 No rule can tell whom "him" means, or that "Don't forget that" is no plea. The model that reads both lines can.
 
-## Requests not to mention something
-
-"Biscuit died. Please don't bring him up again" hides nothing. It is shown in every context that has anything earlier
-of this user, with the reason `plea`, so that the model can heed it. A short one that says only "that" or "him" comes
-with the exchange before it. It holds until its message is forgotten.
-
-A small classifier recognizes such requests. It was trained on model-written ones in 13 languages, and on LongMemEval
-(MIT). The 64 surest count. They get up to a quarter of the budget, and 500 tokens at most. Doubtful ones get up to 200
-of these, if the budget has room beyond the guesses. Any other comes only beside a line that has its subject's word, or
-that it follows. So does every one after a mere greeting, or with `long_term_top_k`. `omitted` lists the likely
-ones that had no room, as `budget`.
+A *standing* plea is in every context that has anything earlier of the user. Any other comes only beside a line that has
+its subject's word, or that it follows. After a mere greeting, or with `long_term_top_k`, that holds for all. A short
+plea that says only "that" or "him" comes with the exchange before it. `omitted` lists the likely ones that had no room,
+as `budget`.
 """
 
 import re
@@ -32,7 +25,10 @@ from engram.recall.text.text_cache import cache_by_text
 
 STANDING_SHARE: Final = 1 / 4
 STANDING_TOKENS_MAX: Final = 500
+"""What standing pleas get of the budget: this share, and so many tokens at most."""
+
 DOUBTFUL_TOKENS_MAX: Final = 200
+"""The part of that for doubtful pleas, if the budget has room beyond the guesses."""
 
 PLEA_CHARACTERS: Final = 400
 PREVIOUS_CHARACTERS: Final = 250

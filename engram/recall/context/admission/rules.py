@@ -1,27 +1,12 @@
 """The rules of admission, in their order, and the kinds of line that each covers. Pure.
 
-## Admission
+Besides relevance and the budget, only these rules keep something out of a context. docs/rules.md#admission describes
+those that withhold or change a line, which `explain` names. Two more add lines: `exchange` adds the other part of an
+exchange, and `plea` a request not to mention the line's subject.
 
-Besides relevance and the budget, only these rules keep something out of a context. `explain` lists them as `rules`.
-
-| rule | applies to | effect |
-|---|---|---|
-| `excluded` | messages | What the request lists in `without` is left out. |
-| `private` | memories | A [private message](rules.md#private-messages) and its reply come only if the question clearly asks for them. |
-| `off_the_record` | memories, but not whole turns | So does a message with "off the record" near its start, and its reply. Summaries skip them, but notes and searches do not. |
-| `other_prompt` | memories | A session with a system prompt does not recall that of another. |
-| `open_question` | memories, but not whole turns | "Yes, do it" does not recall an unanswered question of another conversation. |
-| `outdated` | guesses | The source of an ended statement, or of a replaced note, comes only as a match, or beside one or a plea. |
-| `delicate` | guesses | So does a message with a note of the kind `health` or `people`, also with `profile=False`. |
-| `listed_wish` | memories | A standing instruction is not shown twice. |
-| `ended_wish` | matches | One that no longer holds is cut out. The rest of its message stays. |
-| `guessed_wish` | guesses | Any instruction is cut out, and its short answer is left out. |
-| `secret` | memories, summaries, instructions, notes, guessed passages | The value of a [secret](rules.md#secrets-and-codes) is masked. |
-| `code` | weakly related memories, summaries | So is what may be a code. |
-| `exchange` | memories, but not whole turns | A request comes with its short answer or its refusal, a tool's result with its [call](rules.md#actions), and a long answer with up to four short exchanges after it. |
-| `plea` | all but files and whole turns | A [request not to mention something](rules.md#requests-not-to-mention-something) is added. |
-
-No rule changes the running conversation, pinned facts, statements, or passages that match.
+A message that is `outdated` or `delicate` can still come beside a match or a plea, and `delicate` also applies with
+`profile=False`. `ended_wish` keeps the rest of the message, while `guessed_wish` also withholds the short answer to it.
+Summaries skip a message that is off the record, and its reply.
 """
 
 from collections.abc import Callable, Collection, Sequence

@@ -1,22 +1,12 @@
 """Masks secrets and codes, unless the present question asks for them. Pure.
 
-## Secrets and codes
+A secret is shown if its message matches the question clearly, or if it matches and the question names what it is: "my
+Stripe key". An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
+A tool call's secret is shown only if the question names it, and a search masks it, too.
 
-"The door code is 4821. My son has a nut allergy" is recalled as "The door code is [hidden]. My son has a nut allergy",
-and its item has `masked`. The running conversation, searches and whole turns are not masked.
-
-**Secrets** are passwords, keys, PINs, card numbers and recovery phrases, recognized by their form or by a label near
-them. The latest 64 are also masked where another message repeats them. A secret is shown if its message matches the
-question clearly, or matches and the question names what it is: "my Stripe key". An earlier question does not count,
-nor an English one that asks how or why, or is about "a password". A message whose secret cannot be cut out is
-withheld, as `private`. A sentence with a secret is no standing instruction.
-
-In a tool call, any value is a secret if its name says so: `password`, `api_key`, `token`. A call's secret is shown only
-if the question names what it is, and a search masks it in the call.
-
-**Codes** are other words with a digit and at least four characters. They are masked in summaries, and in memories of
-up to 4 000 characters that have little to do with the question, but not with `recall=strict`. A dose, an amount, a
-date, a version or an order number stays, if its form, its unit or a word of its sentence shows what it is.
+The latest secrets are also masked where another message repeats them. A message whose secret cannot be cut out is
+withheld, and a sentence with a secret is no standing instruction. With `recall=strict`, codes in memories are not
+masked.
 """
 
 import re

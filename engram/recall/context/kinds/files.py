@@ -1,21 +1,8 @@
 """Passages of files in a context.
 
-## Passages
-
-* A passage has up to 800 bytes, and as much again of footnotes. It never crosses a page or a heading.
-* The recall model judges by the nearest passage whether a request is about the files. If so, guessed passages get up to 2 000 tokens: half
-  of the unused budget, and what guessed messages leave. If not, they get none, and `omitted` lists the ten best as `threshold`.
-* If it is in doubt and no passage matches, files get at most 500 unused tokens. So do files that it has not read, an owner's small files
-  if they have 500 tokens together, and all files without that model. Where a context has no [guesses](rules.md#guesses), it has no
-  guessed passages.
-* A request gets a whole file by its name with the extension, or in English by a part of the name. The newest file is "this" or "it" for an
-  hour and three messages, "the document" for a day, and "the file I uploaded" at any time.
-* A follow-up keeps its file: if one of the user's last six messages clearly meant a file, its five best passages come first. With the
-  recall model, a short follow-up also gets the passages of the request that it is about, as guesses.
-* A passage has the date in its nearest heading or its file's name: `2026-05-14`, `20260514`, `14.05.2026`, `14 May 2026` or `May_2026`. In
-  `03-04-2026` the day is first. Dates in the text do not count, and searches use none.
-* A node indexes about 1 MB a second, after an upgrade or rebuild and on a follower at the first question. A context waits two seconds for
-  that, and is then `degraded`. The default `ENGRAM_RECALL_CACHE_MB` holds the indexes of 30 to 55 MB of text; others are opened from disk.
+The recall model judges by the nearest passage whether a request is about the files. Files that it has not read count as
+doubtful, and so do an owner's small files if together they fit into `GUESSES_TOKENS_MAX`. A context without guesses has
+no guessed passages. Dates in names and headings count here, but not in searches.
 """
 
 from collections import Counter
@@ -58,6 +45,7 @@ RELATED_SHARE: Final = 1 / 2
 """Of what the conversation leaves: the share of related files before guessed messages, if no passage fits."""
 
 UNRELATED_REPORTED_MAX: Final = 10
+"""The best passages of unrelated files, which `omitted` lists as `threshold`."""
 
 GUESSES_SHARE: Final = 1 / 3
 """Of what the conversation and the fitting passages leave: the share of guessed messages if a passage fits, else of guessed passages."""

@@ -3,19 +3,11 @@
 A *local* instruction holds only in the conversation in which it was given. That is its session; a default session never ends, so there it is
 the messages up to the next long pause.
 
-## Standing instructions
+Words such as "for now" make an instruction local, and so does a sentence before it that is neither a greeting nor a
+fact about the user. In its conversation, it takes the place of a general one.
 
-The rules cover English, German, French, Spanish, Portuguese, Italian, Dutch, Swedish, Russian and simplified Chinese.
-They ignore quoted or pasted text, messages over 800 characters, text after a colon, a sentence after another request,
-and what users say to each other. Among named speakers, only its own ends an instruction.
-If the assistant may have refused one, its reply is shown with it.
-
-A withdrawal needs explicit wording, too: "Stop answering in French" is recognized, "Enough French" is not. A short complaint about the next
-answer ("that got old fast") also ends an instruction, but about half of those are missed.
-
-"In this chat", "for now" and "for this email" limit an instruction to its conversation, where it takes the place of a general one. So does
-a sentence before it that is no greeting or fact about the user, as in "Act as a terminal. Always reply with the output alone." In a default
-session, a pause of 30 minutes ends the conversation.
+Among named speakers, only the one who gave an instruction can end it. A short complaint about the next answer ends it,
+too, but about half of those are missed.
 """
 
 from collections.abc import Collection, Mapping, Sequence

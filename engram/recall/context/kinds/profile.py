@@ -1,6 +1,9 @@
 """The profile in a context: what a model has noted about the user, whatever the question is.
 
 "Book me a table" needs to know about the wheelchair, and no search finds that. The lines are cached until a note of the user changes.
+
+The profile covers all the user's sessions that the API key can read, whatever the scope. Notes on health and diet come
+first. A memory whose note was replaced ends with the change.
 """
 
 from collections.abc import Callable, Sequence

@@ -3,28 +3,8 @@
 Facts, summaries and memories are included whole or not at all. The user's last message and the newest exchange are always included: if they
 do not fit, they are shortened.
 
-## Shares of a context
-
-Room is reserved for the user's last message, and the budget is filled in this order:
-
-| part | share |
-|---|---|
-| the session's opening system messages | up to three quarters, and room that the other parts leave |
-| standing instructions | up to an eighth |
-| today's date, if requested | one line |
-| pinned facts | up to half |
-| requests not to mention something | up to a quarter, 500 tokens at most |
-| statements | a tenth, between 60 and 400 tokens |
-| the profile | 15% and room that the other parts leave, 600 tokens at most |
-| passages of files | up to half, and room that the other parts leave |
-| with a query | memories get up to nine tenths of the rest, then come summaries and the conversation |
-| without a query | the newest messages; then summaries (a quarter of the rest), memories (a third) and the older conversation |
-
-Unused room goes to more facts, memories and summaries, then to long answers, to guesses, and last to more passages of related files.
-If not all facts or statements fit, those
-that share words with the question win, then the newest. Short memories are preferred, so that one long answer does not push out five. Of
-the turn under way, at most 4 096 messages or 16 million characters are read. `omitted` does not list older messages that the search did not
-offer.
+Unused room goes to more facts, memories and summaries, then to long answers, to guesses, and last to more passages of
+related files. `omitted` does not list older messages that the search did not offer.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

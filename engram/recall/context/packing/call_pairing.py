@@ -1,4 +1,8 @@
-"""Puts the results of the app's tools right after their calls, and leaves out what lacks its other half. Pure."""
+"""Puts the results of the app's tools right after their calls, and leaves out what lacks its other half. Pure.
+
+If an item of the Responses API is missing, or its reasoning is too large for the budget, the other items of that
+response come back without reasoning and ids.
+"""
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

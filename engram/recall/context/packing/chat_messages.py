@@ -1,20 +1,11 @@
 """A context as messages that are ready to send to a model's API. Pure.
 
-## Messages for a model
+What is recalled is a first system message for OpenAI, and the field `system` for Anthropic. The session's opening
+system messages follow it. The turn under way and the exchange before it are whole if they fit. If the newest call
+cannot fit with its results, they become plain text.
 
-* In a context with `format=openai`, what is recalled is a first `system` message; with `anthropic` it is the field `system`. The session's
-  opening system messages follow, and those of other sessions are then not recalled.
-* Claude's thinking stays only in the last four steps of the turn under way, and only if all before it is unchanged. So does that of
-  Mistral and Ollama, which a prompt keeps for the whole turn.
-* The turn under way and the exchange before it are whole if they fit. If the newest call cannot fit with its results, these become plain
-  text.
-* A tool call is followed by its results, even if they were added later. If only some calls of a message have one, the others get a result
-  that says so; if none has, they are omitted as `unpaired`. Output that names no call answers the first open call of the reply before it, one of
-  its own tool if there is one, and both get an id. Without such a call it becomes a user's line, `tool: 14 degrees`.
-* A reply that Claude has paused stands last. Once the user speaks, its calls that have no result are left out.
-* `tokens` counts the text and the JSON beside it, an image or file as 1 000, and four characters of a signature as one. Fields that the API
-  does not accept are dropped. Images, files or arguments of over a quarter of the budget can become `[… left out …]`.
-* Reasoning in tags such as `<think>` stays in the conversation, but searches, memories, summaries and notes use only the answer.
+A reply that Claude has paused stands last. Once the user speaks, its calls without a result are left out. Reasoning in
+tags such as `<think>` stays in the conversation, although summaries and notes use only the answer.
 """
 
 import re

@@ -1,16 +1,10 @@
 """Keeps a tool's call and its results together, and within their share. From the indexes alone. Pure.
 
-## Actions
+An *action* is a call or a result. A call is indexed by the words of its name and arguments, up to a limit for each
+message. It has no vector, and does not help to choose the sessions of a scope that is too wide. Whole turns, summaries
+and notes have no calls.
 
-* A call is found by the words of its name and of its arguments, up to 262 144 characters in a message. It has no
-  vector, and does not help to choose the sessions of a scope that is too wide.
-* A result comes with its call, and a message with calls brings up to eight results. Parallel calls share a label with
-  their results. A long call is cut to the passage that matches.
-* The best match brings up to eight actions of its exchange, and the second best four.
-* Apart from the first, actions take about a quarter of the room for memories, or what the user's messages leave.
-  In a search they take a third of the hits, while other messages share a word with the query.
-* Up to eight calls are guessed, if their results are short. They come after all other guesses.
-* Whole turns, summaries and notes have no calls.
+A result is shown with its call, and parallel calls share a label with their results.
 """
 
 from collections.abc import Iterable, Iterator
@@ -26,12 +20,17 @@ from engram.recall.ranking.rank import Booleans, top_k_positions
 from engram.recall.ranking.timeline import Timeline
 
 RESULTS_MAX: Final = 8
+"""The results that a message with calls brings along."""
+
 EXCHANGE_ACTIONS_MAX: Final = 8
+"""The actions of its exchange that the best match brings along. The second best brings half as many."""
 
 CALL_CHARACTERS: Final = 1_200
 RESULT_CHARACTERS: Final = 400
+"""A longer call or result is cut to the passage that matches."""
 
 SHARE: Final = 1 / 4
+"""Of the room for memories, for the actions after the first. They get more if the user's messages leave more."""
 
 LINE_TOKENS: Final = 12
 TOKENS_PER_TERM: Final = 2
@@ -39,6 +38,8 @@ CHARACTERS_PER_TOKEN: Final = 3
 """For the cost of a row before its text is read."""
 
 GUESSED_CALLS_MAX: Final = 8
+"""Only calls with short results are guessed, after all other guesses."""
+
 GUESSED_RESULT_TERMS_MAX: Final = 20
 """So short a result says how a call ended. A longer one is a stranger's text, which only a match may bring."""
 

@@ -3,22 +3,8 @@
 No score tells that "lilies or a pothos?" needs "my cat chews leaves", but the model that reads both can. So guesses have an order, and
 no threshold. Each comes with the messages without which it could mislead: an answer with its request, and both with a correction.
 
-## Guesses
-
-Of a very large scope, the 4 096 best messages are considered. Guesses that did not fit are not in `omitted`. A context has none:
-
-* with `long_term_top_k`, `similarity_threshold` or `turns`; `max_matches` limits the other memories and keeps the guesses;
-* for small talk, though slang such as "ttyl" is taken for a request;
-* for a question about the past, such as "What did we talk about yesterday?", unless `recall` is `full`.
-
-For "What do I have today?", the user's latest twelve messages that name a time come first.
-
-These messages, and the answers to them, are never guessed, but can be matches:
-
-* those outside the user's own sessions, so the context of an agent without a user has no guessed messages;
-* system messages, results of tools (but a short one comes with its [call](rules.md#actions)), and pasted texts of more than 2 000 words besides the commonest.
-
-[Admission](rules.md#admission) holds back a few more.
+The answer to a message that may not be guessed is not guessed either. Guesses that do not fit are not listed in
+`omitted`.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -60,6 +46,7 @@ ROWS_MAX: Final = 4_096
 """Of a larger scope, only the rows with the best scores are considered."""
 
 APPOINTMENTS_MAX: Final = 12
+"""For "What do I have today?", so many of the user's latest messages that name a time come first."""
 
 SPEAKER_TOKENS: Final = 3
 DATE_TOKENS: Final = 8

@@ -1,11 +1,4 @@
-"""Ranks long answers, to be shown whole: a passage of a draft, a plan or a script is of little use. From the indexes alone. Pure.
-
-## Long answers
-
-With `broad` and `full`, up to eight long answers are shown whole if they or their requests match well. Each comes with its request, and
-with the long answers of the next two exchanges, which may be revisions. With `broad` they add at most 2 000 tokens, unless the first is
-longer. A bare question gets two at most, in unused room. A request with `long_term_top_k`, `similarity_threshold` or `turns` gets none.
-"""
+"""Ranks long answers, to be shown whole: a passage of a draft, a plan or a script is of little use. From the indexes alone. Pure."""
 
 import re
 from typing import Final
@@ -24,6 +17,7 @@ TERMS_MIN: Final = 25
 
 RANKED_ROWS: Final = 64
 ANSWERS_MAX: Final = 8
+"""The long answers that one context shows whole."""
 
 LOOKUP_ANSWERS_MAX: Final = 2
 """A bare question asks for a fact, which the user's own messages have: "How many classes do I attend?"."""

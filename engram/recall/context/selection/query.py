@@ -1,4 +1,7 @@
-"""The search query of a context: the client's or the user's last message, with the turns before it if it is a short answer. Pure."""
+"""The search query of a context: the client's or the user's last message, with the turns before it if it is a short answer. Pure.
+
+A question about a period that the lexicon has translated gets that period's messages, and also the usual guesses.
+"""
 
 import math
 import re

@@ -2,11 +2,6 @@
 
 A turn is scored as one text. In one repository all turns are near each other, and words like "test" or "commit" are in many, so a cosine
 alone separates poorly; a word that few other turns have counts as much. The weights were fitted on model-written sets (docs/benchmarks.md).
-
-## Whole turns
-
-With `turns`, a context has prompts with up to three answers each; tool output does not count. `"strict": true` keeps only clearly related
-turns. A prompt is cut to 300 characters and an answer to 1 200, and the item's ids lead to the full messages.
 """
 
 import math
