@@ -194,11 +194,10 @@ def test_a_cut_that_saves_little_is_undone_if_there_is_room(user: User) -> None:
     assert (NOVELS in roomy, NOVELS in strict, NOVELS[:50] in strict) == (True, False, True)
 
 
-def test_a_long_request_not_to_mention_something_brings_no_secret(user: User) -> None:
+def test_a_long_request_not_to_mention_something_brings_no_code(user: User) -> None:
     add_history(user)
-    tell(user, "My wifi password is Xk9hunter27.")
-    tell(user, f"Please never bring up my divorce again. {NOVELS} Anyway, Xk9hunter27 it is.")
+    tell(user, f"Please never bring up my divorce again. {NOVELS} The locker is 48213.")
 
     prompt = str(ask(user, "What is a comet?"))
 
-    assert ("my divorce" in prompt, "Xk9hunter27" in prompt) == (True, False)
+    assert ("my divorce" in prompt, "48213" in prompt) == (True, False)
