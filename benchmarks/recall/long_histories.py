@@ -1,6 +1,6 @@
 """Does a default prompt have all that a request needs of a long history?
 
-    python -m benchmarks.recall.long_histories                  the published sets; needs `make data`; half an hour
+    python -m benchmarks.recall.long_histories                  the published sets; needs `make data`; twenty minutes
     python -m benchmarks.recall.long_histories --set LoCoMo BEAM LongMemEval    those that engram was tuned on
     python -m benchmarks.recall.long_histories --data-dir DIR   keeps the node's data for the next run of the same sets
 

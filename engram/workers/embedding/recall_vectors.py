@@ -56,7 +56,7 @@ MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
 """The rest of a longer message is found by its words."""
 
 ANSWER_BYTES_MAX: Final = 400
-"""Answers are most of a chat's text, and their beginning names their topic. `docs/benchmarks.md` compares other limits."""
+"""Answers are most of a chat's text, and their beginning names their topic. `benchmarks/README.md` compares other limits."""
 
 PAUSE_FACTOR: Final = 20
 """While the node is fully busy, the model rests so many times as long as it has lacked a core: a low priority spares

@@ -92,7 +92,9 @@ def test_only_a_request_for_it_gets_an_answer_beyond_the_limit(user):
 def test_the_best_match_brings_its_revision_although_it_is_weak(user):
     revision = " ".join(f"Samira solves {day + 3} sums before breakfast, and waters orchid {day}." for day in range(8))
     draft = revision.replace("solves", "checks").replace("orchid", "cactus")
-    user.store_conversation("03-03", "Write me a toast. She taught maths for years.", draft, "Make it funnier.", revision)
+    user.store_conversation(
+        "03-03", "Write me a toast. She taught maths for years.", draft, "Make it funnier.", revision
+    )
     for day in range(1, 28):
         user.store_conversation(f"02-{day:02}", f"Is {THINGS[day % len(THINGS)]} heavy?", FIRST[day * 20 :][:600])
 

@@ -1,7 +1,7 @@
 """Memories as whole turns, each a prompt with its final answers: for work in which the answers hold the knowledge, such as coding. Pure.
 
 A turn is scored as one text. In one repository all turns are near each other, and words like "test" or "commit" are in many, so a cosine
-alone separates poorly; a word that few other turns have counts as much. The weights were fitted on model-written sets (docs/benchmarks.md).
+alone separates poorly; a word that few other turns have counts as much. The weights were fitted on model-written sets (benchmarks/README.md).
 """
 
 import math
