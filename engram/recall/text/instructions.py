@@ -495,6 +495,8 @@ def _has_known_wording(sentence: Sentence) -> bool:
 
 def _holds_from_now_on(sentence: Sentence) -> bool:
     """Return whether an English sentence is an instruction with any verb. A role or a game must not reach other chats."""
+    if sentence.is_local:  # its plain text has the phrase in place of "in this chat", which says less
+        return False
     return from_now_on.is_addressed_to_assistant(sentence.plain) and not SETS_UP_ROLE.search(sentence.plain)
 
 
