@@ -7,6 +7,7 @@ import argparse
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import datetime
+from functools import partial
 from itertools import groupby
 from statistics import fmean
 from typing import Final
@@ -20,12 +21,12 @@ from benchmarks.quality.data import BenchmarkQuestion, Haystack, InvalidDatasetE
 from benchmarks.quality.models import ChatModel, Usage
 from benchmarks.quality.qa import QaRun
 from benchmarks.quality.results import QaResult
-from benchmarks.quality.run import LONG_AGO, create_progress
+from benchmarks.quality.run import LONG_AGO, collect_answer, create_progress
 from benchmarks.recall.plain_contexts import PlainContexts
 from benchmarks.recall.prompt_client import PromptClient
 from benchmarks.recall.public_histories import REQUEST_DELAY
 from engram.errors import ConfigError
-from engram.inference.chat import ChatError, ChatMessage, ChatRequest
+from engram.inference.chat import ChatMessage, ChatRequest
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.tokens import TokenCounter
 
@@ -69,31 +70,19 @@ class ComparisonRun(QaRun):
             closing(self._open_model("answers")) as model,
             servers.connect_to_server(self._options, settings) as memory,
         ):
+            answer = partial(self._answer_turn, model)
             for number, haystack in enumerate(self._benchmark.haystacks):
                 if questions := [each for each in haystack.questions if each in unanswered]:
                     history = _History(PromptClient(memory.url), f"user-{number}", haystack, self._tokens)
                     with create_progress(Console(stderr=True)) as progress:
                         for question in progress.track(questions, description=f"asking {haystack.name}"):
-                            self._results.add(self._answer_from(model, history, question))
+                            turn = history.build_turn(question.kind, question.text)
+                            self._results.add(collect_answer(answer, question, turn, context_ms=0))
                             self._results.flush()
 
-    def _answer_from(self, model: ChatModel, history: "_History", question: BenchmarkQuestion) -> QaResult:
-        turn = history.build_turn(question.kind, question.text)
+    def _answer_turn(self, model: ChatModel, _question: BenchmarkQuestion, turn: str) -> str:
         messages = [ChatMessage(role="system", content=SYSTEM), ChatMessage(role="user", content=turn)]
-        try:
-            hypothesis, answer_error = self._complete("answers", model, ChatRequest(messages, {"temperature": 0})), None
-        except ChatError as error:
-            hypothesis, answer_error = "", str(error)
-        return QaResult(
-            question_id=question.question_id,
-            question_type=question.kind,
-            question=question.text,
-            answer=question.answer,
-            context=turn,
-            hypothesis=hypothesis,
-            context_ms=0,
-            answer_error=answer_error,
-        )
+        return self._complete("answers", model, ChatRequest(messages, {"temperature": 0}))
 
     def _describe_run(self, rows: Sequence[QaResult]) -> list[str]:
         lines = [

@@ -314,20 +314,25 @@ class BenchmarkRunner:
         now = self._format_timestamp(question.now)
         context = self._memory.context(conversation.session_id, question.text, self._options.max_tokens, now).text
         context_ms = 1000 * (time.perf_counter() - started_s)
-        try:
-            hypothesis, answer_error = answer(question, context), None
-        except ChatError as error:
-            hypothesis, answer_error = "", str(error)
-        return QaResult(
-            question_id=question.question_id,
-            question_type=question.kind,
-            question=question.text,
-            answer=question.answer,
-            context=context,
-            hypothesis=hypothesis,
-            context_ms=round(context_ms, 3),
-            answer_error=answer_error,
-        )
+        return collect_answer(answer, question, context, context_ms)
+
+
+def collect_answer(answer: Answerer, question: BenchmarkQuestion, context: str, context_ms: float) -> QaResult:
+    """Return the result of a question: its answer, or why the model gave none."""
+    try:
+        hypothesis, answer_error = answer(question, context), None
+    except ChatError as error:
+        hypothesis, answer_error = "", str(error)
+    return QaResult(
+        question_id=question.question_id,
+        question_type=question.kind,
+        question=question.text,
+        answer=question.answer,
+        context=context,
+        hypothesis=hypothesis,
+        context_ms=round(context_ms, 3),
+        answer_error=answer_error,
+    )
 
 
 def create_progress(console: Console) -> Progress:
