@@ -143,8 +143,10 @@ def _describe_result(call_id: str, content: object, number: int) -> Phrase:
     end = extract_end(text)
     # Paths are long, and those that mattered are in the lines of later calls.
     ids = " ".join(each for each in list_ids(text) if "/" not in each and each not in end)
-    details = (end and f" ends {_quote(end)}", ids and f" has {ids}")
-    return Phrase(call_id, f"#{number}", *filter(None, details))  # the outcome of JSON in one line is its ids
+    listed_ids = f" has {ids}" if ids else ""
+    if not end:  # the outcome of JSON in one line is its ids
+        return Phrase(call_id, f"#{number}", outcome=listed_ids)
+    return Phrase(call_id, f"#{number}", outcome=f" ends {_quote(end)}", ids=listed_ids)
 
 
 def _quote(text: str) -> str:

@@ -573,9 +573,9 @@ def _supersedes(new: _ParsedSentence, old: _ParsedSentence) -> bool:
         return False
     if not new.has_known_wording:
         return new.may_revoke
-    return not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC)) or len(
-        both
-    ) >= REPLACEMENT_OVERLAP_MIN * min(len(new.topics), len(old.topics))
+    if not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC)):
+        return True
+    return len(both) >= REPLACEMENT_OVERLAP_MIN * min(len(new.topics), len(old.topics))
 
 
 _WORD = re.compile(r"[^\W\d_]+(?:'t)?")
