@@ -2,9 +2,8 @@
 
 Only explicit wording is recognized: a sentence that tells the assistant what to do (an imperative, "can you") and says that it
 holds for more than now ("always", "from now on"), or one that cannot mean anything else ("call me Sam"). Pasted or quoted text does not
-count. A missed instruction is still a memory, while a false one is in every later context: so doubtful sentences are rejected.
-
-Text after a colon, a sentence after another request, and what users say to each other are ignored as well.
+count. A missed instruction is still a memory, while a false one is in every later context: so doubtful sentences are rejected,
+unless they say "from now on". Text after a colon, a sentence after another request, and what users say to each other are ignored, too.
 """
 
 import re
