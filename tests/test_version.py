@@ -17,7 +17,7 @@ from tests.golden.fingerprint import (
     read_record,
 )
 from tests.golden.interface import PARTS
-from tests.golden.releases import get_release_folder
+from tests.golden.releases import read_interface
 from tests.server_process import PROJECT
 
 
@@ -48,8 +48,7 @@ def test_the_interface_is_the_one_recorded_for_this_version() -> None:
 
 
 def read_released(commit: str) -> dict[str, Any]:
-    folder = get_release_folder(commit) / "released"
-    return {part: json.loads((folder / f"{part}.json").read_text(encoding="utf-8")) for part in PARTS}
+    return {part: read_interface(part, commit) for part in PARTS}
 
 
 @pytest.mark.slow

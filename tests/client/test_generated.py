@@ -1,13 +1,12 @@
 """What the client's tools write is what stands in the client."""
 
-import json
 import re
 
 import pytest
 from msgspec.structs import fields
 
 from engram_client import wire
-from tests.server_process import PROJECT
+from tests.golden.releases import read_interface
 from tools import client_types, client_wire, generate_sync_client
 
 pytestmark = pytest.mark.slow
@@ -50,7 +49,7 @@ def test_generated_typescript_types_match_the_openapi_document() -> None:
 
 
 def test_the_client_reads_what_released_nodes_answer() -> None:
-    document = json.loads((PROJECT / "tests/golden/released/openapi.json").read_text())
+    document = read_interface("openapi")
     missing = {
         name: needed - set(schema["required"])
         for name, schema in document["components"]["schemas"].items()

@@ -20,6 +20,7 @@ from tests.cluster.waiting import wait_until
 from tests.fake_note_taker import FakeNoteTaker
 from tests.fake_openai import FakeOpenAI
 from tests.golden import recall_story
+from tests.golden.releases import write_compressed
 from tests.server_process import ServerProcess, find_free_port
 
 SHORT: Final = {"CONSOLIDATION_TARGET_WINDOW": "2", "CONSOLIDATION_THRESHOLD": "1000"}
@@ -91,6 +92,9 @@ CHAT: Final = ("/sessions/edited/messages", "/sessions/edited/history", "/users/
 
 ERASURES: Final = ("/sessions/retried/messages", "/sessions/retried/history", "/files/prices.html?user_id=emil")
 """Reads after erasures that count once, and of a file of reader 3. Commit 815c0d2e had neither."""
+
+PRIVATE: Final = ("/sessions/private/messages", "/sessions/private/history")
+"""Reads of private messages, which commit 061af672 did not have."""
 
 KEYED_ERASURES: Final = {
     "found-nothing": "/sessions/retried/core-memory/f1",
@@ -301,9 +305,22 @@ async def write_keyed_erasures(client: StoryClient) -> None:
     await client("POST", "/sessions/retried/messages", {"id": "k2", "role": "user", "content": "Said afterwards."})
 
 
+async def write_private_messages(client: StoryClient) -> None:
+    """Write two private messages with their replies, and erase one: its mark stays, for the sake of its reply."""
+    messages = (
+        {"id": "p1", "role": "user", "content": "I hid the spare key under the blue flowerpot.", "private": True},
+        {"id": "p2", "role": "assistant", "content": "A good place for a spare key."},
+        {"id": "p3", "role": "user", "content": "Soon forgotten.", "private": True},
+        {"id": "p4", "role": "assistant", "content": "Then your savings are behind the mirror."},
+        {"id": "p5", "role": "user", "content": "I grow basil on my balcony."},
+    )
+    await client("POST", "/sessions/private/messages", {"messages": messages, "session": {"user_id": "finn"}})
+    await client("DELETE", "/sessions/private/messages/p3")
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT, ERASURES)[: release + 1]
+    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT, ERASURES, PRIVATE)[: release + 1]
     paths = [path.format(as_of=as_of) for reads in groups for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
@@ -383,18 +400,19 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
             write_files,
             write_edited_chat,
             write_keyed_erasures,
+            write_private_messages,
         )
         for addition in additions[:release]:
             await addition(client)
         responses.update(await collect_responses(client, as_of, release))
         (target / "node.backup").write_bytes(await client.download("/backup"))
-        (target / "export.jsonl").write_bytes(await client.download("/export"))
+        write_compressed(target / "export.jsonl.xz", (await client.download("/export")).decode())
 
     with build_note_taker(release) as note_taker:
         await run_on_node(folder, {**SHORT, **(learn_on_request(note_taker) if release > 2 else {})}, write_story)
     now = json.loads(await run_command(folder, "replay", "--to", str(responses["index"]), "--json"))
     responses["digests"] = now["digests"]
-    (target / "answers.json").write_text(json.dumps(responses, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+    write_compressed(target / "answers.json.xz", json.dumps(responses, indent=1, ensure_ascii=False) + "\n")
     pack(folder / "data", target / "standalone.tar.xz")
 
 
@@ -437,7 +455,7 @@ async def write_files_with_keys(folder: Path, target: Path) -> None:
                 if name == "revoked":
                     await client("DELETE", f"/keys/{created['id']}")
         await asyncio.to_thread(server.stop)
-    (target / "keys.json").write_text(json.dumps(keys, indent=1) + "\n", encoding="utf-8")
+    write_compressed(target / "keys.json.xz", json.dumps(keys, indent=1) + "\n")
     pack(folder / "data", target / "keyed.tar.xz")
 
 
@@ -514,16 +532,21 @@ async def write_recall_files(folder: Path, target: Path, release: int) -> None:
                 for name, request in recall_story.list_requests(as_of, with_files=release > 3).items()
             ]
     lines = (json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n" for line in (keys, *reads))
-    (target / "recalls.jsonl").write_text("".join(lines), encoding="utf-8")
+    write_compressed(target / "recalls.jsonl.xz", "".join(lines))
 
 
-async def write_recall_model_files(folder: Path, target: Path) -> None:
-    """Write the files of a node whose recall model has read a long history and a file. It needs MiniLM from the hub."""
+async def write_recall_model_files(folder: Path, target: Path, release: int) -> None:
+    """Write the files of a node whose recall model has read a long history and a file. It needs the models from the hub."""
+    has_multilingual = release > 6
 
     async def write_long_history(client: StoryClient) -> None:
         messages = [{"role": "user", "content": f"Day {day}: {'we walk on. ' * 50}"} for day in range(20)]
         await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
         await client("POST", "/sessions/long/messages", {"messages": messages, "session": {"user_id": "ana"}})
+        if has_multilingual:
+            text = "Wir wandern weiter, und das Wetter ist schön. " * 15
+            messages = [{"role": "user", "content": f"Tag {day}: {text}"} for day in range(20)]
+            await client("POST", "/sessions/german/messages", {"messages": messages, "session": {"user_id": "greta"}})
 
         async def is_read() -> bool:
             return b"\nengram_recall_vectors_pending 0" in await client.download("/metrics")
@@ -531,7 +554,8 @@ async def write_recall_model_files(folder: Path, target: Path) -> None:
         await wait_until(is_read, "the recall model has read everything", within_s=300)
 
     hub = {name: value for name, value in os.environ.items() if name.startswith("HF_")}
-    await run_on_node(folder, {"ENGRAM_RECALL_MODEL": "minilm", "SUMMARIZER": "off", **hub}, write_long_history)
+    model = "multilingual" if has_multilingual else "minilm"
+    await run_on_node(folder, {"ENGRAM_RECALL_MODEL": model, "SUMMARIZER": "off", **hub}, write_long_history)
     pack(folder / "data", target / "recall_model.tar.xz")
 
 
@@ -554,7 +578,7 @@ async def main(target: Path, release: int) -> None:
         if release > 2:
             await write_recall_files(Path(scratch) / "recall", target, release)
         if release > 5:
-            await write_recall_model_files(Path(scratch) / "recall_model", target)
+            await write_recall_model_files(Path(scratch) / "recall_model", target, release)
 
 
 if __name__ == "__main__":

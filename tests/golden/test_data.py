@@ -37,7 +37,9 @@ def restored(stored: Stored, folder: DataFolder, run: Run) -> None:
 
 
 def imported(stored: Stored, folder: DataFolder, run: Run) -> None:
-    assert run("import", str(stored.folder / "export.jsonl")).code == 0
+    export = folder.path.with_name("export.jsonl")
+    export.write_bytes(stored.read("export.jsonl.xz").encode())
+    assert run("import", str(export)).code == 0
 
 
 @pytest.mark.parametrize("take", [opened, restored, imported])
@@ -53,10 +55,7 @@ def test_released_data_verifies_and_has_the_same_digests(
     digests = json.loads(now.out)["digests"]  # also of what that version did not have yet
     assert {name: digests[name] for name in stored.responses["digests"]} == stored.responses["digests"]
     assert checked.code == 0, checked.err
-    assert (
-        exported.out.splitlines()[1:-1]
-        == (stored.folder / "export.jsonl").read_text(encoding="utf-8").splitlines()[1:-1]
-    )
+    assert exported.out.splitlines()[1:-1] == stored.read("export.jsonl.xz").splitlines()[1:-1]
 
 
 def context_texts(context: str) -> list[str]:
@@ -101,7 +100,7 @@ async def test_node_on_released_files_gives_the_same_responses(stored: Stored, t
                     mismatches += differences(
                         [{"id": stored.responses["found"][query]}], (await response.json())["results"], query
                     )
-            content = (stored.folder / "export.jsonl").read_bytes()
+            content = stored.read("export.jsonl.xz").encode()
             async with http.post("/import", data=content, headers={"Content-Type": "application/x-ndjson"}) as response:
                 mismatches += differences({"recorded": 0, "refused": 0}, await response.json(), "import")
 
@@ -126,7 +125,7 @@ async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_p
 async def test_released_keys_keep_their_access(commit: str, tmp_path: Path) -> None:
     stored = Stored(commit)
     stored.unpack("keyed.tar.xz", tmp_path)
-    keys = json.loads((stored.folder / "keys.json").read_text(encoding="utf-8"))
+    keys = json.loads(stored.read("keys.json.xz"))
     visible: dict[str, object] = {}
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
         async with aiohttp.ClientSession(server.url) as http:
@@ -155,10 +154,30 @@ async def test_a_retry_of_an_erasure_that_the_release_answered_erases_nothing(co
     assert "Said afterwards." in context
 
 
+@pytest.mark.parametrize("commit", list_releases_since("0c7c1c51"))
+async def test_what_the_release_kept_private_comes_back_only_when_asked_for(commit: str, tmp_path: Path) -> None:
+    Stored(commit).unpack("standalone.tar.xz", tmp_path)
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", **KEEP_VERSIONS}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            client = StoryClient(http)
+            unrelated = await client("GET", "/context?user_id=finn&query=Which+plants+grow+well+in+a+flowerpot")
+            asked = await client("GET", "/context?user_id=finn&query=Where+did+I+hide+the+spare+key")
+
+    assert "basil" in unrelated["context"]
+    assert "spare key" not in unrelated["context"]
+    assert "savings" not in unrelated["context"]
+    assert "blue flowerpot" in asked["context"]
+
+
 def read_recall_vectors(data: Path) -> list[tuple[str, bytes]]:
     """Return the vectors of the recall model, each with the name of its record; a message has none."""
     with closing(sqlite3.connect(data / "projections.db")) as connection:
         return connection.execute("SELECT name, vectors FROM recall_vectors ORDER BY slot").fetchall()
+
+
+def read_recall_models(data: Path) -> set[str]:
+    with closing(sqlite3.connect(data / "projections.db")) as connection:
+        return {model for (model,) in connection.execute("SELECT model FROM recall_vectors")}
 
 
 @pytest.mark.parametrize("commit", list_releases_since("061af672"))
@@ -173,3 +192,5 @@ def test_the_vectors_of_the_recall_model_come_back_from_a_released_log(
     assert rebuilt.code == 0, rebuilt.err
     assert {bool(name) for name, _ in released} == {False, True}
     assert read_recall_vectors(folder.path) == released
+    has_multilingual = commit in list_releases_since("0c7c1c51")
+    assert read_recall_models(folder.path) == ({"minilm", "multilingual"} if has_multilingual else {"minilm"})

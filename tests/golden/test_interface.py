@@ -1,7 +1,6 @@
 """Whatever was written against the released version works with this one: see the README's promise on versions."""
 
 import copy
-import json
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
@@ -11,7 +10,7 @@ import pytest
 from engram.api.schemas.resources import SessionView
 from tests.golden.api_breaks import Json, find_api_breaks, find_removed_or_changed
 from tests.golden.interface import PARTS
-from tests.golden.releases import RELEASES, get_release_folder
+from tests.golden.releases import RELEASES, read_interface
 
 MEANT: Final[Mapping[str, str]] = (
     {
@@ -57,10 +56,6 @@ MEANT: Final[Mapping[str, str]] = (
 """What a comparison says, and why it breaks nothing that works: a result that was wrong, a description that was."""
 
 
-def released(part: str, commit: str = "95d9928") -> Any:
-    return json.loads((get_release_folder(commit) / "released" / f"{part}.json").read_text(encoding="utf-8"))
-
-
 def breaks(part: str, old: Any, new: Any) -> list[str]:
     """Return what of one part of the interface is gone, or means something else."""
     if part == "openapi":
@@ -81,7 +76,9 @@ def needed(old: Any, new: Any, name: str = "engram") -> Iterator[str]:
 def test_released_interface_is_still_supported(part: str, commit: str) -> None:
     if part == "metrics" and sys.platform != "linux":
         pytest.skip("it needs Linux: the metrics of a process come from /proc")
-    unintended_breaks = [each for each in breaks(part, released(part, commit), PARTS[part]()) if each not in MEANT]
+    unintended_breaks = [
+        each for each in breaks(part, read_interface(part, commit), PARTS[part]()) if each not in MEANT
+    ]
 
     assert unintended_breaks == [], "\n".join(unintended_breaks)
 
@@ -139,10 +136,10 @@ API_BREAKS: list[tuple[Change, str]] = [
 
 @pytest.mark.parametrize(("change", "expected"), API_BREAKS)
 def test_api_break_is_detected(change: Change, expected: str) -> None:
-    changed = released("openapi")
+    changed = read_interface("openapi")
     change(changed)
 
-    assert any(expected in each for each in find_api_breaks(released("openapi"), changed))
+    assert any(expected in each for each in find_api_breaks(read_interface("openapi"), changed))
 
 
 API_ADDITIONS: dict[str, Change] = {
@@ -165,11 +162,11 @@ API_ADDITIONS: dict[str, Change] = {
 
 @pytest.mark.parametrize("change", API_ADDITIONS.values(), ids=API_ADDITIONS)
 def test_api_addition_is_not_a_break(change: Change) -> None:
-    changed = released("openapi")
+    changed = read_interface("openapi")
     change(changed)
 
-    assert changed != released("openapi")
-    assert find_api_breaks(released("openapi"), changed) == []
+    assert changed != read_interface("openapi")
+    assert find_api_breaks(read_interface("openapi"), changed) == []
 
 
 @pytest.mark.parametrize(
@@ -190,7 +187,7 @@ def test_api_addition_is_not_a_break(change: Change) -> None:
     ],
 )
 def test_other_interface_breaks_are_detected(part: str, change: Change, expected: str) -> None:
-    changed = copy.deepcopy(released(part))
+    changed = copy.deepcopy(read_interface(part))
     change(changed)
 
-    assert [expected] == [each[-len(expected) :] for each in breaks(part, released(part), changed)]
+    assert [expected] == [each[-len(expected) :] for each in breaks(part, read_interface(part), changed)]

@@ -116,6 +116,22 @@ SNIPPETS: Final = (
         CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
     ),
     Snippets("061af672", "docs/recall.md", [0, 1], ["My sister is allergic to peanuts.", "it's cashews."]),
+    Snippets("0c7c1c51", "client/README.md", [0], ["user: My sister Ana is allergic to nuts."]),
+    Snippets("0c7c1c51", "docs/client.md", [0, 1, 2], ["user: My sister Ana is allergic to nuts.", "erased=1", "Lisbon"]),
+    Snippets(
+        "0c7c1c51", "docs/chat.md", [0, 2, 4, 5, 6, 7, 8],
+        ["Ann is a trade customer.", "Can I return them?", "Do not touch payroll.csv.", "ann-chat-7", "['Which of my orders were late?']"],
+    ),
+    Snippets("0c7c1c51", "docs/users.md", [0, 1, 2], ["- Ann is allergic to peanuts.", "['Porto']", "- lives in: Oslo (since"]),
+    Snippets("0c7c1c51", "docs/mem0.md", [0], ["I am a vegetarian."]),
+    Snippets(
+        "0c7c1c51", "docs/privacy.md", [0, 1, 2, 3, 4], ["False\nTrue\n", "Deploy with DB_PASSWORD=[", "Got it, 48,000.", "\n2\n"]
+    ),
+    Snippets(
+        "0c7c1c51", "docs/learning.md", [0, 1], ["I use a wheelchair.", "The user uses an electric wheelchair."],
+        CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
+    ),
+    Snippets("0c7c1c51", "docs/recall.md", [0, 1], ["My sister is allergic to peanuts.", "it's cashews."]),
 )  # fmt: skip
 
 

@@ -66,9 +66,10 @@ def find_differences(old: Any, new: Any, where: str) -> Iterator[str]:
 async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_path: Path) -> None:
     stored = Stored(commit)
     stored.unpack("recall.tar.xz", tmp_path)
-    keys, *reads = map(json.loads, (stored.folder / "recalls.jsonl").read_text(encoding="utf-8").splitlines())
+    keys, *reads = map(json.loads, stored.read("recalls.jsonl.xz").splitlines())
     differences: list[str] = []
     undated = UNDATED_READS if commit == "0660b8c7" else ()
+    has_searched_calls = commit in list_releases_since("0c7c1c51")
 
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off", "ENGRAM_RECALL_MODE": "strict"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
@@ -77,9 +78,8 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
             await forget_notes(http, keys)
             by_call = await send_read(http, Request("POST", "/search", CALL_SEARCH), keys)
             for read in sorted(reads, key=lambda read: "tool calls" not in read["name"]):
-                if (
-                    "tool calls" not in read["name"]
-                ):  # no release searched the call, which now has a share in every score
+                if not has_searched_calls and "tool calls" not in read["name"]:
+                    # The call now has a share in every score.
                     await http.delete("/sessions/home-table/messages/m1", headers={"X-API-Key": keys["forget"]})
                 response = await send_read(http, Request(*read["request"]), keys)
                 pair = read["response"], response
