@@ -68,6 +68,7 @@ x-settings: &settings
   CONSOLIDATION_CHANNEL_SIZE: ${CONSOLIDATION_CHANNEL_SIZE:-}
   SNAPSHOT_LOG_THRESHOLD: ${SNAPSHOT_LOG_THRESHOLD:-}
   ENGRAM_RECALL_CACHE_MB: ${ENGRAM_RECALL_CACHE_MB:-}
+  ENGRAM_REDIS_TTL_S: ${ENGRAM_REDIS_TTL_S:-}
   ENGRAM_HISTORY_DAYS: ${ENGRAM_HISTORY_DAYS:-}
   ENGRAM_RECORD_HISTORY_DAYS: ${ENGRAM_RECORD_HISTORY_DAYS:-}
   ENGRAM_FILE_FORMATS: ${ENGRAM_FILE_FORMATS:-}
@@ -120,7 +121,8 @@ x-settings: &settings
 
 x-redis: &redis
   image: ${REDIS_IMAGE:-redis:7-alpine}
-  command: [redis-server, --appendonly, "yes"]
+  # Half of mem_limit: Redis may need twice its memory while it rewrites its files.
+  command: [redis-server, --appendonly, "yes", --maxmemory, 128mb, --maxmemory-policy, volatile-lru]
   restart: unless-stopped
   healthcheck:
     test: [CMD, redis-cli, ping]

@@ -215,6 +215,9 @@ async def test_a_chat_is_served_from_redis_and_alike_without_it(
     async def is_served_after_a_write() -> bool:
         message = {"role": "user", "content": f"Is shelf {next(numbers)} made of oak?"}
         await request_in_thread(f"{node.url}/users/ann/messages", "POST", message)
+        return await is_served()
+
+    async def is_served() -> bool:
         return (await read())[0] == {"conversation": "redis", "facts": "redis"}
 
     async def has_frontend() -> bool:
@@ -229,6 +232,9 @@ async def test_a_chat_is_served_from_redis_and_alike_without_it(
         if frontends != "0":
             await wait_until(has_frontend, "a frontend serves", within_s=WITHIN_S)
         await wait_until(is_served_after_a_write, "Redis serves a context", within_s=WITHIN_S)
+        with redis.client(2) as client:
+            client.delete(*client.keys("engram:1:default:*"))
+        await wait_until(is_served, "a read brings the evicted chat back", within_s=WITHIN_S)
         _, from_redis = await read()
         redis.kill()
 

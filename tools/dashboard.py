@@ -125,7 +125,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             ),
             Panel(
                 "Reads by store",
-                "The share of each read that a store served. With REDIS_URL, `primary` means that Redis was behind, slow or away.",
+                "The share of each read that a store served. With REDIS_URL, `primary` means that Redis was behind, slow or away, or lacked the chat.",
                 [(("sum by (read, store) (rate(engram_store_reads_total$nodes[$__rate_interval])) / on (read) group_left "
                   "sum by (read) (rate(engram_store_reads_total$nodes[$__rate_interval]))"), "{{read}}: {{store}}")],
                 unit="percentunit",

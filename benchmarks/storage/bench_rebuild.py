@@ -120,7 +120,12 @@ def _rebuild_settings(folder: Path, target: str) -> Iterator[Mapping[str, str]]:
         yield settings
         return
     with RedisServer(folder / "redis", find_free_port()) as server:
-        yield {**settings, "REDIS_URL": server.url, "SHORT_TERM_COUNT": str(generate_log.SESSION_MESSAGES)}
+        yield {
+            **settings,
+            "REDIS_URL": server.url,
+            "SHORT_TERM_COUNT": str(generate_log.SESSION_MESSAGES),
+            "ENGRAM_REDIS_TTL_S": "3000000000",  # so that all sessions of the log count as in use
+        }
 
 
 def _build_table(results: Sequence[BenchmarkResult]) -> Table:

@@ -1,4 +1,4 @@
-"""How fast is Redis filled, and what do requests notice when it is stopped, paused or flushed?
+"""How fast is Redis filled, how much memory does a chat take there, and what do requests notice when it fails?
 
     python -m benchmarks.storage.bench_redis            all of it, a minute; writes results/redis.json
     python -m benchmarks.storage.bench_redis --quick    each part once, small; writes nothing
@@ -12,6 +12,7 @@ import json
 import sys
 import tempfile
 import time
+import uuid
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -27,6 +28,8 @@ from engram.events import Chunk, Event, MessageAppended, MessageEmbedded, encode
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.backfill import rebuild
 from engram.projections.redis.projection import open_redis
+from engram.settings.catalog import REDIS_TTL_S
+from engram.util.clock import SystemClock
 from tests.projections.histories import Entry
 from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
 from tests.server_process import ServerProcess, find_free_port
@@ -36,6 +39,9 @@ WINDOW = 24
 """Messages of a session that a fill writes: those that a context reads by default."""
 
 TEXT = "The ferry to the island leaves at nine, and the tickets are sold on board, so bring some coins. "
+CHAT_TURNS = 10
+QUESTION_BYTES = 100
+ANSWER_BYTES = (100, 2_000)
 BATCH = 500
 READY_S = 60.0
 
@@ -99,7 +105,9 @@ async def _measure_rebuild(folder: Path, url: str, *, messages: int, each: int) 
     redis = open_redis(url, node_id=1, window=WINDOW)
     before_kb = _rss_kb()
     started_s = time.perf_counter()
-    written = await rebuild(redis, primary, lambda _: None, log_store="bench")
+    written = await rebuild(
+        redis, primary, lambda _: None, log_store="bench", ttl_s=REDIS_TTL_S.default, clock=SystemClock()
+    )
     run_s = time.perf_counter() - started_s
     grown_mb = max(0, _rss_kb() - before_kb) / 1024
     await redis.close()
@@ -115,16 +123,17 @@ async def _measure_rebuild(folder: Path, url: str, *, messages: int, each: int) 
 
 async def _populate_primary(primary: PrimaryStore, *, messages: int, each: int) -> None:
     vector = Chunk(start=0, end=10, vector=bytes(512))
+    now_ms = SystemClock().now_ms()
     entries: list[Entry] = []
     for number in range(messages):
         session_id, message_id = f"session-{number // each}", f"message-{number}"
         events: list[Event] = [
             MessageAppended(
-                session_id=session_id, at_ms=number, message_id=message_id, role="user", text=TEXT, tokens=22
+                session_id=session_id, at_ms=now_ms, message_id=message_id, role="user", text=TEXT, tokens=22
             ),
             MessageEmbedded(
                 session_id=session_id,
-                at_ms=number,
+                at_ms=now_ms,
                 message_id=message_id,
                 source_index=0,
                 model="m",
@@ -211,7 +220,29 @@ def _measure_requests(folder: Path, sizes: RunSizes) -> list[BenchmarkResult]:
             inject_fault()
             results += _time_both_routes(case, client, sizes)
             undo()
+        results += [_measure_chat_size(client, server, sizes.sessions, answer_bytes) for answer_bytes in ANSWER_BYTES]
     return results
+
+
+def _measure_chat_size(client: _NodeClient, server: RedisServer, chats: int, answer_bytes: int) -> BenchmarkResult:
+    text = TEXT * (answer_bytes // len(TEXT) + 1)
+    turn = [{"role": "user", "content": text[:QUESTION_BYTES]}, {"role": "assistant", "content": text[:answer_bytes]}]
+    client.wait_current()
+    before_bytes = _count_key_bytes(server)
+    for _ in range(chats):
+        client.request("POST", f"/sessions/{uuid.uuid4()}/messages", {"messages": turn * CHAT_TURNS})
+    client.wait_current()
+    return BenchmarkResult(
+        question=f"a chat of {CHAT_TURNS} turns",
+        case=f"answers of {answer_bytes} bytes",
+        value=round((_count_key_bytes(server) - before_bytes) / chats / 1000, 1),
+        unit="KB in Redis",
+    )
+
+
+def _count_key_bytes(server: RedisServer) -> int:
+    with server.client() as client:
+        return sum(client.memory_usage(key, samples=0) for key in client.keys("*"))
 
 
 def _fault_scenarios(server: RedisServer) -> list[tuple[str, Callable[[], None], Callable[[], None]]]:

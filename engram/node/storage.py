@@ -99,6 +99,7 @@ class NodeStorage:
             redis,
             self.store,
             log_store=self.log.state.store_id,
+            ttl_s=config.redis_ttl_s,
             clock=clock,
             observer=observer,
             new_id=lambda: str(uuid.uuid4()),

@@ -418,6 +418,14 @@ REDIS_URL = Setting[str | None](
     "`redis://[user:password@]host:port/database`, or `rediss://` for TLS. If unset, the node's own store "
     "serves them.",
 )
+REDIS_TTL_S = Setting(
+    "ENGRAM_REDIS_TTL_S",
+    86_400,
+    parsers.integer_parser(1, 100 * 365 * 86_400),
+    group=Group.MEMORY,
+    description="Seconds that a session stays [in Redis](operations.md#redis-and-lancedb) after its last message or "
+    "fact, or after a read brought it back. Lower it to save memory; raise it if other programs read older chats there.",
+)
 
 EMBEDDER = Setting[EmbedderChoice](
     "EMBEDDER",

@@ -40,6 +40,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "tls_key": settings.TLS_KEY,
     "raft_tls_dir": settings.RAFT_TLS_DIR,
     "redis_url": settings.REDIS_URL,
+    "redis_ttl_s": settings.REDIS_TTL_S,
     "openai_api_key": settings.OPENAI_API_KEY,
     "openai_base_url": settings.OPENAI_BASE_URL,
     "embedder_model": settings.EMBEDDER_MODEL,
@@ -153,6 +154,7 @@ class Config:
     lance_uri: str
     redis_url: str | None = field(repr=False)
     """May carry a password. None: the primary store serves short-term memory alone."""
+    redis_ttl_s: int
     embedder: EmbedderKind
     openai_api_key: str | None = field(repr=False)
     openai_base_url: str | None = field(repr=False)

@@ -109,6 +109,14 @@ class TestCompose:
 
         assert not any(name.startswith(ENGRAM_PREFIX) for name in own)
 
+    @pytest.mark.parametrize("path", COMPOSE_FILES)
+    def test_redis_evicts_before_its_container_is_out_of_memory(self, path: Path) -> None:
+        pattern = r"--maxmemory, (\d+)mb, --maxmemory-policy, volatile-lru.*?mem_limit: (\d+)m"
+
+        [(redis_mb, container_mb)] = re.findall(pattern, path.read_text(), re.DOTALL)
+
+        assert 2 * int(redis_mb) <= int(container_mb)
+
     def test_one_node_runs_alone(self) -> None:
         config = Config.from_env(environment(ONE, "engram", {}))
 

@@ -1,5 +1,6 @@
 """Faults injected into the projections. Each function injects one fault; the caller chooses when."""
 
+import random
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -113,6 +114,13 @@ async def flush_redis(context: DrillContext) -> None:
         await run_in_thread(redis.flush)
 
 
+async def evict_redis_keys(context: DrillContext) -> None:
+    """Remove half of the sessions' keys at random, as a Redis does that is short of memory."""
+    async with context.redis_locked() as redis:
+        rng = random.Random(context.rng.random())
+        await run_in_thread(lambda: _evict_keys(redis, rng))
+
+
 async def restore_old_redis_snapshot(context: DrillContext) -> None:
     """Kill Redis and restart it from an earlier snapshot."""
     async with context.redis_locked() as redis:
@@ -161,6 +169,7 @@ FAULTS: Mapping[str, Fault] = {
     "kill-redis": Fault(inject=kill_redis, targets_redis=True),
     "stop-redis": Fault(inject=stop_redis, targets_redis=True),
     "flush-redis": Fault(inject=flush_redis, targets_redis=True),
+    "evict-redis": Fault(inject=evict_redis_keys, targets_redis=True),
     "older-redis": Fault(inject=restore_old_redis_snapshot, targets_redis=True),
     "older-redis-running": Fault(inject=roll_back_running_redis, targets_redis=True),
     "other-redis": Fault(inject=replace_redis, targets_redis=True),
@@ -173,6 +182,13 @@ async def _save_projections_copy(context: DrillContext, *, always: bool = False)
         target = context.folder / "older"
         await run_in_thread(lambda: copy_files(context.node.data, PROJECTIONS, target))
         context.older_projections = target
+
+
+def _evict_keys(redis: RedisServer, rng: random.Random) -> None:
+    with redis.client() as client:
+        keys = sorted(client.keys("engram:1:*:*"))
+        for key in rng.sample(keys, len(keys) // 2):
+            client.delete(key)
 
 
 def _dump_keys(redis: RedisServer) -> dict[bytes, bytes]:

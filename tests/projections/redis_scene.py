@@ -4,6 +4,7 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Self
 
@@ -15,9 +16,11 @@ from engram.projections.maintenance.redis_comparison import find_differences
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.redis.backfill import is_current
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.feed import RedisFeed
 from engram.projections.redis.layout import KeySpace
+from engram.projections.redis.queries import read_session_versions
 from engram.projections.redis.reader import RedisReader
 from engram.projections.redis.status import RedisOptions
 from engram.recall.context.short_term import ShortTermMemory, ShortTermReads
@@ -28,6 +31,7 @@ from tests.redis_server import HAS_REDIS, NO_REDIS
 
 LOG_STORE = "the-log"
 WINDOW = 6
+TTL_S = 3_600
 
 QUICK = RedisOptions(period_s=0.001, fill_share=0.9, check_s=0.02, retry_s=0.01, retry_max_s=0.05)
 
@@ -37,6 +41,16 @@ WITHIN_S = 60.0
 needs_redis = pytest.mark.skipif(not HAS_REDIS, reason=f"NOT CHECKED: {NO_REDIS}")
 
 _epochs = itertools.count(1)
+
+
+class HistoryClock(SystemClock):
+    """Its date stands still until it is set. It begins just after the events of `histories`, so those are recent."""
+
+    def __init__(self) -> None:
+        self.date_ms = 10
+
+    def now_ms(self) -> int:
+        return self.date_ms
 
 
 class Failures(Metrics):
@@ -65,6 +79,7 @@ class RedisHarness:
         deadline_s: float = 5.0,
     ) -> None:
         self.primary = primary
+        self.clock = HistoryClock()
         self.failures = Failures()
         self.log_store = log_store
         self.redis = RedisStore(url, KeySpace(node_id), window=window)
@@ -72,7 +87,8 @@ class RedisHarness:
             self.redis,
             primary,
             log_store=log_store,
-            clock=SystemClock(),
+            ttl_s=TTL_S,
+            clock=self.clock,
             observer=self.failures,
             new_id=lambda: f"epoch-{next(_epochs)}",
             options=options,
@@ -143,6 +159,17 @@ class RedisHarness:
             self.redis, self.primary, log_store=self.log_store, waiting=self.feed.pending_sessions
         )
         return [str(each.to_store_difference()) async for each in session_differences]
+
+    async def differences_or_gaps(self) -> list[str]:
+        """Return the differences, and the sessions that Redis lacks wholly or in part, which `verify` accepts."""
+        versions = await self.primary.run_query(partial(read_session_versions, after=0, limit=10_000))
+        probes = await self.redis.probe_sessions([version.name for version in versions])
+        gaps = [
+            f"{version.name} is not whole"
+            for version, probe in zip(versions, probes, strict=True)
+            if not is_current(version, probe, self.log_store, self.redis.window)
+        ]
+        return gaps + await self.differences()
 
     async def differences_at_rest(self) -> list[str]:
         """Return the differences as on a stopped node, where no writes are pending."""

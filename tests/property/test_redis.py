@@ -15,7 +15,7 @@ from engram.projections.as_of.reads import PastReads
 from engram.projections.redis.reader import RedisReader
 from engram.recall.context.short_term import ShortTermReads
 from tests.projections.histories import retarget_summaries, scratch_folder
-from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
+from tests.projections.redis_scene import TTL_S, RedisHarness, needs_redis, primary_in
 from tests.property.test_projections import message_events, mixed_events, other_events, summary_events, worker_events
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
@@ -28,7 +28,7 @@ RedisFault = str
 MISFORTUNES = st.sampled_from(
     [
         "flush", "drop state", "drop session", "drop messages", "drop core", "older", "pause", "replace", "restart", "breath",
-        "settle",
+        "settle", "age",
     ]
 )  # fmt: skip
 
@@ -63,6 +63,8 @@ class FaultInjector:
         """Let something befall the server, or time pass."""
         if misfortune == "settle":
             await self.harness.settle()
+        elif misfortune == "age":
+            self.harness.clock.date_ms += 1000 * TTL_S
         elif misfortune == "breath":
             for _ in range(20):
                 await asyncio.sleep(0)
@@ -139,7 +141,7 @@ async def settle_and_compare(harness: RedisHarness) -> None:
     await harness.until(lambda: not harness.feed.status().unscrubbed, "it is at rest")
     await assert_reads_match_primary(harness)
     await harness.settle()
-    assert await harness.differences() == []
+    assert await harness.differences_or_gaps() == []
 
 
 @pytest.mark.node

@@ -100,7 +100,9 @@ async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, pro
         return
     try:
         with progress.step("writing sessions to Redis", (await store.counts()).sessions, "session") as advance:
-            messages = await redis_filling.rebuild(redis, store, advance, log_store=log.state.store_id)
+            messages = await redis_filling.rebuild(
+                redis, store, advance, log_store=log.state.store_id, ttl_s=config.redis_ttl_s, clock=SystemClock()
+            )
     except (RedisFailedError, RedisChangedError) as error:
         raise StorageError(f"Redis: {error}") from error
     finally:

@@ -1,4 +1,7 @@
-"""Compare Redis with the primary store: every session, message and fact; nothing is changed."""
+"""Compare Redis with the primary store: every session, message and fact that it has; nothing is changed.
+
+Any key may have expired or been evicted, so an absent one is no difference. Those that are left must be right.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Container, Iterator, Sequence
@@ -17,13 +20,9 @@ from engram.projections.redis.layout import (
     decode_facts,
     decode_header,
     decode_messages,
+    decode_state,
 )
-from engram.projections.redis.queries import (
-    UpdateRequest,
-    find_missing_sessions,
-    read_session_updates,
-    read_session_versions,
-)
+from engram.projections.redis.queries import find_missing_sessions, read_session_versions, read_session_window
 
 PAGE_SESSIONS: Final = 32
 """Sessions compared at the same time."""
@@ -56,27 +55,29 @@ async def find_differences(
     *,
     log_store: str,
     waiting: Callable[[], Container[SessionName]] = tuple,
-    progress: Callable[[int], None] = lambda _: None,
+    progress: Callable[[int, int], None] = lambda _sessions, _absent: None,
 ) -> AsyncIterator[SessionDifference]:
     """Yield what differs: the first difference of every session, in the order of their creation, then surplus keys.
 
-    `log_store` is the store id of the log. `progress` gets the number of sessions compared since. On a running node
-    `waiting` is `RedisFeed.pending_sessions`: sessions that are about to be written are left out. Reads a page of sessions at a
-    time.
+    `log_store` is the store id of the log. `progress` gets the number of sessions in each page, and how many of them
+    have no key in Redis. On a running node `waiting` is `RedisFeed.pending_sessions`: sessions that are about to be
+    written are left out.
 
     Raises:
         RedisFailedError: Redis failed.
     """
     after = 0
     while page := await source.run_query(partial(read_session_versions, after=after, limit=PAGE_SESSIONS)):
+        probes = await redis.probe_sessions([stamp.name for stamp in page])
+        present = [stamp.name for stamp, probe in zip(page, probes, strict=True) if probe.has_keys]
         page_differences = await asyncio.gather(
-            *(_compare_with_retries(redis, source, stamp.name, log_store, waiting) for stamp in page)
+            *(_compare_with_retries(redis, source, name, log_store, waiting) for name in present)
         )
         for difference in page_differences:
             if difference is not None:
                 yield difference
         after = page[-1].session_key
-        progress(len(page))
+        progress(len(page), len(page) - len(present))
     async for difference in _find_surplus_keys(redis, source):
         yield difference
 
@@ -93,13 +94,11 @@ async def _compare_with_retries(
     for _ in range(TRIES):
         if name in waiting():
             return None
-        (update,) = await source.run_query(
-            partial(read_session_updates, requests=[UpdateRequest(name, None)], window=redis.window)
-        )
-        if update.window is None:
+        expected = await source.run_query(partial(read_session_window, name=name, window=redis.window))
+        if expected is None:
             return None  # deleted meanwhile
         [stored] = await redis.read([name], redis.window)
-        difference = next(_compare_session(update.window, stored, log_store), None)
+        difference = next(_compare_session(expected, stored, log_store), None)
         if difference is None:
             return None
     return difference
@@ -119,10 +118,22 @@ async def _find_surplus_keys(redis: RedisStore, source: PrimaryReads) -> AsyncIt
 
 
 def _compare_session(expected: SessionWindow, stored: RawSession, log_store: str) -> Iterator[SessionDifference]:
+    if stored.header is not None:
+        yield from _compare_header(expected, stored.header, log_store)
+        yield from _compare_contents(expected, stored)
+        return
+    # Without the header, only the state tells whether the other keys are merely behind.
+    state = decode_state(stored.state)
+    is_behind = state is None or not state.complete or state.applied < expected.session.updated_index
+    for difference in _compare_contents(expected, stored):
+        yield difference._replace(is_behind=is_behind)
+
+
+def _compare_header(expected: SessionWindow, header: bytes, log_store: str) -> Iterator[SessionDifference]:
     session = expected.session
-    decoded_header = decode_header(stored.header)
+    decoded_header = decode_header(header)
     if decoded_header is None or decoded_header[0].format != FORMAT or decoded_header[0].store != log_store:
-        what = "it is not in Redis" if stored.header is None else "in Redis it is another store's or version's"
+        what = "in Redis it is another store's or version's"
         yield SessionDifference(expected.name, "session", session.updated_index, what)
         return
     actual = decoded_header[1]
@@ -132,15 +143,20 @@ def _compare_session(expected: SessionWindow, stored: RawSession, log_store: str
         yield SessionDifference(expected.name, "session", session.updated_index, what, is_behind=is_behind)
         return
     yield from _compare_session_row(expected, actual)
+
+
+def _compare_contents(expected: SessionWindow, stored: RawSession) -> Iterator[SessionDifference]:
     try:
         messages, facts = decode_messages(stored.messages), decode_facts(stored.facts)
     except UnreadableValueError as error:
         yield SessionDifference(
-            expected.name, "session", session.updated_index, f"what is stored cannot be read: {error}"
+            expected.name, "session", expected.session.updated_index, f"what is stored cannot be read: {error}"
         )
         return
-    yield from _compare_messages(expected, messages)
-    yield from _compare_facts(expected, facts)
+    if messages:
+        yield from _compare_messages(expected, messages)
+    if facts:
+        yield from _compare_facts(expected, facts)
 
 
 def _compare_session_row(expected: SessionWindow, actual: SessionRow) -> Iterator[SessionDifference]:

@@ -28,6 +28,7 @@ from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.util.clock import Clock
+from engram.util.wording import format_count
 
 COMPARE_ROWS: Final = 500
 """Rows compared in one go: some milliseconds of the thread that answers readers."""
@@ -152,10 +153,17 @@ class StoreVerifier:
         self, redis: RedisStore, *, log_store: str, waiting: Callable[[], Container[SessionName]] = tuple
     ) -> None:
         """Compare Redis with the read models; sessions that are `waiting` to be written are left out."""
+        absent_sessions = 0
+
+        def count_page(sessions: int, absent: int) -> None:
+            nonlocal absent_sessions
+            absent_sessions += absent
+            advance(sessions)
+
         try:
             with self._job.begin_step("comparing Redis", (await self._stored.counts()).sessions) as advance:
                 differences = redis_comparison.find_differences(
-                    redis, self._stored, log_store=log_store, waiting=waiting, progress=advance
+                    redis, self._stored, log_store=log_store, waiting=waiting, progress=count_page
                 )
                 remaining = REDIS_FINDINGS_MAX
                 async for difference in differences:
@@ -166,6 +174,10 @@ class StoreVerifier:
                         return
         except RedisFailedError as error:
             self._job.add_note(f"Redis is not compared, it failed: {error}")
+        if absent_sessions:
+            self._job.add_note(
+                f"not in Redis, which keeps only those in use: {format_count(absent_sessions, 'session')}"
+            )
 
 
 async def verify_running_node(

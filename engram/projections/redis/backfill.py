@@ -1,122 +1,43 @@
-"""Filling a key space from the primary store, whatever is in it: in steps, each of bounded size.
+"""Filling a key space with the sessions in use, whatever is in it: in steps, each of bounded size.
 
-First the stamp of each session in the primary store is compared with the one in Redis, and the session written if they
-differ. Then every key of the key space is read, and removed where no session has its name. A session that changes
-meanwhile is among the changes, which the feed writes in between. `rebuild` does the same for a stopped node.
+First the stamp of each session in the primary store is compared with the one in Redis. If they differ, the session is
+written, or removed if it is not in use. Then every key of the key space is read, and removed where no session has its
+name. A session that changes meanwhile is among the changes, which the feed writes in between. `rebuild` does the same
+for a stopped node.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.client import RedisStore, SessionProbe, SessionWrite
-from engram.projections.redis.layout import (
-    FORMAT,
-    RedisState,
-    SessionWindow,
-    decode_header,
-    encode_facts,
-    encode_header,
-    encode_message,
-)
-from engram.projections.redis.queries import (
-    ROWS_MAX,
-    RedisContents,
-    SessionVersion,
-    UpdateRequest,
-    find_missing_sessions,
-    read_session_updates,
-    read_session_versions,
-)
+from engram.projections.redis.batches import BatchBuilder, WriteBatch
+from engram.projections.redis.client import RedisStore, SessionProbe
+from engram.projections.redis.layout import FORMAT, RedisState, decode_header
+from engram.projections.redis.queries import SessionVersion, find_missing_sessions, read_session_versions
+from engram.util.clock import Clock
 
 PAGE_SESSIONS: Final = 200
 """Sessions compared in one step."""
 
-SMALL_BATCH_SESSIONS: Final = 16
-"""The new messages of so many are read on the event loop."""
-
 REBUILD_ROWS_MAX: Final = 2_000
 """Messages of one write: no request waits for a stopped node."""
 
-
-class WriteBatch(NamedTuple):
-    """The writes and removals of one Redis transaction."""
-
-    puts: Sequence[SessionWrite]
-    removals: Sequence[SessionName]
-    contents: dict[SessionName, RedisContents]
-    """What Redis has afterwards of the sessions to which new messages can be appended."""
-
-    @property
-    def names(self) -> list[SessionName]:
-        """The sessions that it is about."""
-        return [*(put.name for put in self.puts), *self.removals]
-
-
-BatchWriter = Callable[[WriteBatch, bool], Awaitable[None]]
-"""Writes it in one transaction; the flag says whether it may remove data that the server's files still have."""
-
-
-async def build_write_batch(
-    source: PrimaryStore,
-    names: Sequence[SessionName],
-    contents: dict[SessionName, RedisContents],
-    *,
-    window: int,
-    store: str,
-    rows_max: int = ROWS_MAX,
-) -> WriteBatch:
-    """Return what is to be written for the first of `names`, as many as fit into a step; one at least."""
-    requests = [UpdateRequest(name, contents.get(name)) for name in names]
-    query = partial(read_session_updates, requests=requests, window=window, rows_max=rows_max)
-    updates = await source.run_query(query, is_small=len(names) <= SMALL_BATCH_SESSIONS)
-    puts: list[SessionWrite] = []
-    new_contents: dict[SessionName, RedisContents] = {}
-    for name, short_term, is_whole in updates:
-        if short_term is None:
-            continue
-        after = _contents_after_write(short_term, None if is_whole else contents[name], window)
-        puts.append(
-            SessionWrite(
-                name=name,
-                header=encode_header(
-                    short_term.session, store, window=window, messages=after.messages, facts=len(short_term.facts)
-                ),
-                messages=list(map(encode_message, short_term.recent)),
-                replaces_list=is_whole,
-                facts=encode_facts(short_term.facts),
-            )
-        )
-        if not (short_term.session.pending_embeddings or short_term.session.abandoned_embeddings):
-            new_contents[name] = after  # else the messages that are there will change when their vectors come
-    return WriteBatch(puts, [update.name for update in updates if update.window is None], new_contents)
-
-
-def _contents_after_write(short_term: SessionWindow, before: RedisContents | None, window: int) -> RedisContents:
-    """Return what Redis has of a session after `short_term` was written: added to `before`, or alone."""
-    session, recent = short_term.session, short_term.recent
-    messages = len(recent) + (0 if before is None else before.messages)
-    characters = sum(message.characters for message in recent) + (0 if before is None else before.characters)
-    return RedisContents(
-        session.session_key, session.next_ordinal, session.deletions, min(window, messages), characters
-    )
+BatchWriter = Callable[[WriteBatch], Awaitable[object]]
+"""Writes a batch in one transaction."""
 
 
 class Backfill:
     """One pass that compares and repairs the whole key space. Call `step` until `is_done`."""
 
-    def __init__(
-        self, source: PrimaryStore, redis: RedisStore, *, store: str, write: BatchWriter, rows_max: int = ROWS_MAX
-    ) -> None:
+    def __init__(self, source: PrimaryStore, redis: RedisStore, batches: BatchBuilder, write: BatchWriter) -> None:
         self._source = source
         self._redis = redis
-        self._store = store
+        self._batches = batches
         self._write = write
-        self._rows_max = rows_max
         self._after = 0
         self._cursor: int | None = None
         """Where SCAN is; None while sessions are compared."""
@@ -139,24 +60,20 @@ class Backfill:
             self._cursor = 0
             return
         probes = await self._redis.probe_sessions([stamp.name for stamp in page])
-        await self._write_differing_sessions(
-            [
-                (stamp.name, probe.header is not None or bool(probe.messages or probe.facts))
-                for stamp, probe in zip(page, probes, strict=True)
-                if not is_current(stamp, probe, self._store, self._redis.window)
-            ]
-        )
+        differing = [stamp.name for stamp, probe in zip(page, probes, strict=True) if self._needs_write(stamp, probe)]
+        await self._write_sessions(differing)
         self._after = page[-1].session_key
         self.compared += len(page)
 
-    async def _write_differing_sessions(self, differing: Sequence[tuple[SessionName, bool]]) -> None:
-        replaced = {name for name, exists in differing if exists}
-        names = [name for name, _ in differing]
+    def _needs_write(self, stamp: SessionVersion, probe: SessionProbe) -> bool:
+        if not probe.has_keys:
+            return self._batches.has_changed_recently(stamp)
+        return not is_current(stamp, probe, self._batches.log_store, self._redis.window)
+
+    async def _write_sessions(self, names: Sequence[SessionName]) -> None:
         while names:
-            batch = await build_write_batch(
-                self._source, names, {}, window=self._redis.window, store=self._store, rows_max=self._rows_max
-            )
-            await self._write(batch, not replaced.isdisjoint(batch.names))
+            batch = await self._batches.build(names, {})
+            await self._write(batch)
             done = set(batch.names)
             names = [name for name in names if name not in done]
             self.messages += sum(len(put.messages) for put in batch.puts)
@@ -169,7 +86,7 @@ class Backfill:
             else []
         )
         if deleted_names:
-            await self._write(WriteBatch((), deleted_names, {}), True)  # noqa: FBT003  called through a Callable
+            await self._write(WriteBatch((), deleted_names, {}))
         if scanned.stray_keys:
             await self._redis.delete_keys(scanned.stray_keys)
         self._cursor = scanned.cursor
@@ -211,8 +128,16 @@ def is_current(stamp: SessionVersion, probe: SessionProbe, store: str, window: i
     )
 
 
-async def rebuild(redis: RedisStore, source: PrimaryStore, progress: Callable[[int], None], *, log_store: str) -> int:
-    """Empty the key space and write it again; return the number of messages that are in it. The node must be stopped.
+async def rebuild(
+    redis: RedisStore,
+    source: PrimaryStore,
+    progress: Callable[[int], None],
+    *,
+    log_store: str,
+    ttl_s: int,
+    clock: Clock,
+) -> int:
+    """Empty the key space and write the sessions in use; return the number of their messages. The node must be stopped.
 
     `log_store` is the store id of the log (`SqliteLog.state.store_id`). `progress` is called with the number of sessions
     done since. If it is interrupted, the next start of the node writes the rest.
@@ -222,15 +147,20 @@ async def rebuild(redis: RedisStore, source: PrimaryStore, progress: Callable[[i
         RedisChangedError: Another program writes to the same key space.
     """
     await clear_key_space(redis)
-    state = RedisState(store=log_store, epoch="rebuild", number=0, applied=0, complete=False, unscrubbed=True)
+    state = RedisState(
+        store=log_store, epoch="rebuild", number=0, applied=0, complete=False, unscrubbed=True, ttl_s=ttl_s
+    )
     await redis.overwrite_state(state)
 
-    async def write(batch: WriteBatch, _: bool) -> None:  # noqa: FBT001  called through a Callable
+    async def write(batch: WriteBatch) -> None:
         nonlocal state
         before, state = state, msgspec.structs.replace(state, number=state.number + 1)
         await redis.write(before, state, batch.puts, batch.removals)
 
-    backfill = Backfill(source, redis, store=log_store, write=write, rows_max=REBUILD_ROWS_MAX)
+    batches = BatchBuilder(
+        source, log_store=log_store, window=redis.window, ttl_s=ttl_s, clock=clock, rows_max=REBUILD_ROWS_MAX
+    )
+    backfill = Backfill(source, redis, batches, write)
     while not backfill.is_done:
         compared = backfill.compared
         await backfill.step()

@@ -59,6 +59,8 @@ class SessionWrite(NamedTuple):
     replaces_list: bool
     """The list is replaced by `messages`, else they are added to its end."""
     facts: dict[str, bytes]
+    ttl_ms: int
+    """Its keys expire after this time; above 0."""
 
 
 class SessionProbe(NamedTuple):
@@ -67,6 +69,7 @@ class SessionProbe(NamedTuple):
     header: bytes | None
     messages: int
     facts: int
+    has_keys: bool
 
 
 class ScanPage(NamedTuple):
@@ -135,8 +138,11 @@ class RedisStore:
         after: RedisState,
         puts: Sequence[SessionWrite] = (),
         removals: Sequence[SessionName] = (),
-    ) -> None:
+    ) -> set[SessionName]:
         """Write and remove sessions, and replace the state `before` by `after`: all of it or nothing.
+
+        Returns:
+            The sessions whose list was to be extended, but had expired or been evicted. It is still absent.
 
         Raises:
             RedisChangedError: The state is not `before`.
@@ -145,10 +151,12 @@ class RedisStore:
         is_watched = self._watcher.is_connected and self._watched_state == encode_state(before)
         if not is_watched and await self.read_state() != before:
             raise RedisChangedError("the state of Redis is not the one that was written last")
+        extended = [put.name for put in puts if not put.replaces_list]
         commands = [
             ("SET", self.keys.state, encode_state(after)),
             *(command for put in puts for command in self._list_write_commands(put)),
             *(("DEL", *self.keys.session_keys(name)) for name in removals),
+            *(("LLEN", self.keys.session_keys(name).messages) for name in extended),
         ]
         async with self._deadline_and_error_mapping():
             results = await self._run_and_watch([("MULTI",), *commands, ("EXEC",)])
@@ -156,6 +164,8 @@ class RedisStore:
                 raise RedisChangedError("the state of Redis was replaced by another program")
             if error := next((result for result in results if isinstance(result, Exception)), None):
                 raise error
+        lengths = results[len(results) - len(extended) :]
+        return {name for name, length in zip(extended, lengths, strict=True) if length == 0}
 
     async def _run_and_watch(self, commands: Sequence[tuple[object, ...]]) -> Any:
         """Run commands, then watch and read the state; return the response to the last of `commands`."""
@@ -213,12 +223,7 @@ class RedisStore:
                 pipeline.llen(keys.messages)
                 pipeline.hlen(keys.facts)
             responses = await pipeline.execute(raise_on_error=False)
-        # A key of another type answers with an error: then it is not what it should be.
-        plain = [None if isinstance(response, Exception) else response for response in responses]
-        return [
-            SessionProbe(header, messages or 0, facts or 0)
-            for header, messages, facts in zip(*[iter(plain)] * 3, strict=True)
-        ]
+        return [_build_probe(of_session) for of_session in zip(*[iter(responses)] * 3, strict=True)]
 
     async def scan(self, cursor: int) -> ScanPage:
         """Return the sessions that a part of the server's keys belongs to; begin with the cursor 0."""
@@ -239,7 +244,8 @@ class RedisStore:
         async with self._deadline_and_error_mapping():
             info = await self._writer.info("persistence")
             appends = bool(info.get("aof_enabled"))
-            loaded = not appends and bool(info.get("rdb_last_load_keys_loaded"))
+            keys_in_file = info.get("rdb_last_load_keys_loaded", 0) + info.get("rdb_last_load_keys_expired", 0)
+            loaded = not appends and keys_in_file > 0
             snapshots = loaded or bool(info.get("rdb_saves")) or await self._has_snapshot_schedule()
         in_progress_fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled", "rdb_bgsave_in_progress")
         status_fields = ("aof_last_bgrewrite_status", "rdb_last_bgsave_status")
@@ -270,14 +276,18 @@ class RedisStore:
 
     def _list_write_commands(self, put: SessionWrite) -> Iterator[tuple[object, ...]]:
         keys = self.keys.session_keys(put.name)
-        yield "SET", keys.header, put.header
+        yield "SET", keys.header, put.header, "PX", put.ttl_ms
         yield "DEL", keys.facts, *([keys.messages] if put.replaces_list else [])
-        if put.messages:
+        if put.messages and put.replaces_list:
             yield "RPUSH", keys.messages, *put.messages
-        if put.messages and not put.replaces_list:
+        elif put.messages:
+            # RPUSH would turn an evicted list into one of only the new messages.
+            yield "RPUSHX", keys.messages, *put.messages
             yield "LTRIM", keys.messages, -self.window, -1
+        yield "PEXPIRE", keys.messages, put.ttl_ms
         if put.facts:
             yield "HSET", keys.facts, *chain.from_iterable(put.facts.items())
+            yield "PEXPIRE", keys.facts, put.ttl_ms
 
     def _create_client(self, url: str, *, connections: int) -> Any:
         for option in parse_qs(urlsplit(url).query):
@@ -329,6 +339,12 @@ class RedisStore:
         for secret in self._secrets:
             message = message.replace(secret, "***")
         return f"{type(error).__name__}: {message}"
+
+
+def _build_probe(responses: Sequence[Any]) -> SessionProbe:
+    # A key of another type answers with an error: then it exists, but is not what it should be.
+    header, messages, facts = (None if isinstance(response, Exception) else response for response in responses)
+    return SessionProbe(header, messages or 0, facts or 0, has_keys=any(responses))
 
 
 def _import_driver() -> Any:

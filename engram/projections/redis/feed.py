@@ -18,7 +18,8 @@ import msgspec
 from engram.errors import StorageError
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.backfill import Backfill, WriteBatch, build_write_batch, clear_key_space
+from engram.projections.redis.backfill import Backfill, clear_key_space
+from engram.projections.redis.batches import BatchBuilder, WriteBatch
 from engram.projections.redis.client import (
     RedisChangedError,
     RedisFailedError,
@@ -54,6 +55,7 @@ class RedisFeed:
         source: PrimaryStore,
         *,
         log_store: str,
+        ttl_s: int,
         clock: Clock,
         observer: "Metrics",
         new_id: Callable[[], str],
@@ -62,6 +64,8 @@ class RedisFeed:
         self._store = store
         self._source = source
         self._log_store = log_store
+        self._ttl_s = ttl_s
+        self._batches = BatchBuilder(source, log_store=log_store, window=store.window, ttl_s=ttl_s, clock=clock)
         self._clock = clock
         self._observer = observer
         self._new_id = new_id
@@ -108,13 +112,15 @@ class RedisFeed:
         self._wake.set()
 
     def repair_session(self, name: SessionName) -> None:
-        """Write a session again, which a reader found incomplete."""
+        """Write a session again, which a reader found absent or incomplete."""
+        self._observer.count_redis_sessions("missed", 1)
+        self._batches.note_miss(name)
         self._contents.pop(name, None)
         self._changes.add([name], self._source.applied_index)
         self._wake.set()
 
     def refill(self) -> None:
-        """Drop everything, and write it again; `status` tells how far that is."""
+        """Drop everything, and write the sessions in use again; `status` tells how far that is."""
         self._must_clear = True
         self._invalidate_state()
 
@@ -224,6 +230,8 @@ class RedisFeed:
             and not self._changes.has_overflowed
         ):
             self._written_state = server_state
+            if server_state.unscrubbed and not self._is_full:
+                self._scrubber.request_rewrite()  # a restart of the server may have cut one off
         else:
             await self._begin_epoch(server_state)
         self._attempted_state = None
@@ -232,14 +240,23 @@ class RedisFeed:
         self._update_serving()
 
     async def _begin_epoch(self, server_state: RedisState | None) -> None:
-        """Begin an epoch: everything is compared."""
-        is_clean = server_state is not None and server_state.store == self._log_store and not server_state.unscrubbed
+        """Begin an epoch: everything is compared, and the server's files are rewritten.
+
+        They may have deleted text whose keys have expired, which no comparison can see.
+        """
         state = RedisState(
-            store=self._log_store, epoch=self._new_id(), number=0, applied=0, complete=False, unscrubbed=not is_clean
+            store=self._log_store,
+            epoch=self._new_id(),
+            number=0,
+            applied=0,
+            complete=False,
+            unscrubbed=True,
+            ttl_s=self._ttl_s,
         )
-        if self._must_clear:
+        if self._must_clear or self._may_have_another_ttl(server_state):
             await clear_key_space(self._store)
             self._must_clear, self._is_emptied = False, True
+            self._scrubber.request_rewrite()  # a full server gets no further
         try:
             await self._store.overwrite_state(state)
         except RedisFullError:
@@ -249,7 +266,13 @@ class RedisFeed:
         self._changes.clear()
         self._removed.clear()
         self._written_state = state
-        self._backfill = Backfill(self._source, self._store, store=self._log_store, write=self._write_backfill_batch)
+        self._backfill = Backfill(self._source, self._store, self._batches, self._write_batch)
+
+    def _may_have_another_ttl(self, server_state: RedisState | None) -> bool:
+        """Return whether there may be keys that an earlier version or setting gave another life, or an endless one."""
+        if server_state is None:
+            return not self._is_emptied
+        return server_state.ttl_s != self._ttl_s
 
     def _invalidate_state(self) -> None:
         """Forget the known state: everything must be compared."""
@@ -297,41 +320,44 @@ class RedisFeed:
         self._operation = "write"
         names = self._changes.take_batch(self._options.sessions_max)
         while names:
-            batch = await build_write_batch(
-                self._source, names, self._contents, window=self._store.window, store=self._log_store
-            )
-            done = batch.names
-            await self._write_batch(batch, removes=not self._removed.isdisjoint(done))
+            batch = await self._batches.build(names, self._contents)
+            done = await self._write_batch(batch)
             self._removed.difference_update(name for name in done if name not in self._changes)
-            names = [name for name in names if name not in set(done)]
+            names = [name for name in names if name not in done]
 
-    async def _write_backfill_batch(self, batch: WriteBatch, removes: bool) -> None:  # noqa: FBT001  called through a Callable
-        await self._write_batch(batch, removes=removes)
-
-    async def _write_batch(self, batch: WriteBatch, *, removes: bool) -> None:
-        """Write sessions, with the state that follows."""
+    async def _write_batch(self, batch: WriteBatch) -> set[SessionName]:
+        """Write sessions, with the state that follows. Return those that are done: the others had lost their lists."""
+        # Even a session without keys may be in the server's files.
+        erases = not self._removed.isdisjoint(batch.names)
         before = self._expected_state()
         after = msgspec.structs.replace(
             before,
             number=before.number + 1,
             applied=self._written_up_to_index(without=frozenset(batch.names)),
-            unscrubbed=before.unscrubbed or removes or bool(batch.removals),
+            unscrubbed=before.unscrubbed or erases,
         )
-        await self._commit_state(before, after, batch)
+        incomplete = await self._commit_state(before, after, batch)
+        done = set(batch.names) - incomplete
         if len(self._contents) > TRACKED_SESSIONS_MAX:
             self._contents.clear()
         for name in batch.names:
             self._contents.pop(name, None)
-        self._contents.update(batch.contents)
-        self._changes.mark_written(batch.names)
-        if removes or batch.removals:
+        self._contents.update({name: contents for name, contents in batch.contents.items() if name in done})
+        self._changes.mark_written(done)
+        self._observer.count_redis_sessions("written", len(batch.puts) - len(incomplete))
+        self._observer.count_redis_sessions("left_out", len(batch.removals))
+        if erases:
             self._scrubber.request_rewrite()
         self._notify_progress()
+        return done
 
-    async def _commit_state(self, before: RedisState, after: RedisState, batch: WriteBatch | None = None) -> None:
+    async def _commit_state(
+        self, before: RedisState, after: RedisState, batch: WriteBatch | None = None
+    ) -> set[SessionName]:
         self._attempted_state = after
-        await self._store.write(before, after, *(() if batch is None else (batch.puts, batch.removals)))
+        incomplete = await self._store.write(before, after, *(() if batch is None else (batch.puts, batch.removals)))
         self._written_state, self._attempted_state = after, None
+        return incomplete
 
     def _expected_state(self) -> RedisState:
         if self._written_state is None:
@@ -352,8 +378,7 @@ class RedisFeed:
         before = self._expected_state()
         await self._commit_state(before, msgspec.structs.replace(before, number=before.number + 1, complete=True))
         self._backfill = None  # only now: if the write above fails, it must be repeated
-        if before.unscrubbed:
-            self._scrubber.request_rewrite()
+        self._scrubber.request_rewrite()
         self._update_serving()
         _log.info("Redis is filled", extra={"sessions": backfill.compared, "messages": backfill.messages})
 

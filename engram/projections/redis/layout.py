@@ -68,8 +68,8 @@ def _unescape_key_part(name: str) -> str:
 class RedisState(msgspec.Struct, frozen=True, kw_only=True):
     """What the key space holds.
 
-    It is replaced in every transaction. So a server that has the state that was written last has all that was written,
-    and one that has another lost something, or has another writer.
+    It is replaced in every transaction. So a server that has the state that was written last has seen every write, and one
+    that has another lost something, or has another writer. It is the only key that does not expire.
     """
 
     format: int = FORMAT
@@ -80,11 +80,13 @@ class RedisState(msgspec.Struct, frozen=True, kw_only=True):
     number: int
     """Counts the transactions of the epoch."""
     applied: int
-    """Everything that entries of the log up to this one did is here, unless `complete` is false."""
+    """The keys reflect all entries of the log up to this one, unless `complete` is false."""
     complete: bool
     """Every session has been compared with the primary store since the epoch began."""
     unscrubbed: bool = False
     """Data was removed that the server's files may still have."""
+    ttl_s: int | None = None
+    """The longest life of a session's keys; None: they do not expire, as up to version 0.5.0."""
 
 
 class SessionHeader(msgspec.Struct, frozen=True, kw_only=True):

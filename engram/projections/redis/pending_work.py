@@ -3,15 +3,15 @@
 While a session has changes that are not in Redis yet, its readers wait briefly, or are sent to the primary store.
 
 What was removed from Redis must leave its files as well, so the server is asked to rewrite them. A server with neither an
-append-only file nor snapshots has none. Rewriting costs the server a pass over all its data, whoever owns it, so requests for
-it are rare.
+append-only file nor snapshots has none. Rewriting costs the server a pass over all its data, whoever owns it, so deletions
+that follow each other share a rewrite: each regenerated answer is one. A lone deletion gets its own at once.
 """
 
 from collections.abc import Container, Iterable, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import SessionName
-from engram.projections.redis.client import RedisFailedError, RedisStore
+from engram.projections.redis.client import PersistenceInfo, RedisStore
 from engram.util.clock import Clock
 
 CHANGES_MAX: Final = 100_000
@@ -20,8 +20,8 @@ CHANGES_MAX: Final = 100_000
 POLL_S: Final = 0.25
 """How often a server that writes its files is asked whether it is done."""
 
-TIME_SHARE_MAX: Final = 0.1
-"""At most this part of the time is spent writing files."""
+PAUSE_MAX_S: Final = 30.0
+"""The pause after a rewrite doubles from POLL_S up to this. It begins anew after twice this time without a rewrite."""
 
 RETRY_S: Final = 5.0
 
@@ -94,7 +94,9 @@ class RedisFileScrubber:
         self._redis = redis
         self._clock = clock
         self._is_requested = False
-        self._started_s: float | None = None
+        self._has_started = False
+        self._ended_s = 0.0
+        self._pause_s = POLL_S
         self._is_stale = False
         """Data was removed after the server had begun to write the files."""
         self._not_before_s = 0.0
@@ -120,22 +122,29 @@ class RedisFileScrubber:
             return self._finish()
         if persistence.is_writing:
             return False
-        if self._started_s is None or self._is_stale or persistence.has_failed:
-            self._is_stale = False
-            try:
-                await self._redis.rewrite_files(persistence)
-            except RedisFailedError:
-                self._is_stale = True
-                raise
-            self._started_s, self._refusals = now_s, 0
+        if not self._has_started:
+            await self._start_rewrite(persistence, now_s)
             return False
-        self._not_before_s = now_s + (now_s - self._started_s) * (1 / TIME_SHARE_MAX - 1)
+        self._has_started = False
+        self._ended_s = now_s
+        self._not_before_s = now_s + self._pause_s
+        self._pause_s = min(2 * self._pause_s, PAUSE_MAX_S)
+        if self._is_stale or persistence.has_failed:
+            return False
         return self._finish()
+
+    async def _start_rewrite(self, persistence: PersistenceInfo, now_s: float) -> None:
+        if now_s - self._ended_s > 2 * PAUSE_MAX_S:
+            self._pause_s = POLL_S
+        self._is_stale = False
+        await self._redis.rewrite_files(persistence)
+        self._has_started = True
+        self._refusals = 0
 
     @property
     def is_under_way(self) -> bool:
         """Whether the server has begun to write files without the removed data. It finishes that by itself."""
-        return self._started_s is not None and not self._is_stale
+        return self._has_started and not self._is_stale
 
     @property
     def is_refused(self) -> bool:
@@ -149,5 +158,5 @@ class RedisFileScrubber:
 
     def _finish(self) -> bool:
         self._is_requested = False
-        self._started_s = None
+        self._has_started = False
         return True

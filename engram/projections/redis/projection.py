@@ -46,12 +46,15 @@ class RedisProjection:
         primary: PrimaryStore,
         *,
         log_store: str,
+        ttl_s: int,
         clock: Clock,
         observer: "Metrics",
         new_id: Callable[[], str],
     ) -> None:
         self.redis = redis
-        self.feed = RedisFeed(redis, primary, log_store=log_store, clock=clock, observer=observer, new_id=new_id)
+        self.feed = RedisFeed(
+            redis, primary, log_store=log_store, ttl_s=ttl_s, clock=clock, observer=observer, new_id=new_id
+        )
         self.reader = RedisReader(redis, self.feed)
         self._primary = primary
         primary.add_watcher(self.feed.on_sessions_changed)

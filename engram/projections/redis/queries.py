@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.projections.primary import queries
-from engram.projections.primary.rows import MessageRow, SessionName, SessionRow
+from engram.projections.primary.rows import FactRow, MessageRow, SessionName, SessionRow
 from engram.projections.redis.layout import SessionWindow
 from engram.projections.state_machine.state import PRESENT
 
@@ -50,13 +50,15 @@ class UpdateRequest(NamedTuple):
 
     name: SessionName
     contents: RedisContents | None
+    missed_at_ms: int | None
+    """When a reader last missed it in Redis."""
 
 
 class SessionUpdate(NamedTuple):
-    """A session as it is now; None when it is gone."""
+    """A session in use, as it is now."""
 
-    name: SessionName
-    window: SessionWindow | None
+    window: SessionWindow
+    used_at_ms: int
     replaces_list: bool
     """Whether the messages replace the list in Redis, instead of being appended to it."""
 
@@ -77,37 +79,65 @@ def find_missing_sessions(connection: Connection, names: Sequence[SessionName]) 
     return [name for name in names if connection.execute(query, name).fetchone() is None]
 
 
+def read_session_window(connection: Connection, name: SessionName, window: int) -> SessionWindow | None:
+    """Return what a whole copy of a session has; None when the session is gone."""
+    with queries.snapshot(connection):
+        session = queries.session(connection, PRESENT, name.session_id, name.tenant)
+        if session is None:
+            return None
+        facts = queries.facts(connection, PRESENT, session.session_key)
+        return SessionWindow(session, _read_latest_messages(connection, session, window), facts)
+
+
 def read_session_updates(
-    connection: Connection, requests: Sequence[UpdateRequest], window: int, rows_max: int = ROWS_MAX
-) -> list[SessionUpdate]:
-    """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows."""
-    updates: list[SessionUpdate] = []
+    connection: Connection, requests: Sequence[UpdateRequest], *, window: int, cutoff_ms: int, rows_max: int
+) -> list[SessionUpdate | None]:
+    """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows.
+
+    None stands for a session that is gone, or was not used after `cutoff_ms`.
+    """
+    updates: list[SessionUpdate | None] = []
     rows = 0
     with queries.snapshot(connection):
         for request in requests:
-            updates.append(_read_session_update(connection, request, window))
-            short_term = updates[-1].window
-            rows += 1 if short_term is None else 1 + len(short_term.recent) + len(short_term.facts)
+            update = _read_session_update(connection, request, window, cutoff_ms)
+            updates.append(update)
+            rows += 1 if update is None else 1 + len(update.window.recent) + len(update.window.facts)
             if rows >= rows_max:
                 break
     return updates
 
 
-def _read_session_update(connection: Connection, request: UpdateRequest, window: int) -> SessionUpdate:
+def _read_session_update(
+    connection: Connection, request: UpdateRequest, window: int, cutoff_ms: int
+) -> SessionUpdate | None:
     session = queries.session(connection, PRESENT, request.name.session_id, request.name.tenant)
     if session is None:
-        return SessionUpdate(request.name, None, replaces_list=True)
+        return None
     facts = queries.facts(connection, PRESENT, session.session_key) if session.fact_count else []
+    used_at_ms = _read_last_addition_ms(connection, session, facts)
+    if request.missed_at_ms is not None:
+        used_at_ms = max(used_at_ms, request.missed_at_ms)
+    if used_at_ms <= cutoff_ms:
+        return None
     if (
         request.contents is not None
         and (added := _read_new_messages(connection, session, request.contents, window)) is not None
     ):
-        return SessionUpdate(request.name, SessionWindow(session, added, facts), replaces_list=False)
-    return SessionUpdate(
-        request.name,
-        SessionWindow(session, _read_latest_messages(connection, session, window), facts),
-        replaces_list=True,
-    )
+        return SessionUpdate(SessionWindow(session, added, facts), used_at_ms, replaces_list=False)
+    latest = _read_latest_messages(connection, session, window)
+    return SessionUpdate(SessionWindow(session, latest, facts), used_at_ms, replaces_list=True)
+
+
+def _read_last_addition_ms(connection: Connection, session: SessionRow, facts: Sequence[FactRow]) -> int:
+    """Return the time of a session's last message or fact, or of its creation if it has neither.
+
+    `updated_at_ms` would not do: an import, a summary or another embedder changes a chat that ended long ago.
+    """
+    times_ms = [fact.at_ms for fact in facts]
+    last = queries.messages_between(connection, session.session_key, 0, session.next_ordinal, 1, descending=True)
+    times_ms += [min(message.when_ms, message.at_ms) for message in last]  # a client's date may lie in the future
+    return max(times_ms, default=session.created_at_ms)
 
 
 def _read_new_messages(
@@ -116,6 +146,8 @@ def _read_new_messages(
     """Return the messages after what is known; None when all must be written again."""
     count = session.next_ordinal - contents.next_ordinal
     if session.session_key != contents.session_key or session.deletions != contents.deletions or count >= window:
+        return None
+    if contents.messages == 0:  # Redis has no empty list to append to
         return None
     if session.pending_embeddings or session.abandoned_embeddings:  # the state of an embedding may change in old ones
         return None

@@ -35,7 +35,7 @@ class FeedState(Protocol):
         """Stop reads from Redis until it has been checked."""
 
     def repair_session(self, name: SessionName) -> None:
-        """Write a session again, which a reader found incomplete."""
+        """Write a session again, which a reader found absent or incomplete."""
 
 
 class RedisReader:

@@ -76,12 +76,17 @@ def test_rebuild_restores_redis_from_the_projections(
     asyncio.run(folder.write(conversation(messages=5)))
     with RedisServer(tmp_path / "redis", free_port) as server:
         monkeypatch.setenv("REDIS_URL", server.url)
+        assert "Redis holds 0 recent messages" in run("rebuild", "redis").err, "the chat ended years ago"
+        without_chat = run("verify")
+        monkeypatch.setenv("ENGRAM_REDIS_TTL_S", "3000000000")
 
         rebuilt, verified = run("rebuild", "redis"), run("verify")
         with server.client() as client:
             client.lset("engram:1:default:s1:messages", 0, "tea")
         damaged = run("verify")
 
+    assert without_chat.code == 0
+    assert "not in Redis, which keeps only those in use: 1 session" in without_chat.err
     assert rebuilt.code == 0
     assert "Redis holds 5 recent messages" in rebuilt.err
     assert verified.code == 0

@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from engram.projections.maintenance.redis_comparison import find_differences
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.backfill import clear_key_space, rebuild
 from engram.projections.redis.client import RedisFailedError
 from tests.projections.histories import appended, pinned
-from tests.projections.redis_scene import LOG_STORE, RedisHarness, needs_redis, primary_in
+from tests.projections.redis_scene import LOG_STORE, TTL_S, RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -41,7 +42,9 @@ async def fill(harness: RedisHarness) -> int:
     await harness.write(appended("m1", "tea"))
     await harness.write(appended("m2", "milk"), pinned("f1", "sugar"))
     await harness.write(appended("m1", session_id="other"))
-    return await rebuild(harness.redis, harness.primary, lambda _: None, log_store=LOG_STORE)
+    return await rebuild(
+        harness.redis, harness.primary, lambda _: None, log_store=LOG_STORE, ttl_s=TTL_S, clock=harness.clock
+    )
 
 
 @pytest.mark.slow
@@ -61,7 +64,7 @@ async def test_rebuild_reports_progress(server: RedisServer, harness: RedisHarne
         await harness.write(appended("m1", session_id=f"s{number}"))
     heard: list[int] = []
 
-    await rebuild(harness.redis, harness.primary, heard.append, log_store=LOG_STORE)
+    await rebuild(harness.redis, harness.primary, heard.append, log_store=LOG_STORE, ttl_s=TTL_S, clock=harness.clock)
 
     assert sum(heard) == 250
     assert len(heard) > 1
@@ -88,7 +91,7 @@ async def test_rebuild_fails_if_the_server_is_unreachable(primary: PrimaryStore,
     harness = RedisHarness(primary, f"redis://127.0.0.1:{closed_port}")
 
     with pytest.raises(RedisFailedError, match="Connection"):
-        await rebuild(harness.redis, primary, lambda _: None, log_store=LOG_STORE)
+        await rebuild(harness.redis, primary, lambda _: None, log_store=LOG_STORE, ttl_s=TTL_S, clock=harness.clock)
     await harness.redis.close()
 
 
@@ -97,20 +100,12 @@ async def test_rebuild_fails_if_the_server_is_unreachable(primary: PrimaryStore,
     ("spoil", "claim"),
     [
         (
-            ["DEL", "engram:1:default:s:session"],
-            "redis: session: session s, entry 2: it is not in Redis",
-        ),
-        (
             ["SET", "engram:1:default:s:session", "{}"],
             "redis: session: session s, entry 2: in Redis it is another store's or version's",
         ),
         (
             ["LPOP", "engram:1:default:s:messages"],
             "redis: message: session s, 'm1', entry 1: it is not in Redis",
-        ),
-        (
-            ["DEL", "engram:1:default:s:core"],
-            "redis: fact: session s, 'f1', entry 2: it is not in Redis",
         ),
         (
             [
@@ -151,6 +146,32 @@ async def test_each_difference_is_named(
     (difference,) = await harness.differences_at_rest()
 
     assert difference.startswith(claim)
+
+
+@pytest.mark.parametrize("parts", [["session"], ["messages"], ["core"], ["session", "messages", "core"]])
+async def test_an_evicted_key_is_no_difference(server: RedisServer, harness: RedisHarness, parts: list[str]) -> None:
+    await fill(harness)
+    with server.client() as client:
+        client.delete(*(f"engram:1:default:s:{part}" for part in parts))
+
+    assert await harness.differences_at_rest() == []
+
+
+@pytest.mark.parametrize("is_behind", [False, True])
+async def test_a_list_is_compared_after_its_header_was_evicted(
+    server: RedisServer, harness: RedisHarness, *, is_behind: bool
+) -> None:
+    await fill(harness)
+    with server.client() as client:
+        client.delete("engram:1:default:s:session")
+        if is_behind:
+            await harness.write(appended("m3"))
+        else:
+            client.rpop("engram:1:default:s:messages")
+
+    differences = [each async for each in find_differences(harness.redis, harness.primary, log_store=LOG_STORE)]
+
+    assert [(each.what, each.is_behind) for each in differences] == [("it is not in Redis", is_behind)]
 
 
 async def test_a_changed_text_is_named_with_its_message(server: RedisServer, harness: RedisHarness) -> None:

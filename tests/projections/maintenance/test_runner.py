@@ -48,7 +48,7 @@ from tests.projections.histories import (
     to_entries,
     unpinned,
 )
-from tests.projections.redis_scene import Failures, needs_redis
+from tests.projections.redis_scene import TTL_S, Failures, HistoryClock, needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -97,11 +97,17 @@ class MaintenanceHarness(NamedTuple):
         await database.close()
 
 
-def projection(url: str, store: PrimaryStore, clock: SystemClock) -> RedisProjection:
+def projection(url: str, store: PrimaryStore) -> RedisProjection:
     redis = RedisStore(url, KeySpace(1), window=6)
     ids = map(str, itertools.count())
     return RedisProjection(
-        redis, store, log_store=LOG_STORE, clock=clock, observer=Failures(), new_id=lambda: next(ids)
+        redis,
+        store,
+        log_store=LOG_STORE,
+        ttl_s=TTL_S,
+        clock=HistoryClock(),
+        observer=Failures(),
+        new_id=lambda: next(ids),
     )
 
 
@@ -125,7 +131,7 @@ async def running_node(
         options=LanceOptions(period_s=0.01), describe=build_search_fields,
     )  # fmt: skip
 
-    redis = None if redis_url is None else projection(redis_url, store, clock)
+    redis = None if redis_url is None else projection(redis_url, store)
 
     async def rest(_: float) -> None:
         nonlocal meanwhile

@@ -58,7 +58,7 @@ class TestBackfill:
             conversation = await harness.read()
 
             assert [message.message_id for message in conversation.recent] == ["m1"]
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
         assert list(server.contents()) == [
             "engram:1:default:empty:session",
             "engram:1:default:s:core",
@@ -76,7 +76,7 @@ class TestBackfill:
             await harness.write(appended("m1", session_id=f"s{number}"))
 
         async with harness.fed():
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     async def test_a_session_keeps_its_latest_messages_only(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
@@ -113,7 +113,7 @@ class TestBackfill:
                 await harness.write(session_deleted(f"s{number + 1}"))
             await harness.settle()
 
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     @pytest.mark.node
     @pytest.mark.parametrize("is_written", [False, True])
@@ -125,7 +125,7 @@ class TestBackfill:
         write = harness.redis.write
         lost: list[RedisState] = []
 
-        async def lose_one(before: RedisState, after: RedisState, *parts: Any) -> None:
+        async def lose_one(before: RedisState, after: RedisState, *parts: Any) -> set[SessionName]:
             if not after.complete or lost:
                 return await write(before, after, *parts)
             lost.append(after)
@@ -140,7 +140,7 @@ class TestBackfill:
 
             assert lost
             await until(lambda: harness.feed.status().compared_sessions is None)
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
 
 class TestFeeding:
@@ -166,7 +166,7 @@ class TestFeeding:
                 await harness.write(*events)
                 await harness.settle()
 
-                assert await harness.differences() == []
+                assert await harness.differences_or_gaps() == []
                 if events != [session_deleted()]:
                     await harness.read()
 
@@ -178,11 +178,11 @@ class TestFeeding:
                 await harness.write(appended(f"m{number}"), embedded(f"m{number}"))
                 await harness.settle()
             with server.client() as client:
-                pushed = client.info("commandstats")["cmdstat_rpush"]["calls"]
+                pushed = client.info("commandstats")["cmdstat_rpushx"]["calls"]
                 dropped = client.info("commandstats")["cmdstat_ltrim"]["calls"]
 
-            assert (pushed, dropped) == (10, 9)
-            assert await harness.differences() == []
+            assert (pushed, dropped) == (9, 9)
+            assert await harness.differences_or_gaps() == []
 
     async def test_a_session_that_changed_is_not_read_from_redis_until_it_is_written(
         self, server: RedisServer, primary: PrimaryStore
@@ -222,7 +222,7 @@ class TestFeeding:
             server.start()
             await harness.settle()
 
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     async def test_pending_changes_are_written_at_shutdown(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
@@ -245,7 +245,7 @@ class TestLoss:
             assert len((await harness.read()).recent) == 1
             assert not harness.feed.status().ready
             await harness.settle()
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
             assert harness.failures.operations == ["read"]
 
     @pytest.mark.slow
@@ -257,7 +257,7 @@ class TestLoss:
             await harness.write(appended("m1", session_id="other"))
             await harness.settle()
 
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     @pytest.mark.slow
     async def test_a_flushed_server_is_noticed_when_nobody_reads_or_writes(
@@ -286,7 +286,7 @@ class TestLoss:
 
             assert len((await harness.read()).recent) == 2
             await harness.settle()
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
             assert not keys_of(server, "gone")
 
     @pytest.mark.slow
@@ -302,7 +302,7 @@ class TestLoss:
             await harness.write(appended("m2"))
             await harness.settle()
 
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     @pytest.mark.node
     async def test_another_server_under_the_same_address_is_filled(
@@ -320,7 +320,7 @@ class TestLoss:
                 await harness.until(lambda: "engram:1:nonsense" not in other.contents(), "it is noticed")
                 await harness.settle()
 
-                assert await harness.differences() == []
+                assert await harness.differences_or_gaps() == []
                 assert "engram:11:default:s:session" in other.contents()
 
     @pytest.mark.slow
@@ -367,7 +367,7 @@ class TestLoss:
 
         async with RedisHarness(primary, server.url).fed() as second:
             assert keys_of(server) == []
-            assert await second.differences() == []
+            assert await second.differences_or_gaps() == []
 
     @pytest.mark.slow
     async def test_a_part_that_was_evicted_is_written_again(self, server: RedisServer, primary: PrimaryStore) -> None:
@@ -382,7 +382,7 @@ class TestLoss:
                 await harness.read()
                 await harness.settle()
 
-                assert await harness.differences() == []
+                assert await harness.differences_or_gaps() == []
 
     async def test_key_overwritten_by_another_client_is_repaired(
         self, server: RedisServer, primary: PrimaryStore
@@ -395,7 +395,7 @@ class TestLoss:
 
             await harness.read()
             await harness.settle()
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
     async def test_refill_rewrites_redis_on_a_running_node(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
@@ -409,7 +409,7 @@ class TestLoss:
             await harness.read()
 
             await harness.settle()
-            assert await harness.differences() == []
+            assert await harness.differences_or_gaps() == []
 
 
 class TestOthersOnTheServer:
@@ -425,8 +425,8 @@ class TestOthersOnTheServer:
                 await one.settle()
                 await two.settle()
 
-                assert await one.differences() == []
-                assert await two.differences() == []
+                assert await one.differences_or_gaps() == []
+                assert await two.differences_or_gaps() == []
                 assert len((await one.read()).recent) == 2
 
     async def test_databases_are_apart(self, server: RedisServer, primary: PrimaryStore) -> None:
@@ -488,7 +488,7 @@ class TestUnreachable:
             await harness.read()
             with server:
                 await harness.settle()
-                assert await harness.differences() == []
+                assert await harness.differences_or_gaps() == []
 
     async def test_wrong_password_is_reported_without_showing_it(self, primary: PrimaryStore, tmp_path: Path) -> None:
         with RedisServer(tmp_path / "redis", find_free_port(), password="right") as server:
@@ -539,7 +539,7 @@ class TestUnreachable:
                 with server.client() as client:
                     client.config_set("maxmemory", 0)
                 await harness.settle()
-                assert await harness.differences() == []
+                assert await harness.differences_or_gaps() == []
 
     @pytest.mark.slow
     async def test_outage_and_recovery_are_each_logged_once(
@@ -656,6 +656,24 @@ class TestForgetting:
         async with RedisHarness(primary, durable.url).fed() as second:
             await second.until(lambda: not second.feed.status().unscrubbed, "they are written anew")
         assert list(durable.files_with("SECRET")) == []
+
+    @pytest.mark.node
+    async def test_a_rewrite_that_ends_with_its_server_is_repeated(
+        self, durable: RedisServer, primary: PrimaryStore
+    ) -> None:
+        harness = RedisHarness(primary, durable.url)
+        await harness.write(appended("m1", "SECRET"))
+        async with harness.fed():
+            await harness.until(lambda: not harness.feed.status().unscrubbed, "the first files are written")
+            with durable.client() as client:
+                client.config_set("rdb-key-save-delay", 60_000_000)
+                await harness.write(session_deleted())
+                await harness.until(lambda: client.info("persistence")["aof_rewrite_in_progress"], "it has begun")
+            durable.stop()
+            durable.start()
+            await harness.until(lambda: not harness.feed.status().unscrubbed, "they are written anew")
+
+            await harness.until(lambda: not durable.files_with("SECRET"), "the secret is gone")
 
     async def test_server_that_refuses_file_rewrites_still_serves_reads(
         self, durable: RedisServer, primary: PrimaryStore

@@ -1,6 +1,7 @@
 """Which sessions wait to be written to Redis, and when the server is asked to rewrite its files."""
 
 from collections.abc import Iterator
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ from hypothesis import strategies as st
 from engram.projections.primary.rows import SessionName
 from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.projections.redis.layout import KeySpace
-from engram.projections.redis.pending_work import RETRY_MAX_S, ChangedSessions, RedisFileScrubber
+from engram.projections.redis.pending_work import PAUSE_MAX_S, POLL_S, RETRY_MAX_S, ChangedSessions, RedisFileScrubber
 from tests.cluster.waiting import wait_until
 from tests.projections.redis_scene import WITHIN_S, needs_redis
 from tests.redis_server import RedisServer
@@ -150,3 +151,35 @@ async def test_files_are_never_clean_if_the_server_does_not_rewrite_them(server:
     allow(server, "+bgrewriteaof", "+bgsave")
     await wait_until(is_clean, "they are written", within_s=WITHIN_S, every_s=0.01)
     await redis.close()
+
+
+@pytest.mark.node
+async def test_frequent_deletions_share_rewrites_and_a_lone_one_does_not_wait(server: RedisServer) -> None:
+    redis = RedisStore(server.url, KeySpace(1), window=1)
+    clock = Clock()
+    scrubber = RedisFileScrubber(redis, clock)
+
+    async def is_idle() -> bool:
+        return not (await redis.read_persistence_info()).is_writing
+
+    async def delete_each_second(count: int) -> list[int]:
+        """Return the seconds in which a rewrite began."""
+        starts = []
+        for second in range(count):
+            scrubber.request_rewrite()
+            for _ in range(round(1 / POLL_S)):
+                await scrubber.step()
+                if scrubber.is_under_way:
+                    starts.append(second)
+                    await wait_until(is_idle, "the files are written", within_s=WITHIN_S, every_s=0.01)
+                clock.now_s += POLL_S
+        return starts
+
+    busy = await delete_each_second(130)
+    clock.now_s += 3 * PAUSE_MAX_S
+    after_a_rest = await delete_each_second(2)
+    await redis.close()
+
+    assert len(busy) <= 11
+    assert max(later - earlier for earlier, later in pairwise(busy)) <= PAUSE_MAX_S + 1
+    assert after_a_rest == [0, 1]

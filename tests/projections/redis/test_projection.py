@@ -261,4 +261,4 @@ async def test_reads_of_a_server_that_is_flushed_again_and_again_are_right(
             for other in range(0, 30, 5):
                 await harness.read(f"s{other}")
         await harness.settle()
-        assert await harness.differences() == []
+        assert await harness.differences_or_gaps() == []
