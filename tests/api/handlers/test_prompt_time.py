@@ -67,3 +67,23 @@ async def test_a_time_that_is_not_the_present_gives_the_date(http: ClientSession
     await add(http, "user", "Book a table.")
 
     assert "Monday, 2026-06-01" in str(await read_prompt(http, now="2026-06-01T00:10:00+02:00"))
+
+
+@pytest.mark.parametrize("offset", ["Z", "+00:00", "-00:00", "+01:00"])
+@pytest.mark.parametrize(("route", "options"), [("prompt", {}), ("context", {"prompt": "openai"})])
+async def test_a_prompt_is_repeated_a_day_later_without_its_trace(
+    http: ClientSession, set_clock: Callable[[int], None], offset: str, route: str, options: dict[str, str]
+) -> None:
+    earlier = {"role": "user", "content": "I keep bees.", "session": {"user_id": "ann"}}
+    await send_request(http, "POST", "/sessions/earlier/messages", earlier)
+    await add(http, "user", "Book a table.")
+    body = {**options, "query": "Book a table.", "now": format_local_time(FRIDAY_MS, offset)}
+    then = await send_request(http, "POST", f"/users/ann/{route}", body)
+    await send_request(http, "POST", "/sessions/later/messages", earlier)
+    await send_request(http, "DELETE", "/sessions/later")
+    assert await send_request(http, "GET", "/recalls") == {"recalls": []}
+    set_clock(FRIDAY_MS + DAY_MS)
+
+    repeated = await send_request(http, "POST", f"/users/ann/{route}?as_of={then['index']}", body)
+    assert repeated["arguments"] == then["arguments"]
+    assert ("bees" in then["context"], "Friday" in then["context"]) == (True, True)
