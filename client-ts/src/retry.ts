@@ -2,7 +2,7 @@
  * The retry policy: when a call is retried, and on which node. It is that of the Python client, with the same constants.
  *
  * Each known node is tried once, without a pause in between; then comes a backoff. It begins short, because a cluster has a new
- * leader after 0.1 to 0.5 seconds.
+ * leader after 0.1 to 0.5 seconds. A read that a node refuses as overloaded pauses before every further attempt.
  */
 
 import { type BufferedResponse, errorFromResponse, type NetworkFailure, parseProblem } from "./responses.ts";
@@ -20,6 +20,13 @@ const BACKOFF_MS_MAX = 2_000;
  */
 export const ATTEMPT_TIMEOUT_MS = 10_000;
 const CLUSTER_ATTEMPT_TIMEOUT_MS = 3_000;
+
+/** A busy node answers or refuses these within `ATTEMPT_TIMEOUT_MS`, so they get that in a cluster, too. */
+const QUEUED_READS = /\/(prompt|context|chat_context|search|diff)$/;
+
+/** After `overloaded`, a read waits for `Retry-After` and a random part of this, which doubles each time. */
+const OVERLOAD_BACKOFF_MS = 1_000;
+const OVERLOAD_BACKOFF_MS_MAX = 8_000;
 
 /** The throughput of a slow node. A larger body gets a longer timeout, because its texts are tokenized and embedded. */
 const SLOW_NODE_BYTES_PER_MS = 250;
@@ -50,6 +57,7 @@ export class RetryState {
   #startedMs: number;
   #attemptTimeoutMs: number;
   #backoffMs = BACKOFF_MS;
+  #overloadBackoffMs = OVERLOAD_BACKOFF_MS;
   #retryAfterMs = 0;
   #triedNodes = new Set<string>();
   #failuresByNode = new Map<string, string>();
@@ -62,7 +70,8 @@ export class RetryState {
     this.#nodes = nodes;
     this.#timeoutMs = timeoutMs;
     this.#startedMs = performance.now();
-    this.#attemptTimeoutMs = (nodes.urls.length > 1 ? CLUSTER_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS) +
+    const failsOverEarly = nodes.urls.length > 1 && !QUEUED_READS.test(call.route[1]);
+    this.#attemptTimeoutMs = (failsOverEarly ? CLUSTER_ATTEMPT_TIMEOUT_MS : ATTEMPT_TIMEOUT_MS) +
       bodyLength / SLOW_NODE_BYTES_PER_MS;
   }
 
@@ -123,6 +132,7 @@ export class RetryState {
     if (!IGNORE_RETRY_AFTER_CODES.has(error.code)) {
       this.#retryAfterMs = Math.max(this.#retryAfterMs, 1000 * (Number(headers.get("Retry-After")) || 0));
     }
+    if (error.code === "overloaded" && !this.#call.route[2]) return this.#backOffFromOverload();
     return this.#scheduleNextAttempt(OUTCOME_UNKNOWN_STATUSES.has(status));
   }
 
@@ -134,6 +144,18 @@ export class RetryState {
     this.#triedNodes.add(this.node);
     this.node = leader;
     return 0;
+  }
+
+  /** The other members are likely to be as busy. The jitter leaves the next attempt half of the remaining time. */
+  #backOffFromOverload(): number {
+    const spareMs = this.#timeoutMs - this.elapsedMs - this.#retryAfterMs;
+    if (spareMs <= 0) return this.#scheduleNextAttempt(false);
+    const waitMs = this.#retryAfterMs + Math.random() * Math.min(this.#overloadBackoffMs, spareMs / 2);
+    this.#overloadBackoffMs = Math.min(OVERLOAD_BACKOFF_MS_MAX, 2 * this.#overloadBackoffMs);
+    this.#retryAfterMs = 0;
+    this.#triedNodes.clear();
+    this.node = this.#nodes.fallbacksAfter(this.node)[0] ?? this.node;
+    return waitMs;
   }
 
   #scheduleNextAttempt(isOutcomeUnknown: boolean): number {

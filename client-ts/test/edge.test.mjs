@@ -97,6 +97,20 @@ test("an abort ends a wait at once, with the caller's reason, and leaves no list
   assert.equal(listeners.size, 1, "only that of the wait, which the signal removed itself");
 });
 
+test("an overloaded read pauses before it asks the next member", async () => {
+  const controller = new AbortController();
+  const problem = { type: "x", title: "x", status: 503, detail: "busy", code: "overloaded", request_id: "r" };
+  let requestCount = 0;
+  const fetch = () => {
+    requestCount += 1;
+    setTimeout(() => controller.abort(new Error("enough")), 50);
+    return Promise.resolve(new Response(JSON.stringify(problem), { status: 503, headers: { "Retry-After": "20" } }));
+  };
+  const session = new Engram({ url: ["http://a:1", "http://b:1"], fetch }).session("s");
+  await assert.rejects(() => session.facts({ signal: controller.signal }), { message: "enough" });
+  assert.equal(requestCount, 1);
+});
+
 test("an abort ends a stream of events, on which nothing happens", async () => {
   const controller = new AbortController();
   const events = new Engram().events({ after: Number.MAX_SAFE_INTEGER, signal: controller.signal });

@@ -10,7 +10,13 @@ from aiohttp.http import RawRequestMessage
 from engram.api.app import Application
 from engram.api.http.aiohttp_private import HttpProtocol, with_connection_close
 from engram.api.http.body_rate_limit import COUNTED_CHUNK_BYTES_MIN, BodyRateLimiter
-from engram.api.http.connection_limits import ConnectionLimits, StallTimer, abort_connection, unsent_bytes
+from engram.api.http.connection_limits import (
+    HALF_CLOSED_KEY,
+    ConnectionLimits,
+    StallTimer,
+    abort_connection,
+    unsent_bytes,
+)
 from engram.api.http.errors import MalformedRequestError
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY
 
@@ -169,6 +175,8 @@ class ClientConnection(HttpProtocol):
             message = with_connection_close(message)
         request = web.BaseRequest(message, payload, self, writer, task, self._event_loop)
         self._last_request = request.clone(scheme="https") if self._is_secure else request
+        if self._is_half_closed:
+            self._last_request[HALF_CLOSED_KEY] = True
         return self._last_request
 
     def eof_received(self) -> bool:  # type: ignore[override]  # asyncio takes a bool, aiohttp says None
@@ -187,6 +195,7 @@ class ClientConnection(HttpProtocol):
         if not queued:
             self.close()  # after the response
         if last_request is not None:
+            last_request[HALF_CLOSED_KEY] = True
             _end_body(last_request.content, has_reader=last_request.writer.output_size == 0)
         for body in queued:
             _end_body(body, has_reader=True)

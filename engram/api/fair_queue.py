@@ -5,7 +5,7 @@ worth 16 KiB of text: after a longer text, its tenant skips as many turns as the
 no short request waits for one to finish. While other tenants are active, a tenant has a cooldown between its long texts, during which it
 gets no slot. Only a few long bodies of a tenant are read at a time: the others are not received yet, so they cost no memory.
 
-Health checks, operators' routes, streams, backups, exports and imports never queue.
+Costly reads with a short text pass the `read_queue` first. Health checks, operators' routes, streams, backups, exports and imports never queue.
 """
 
 import asyncio
@@ -95,10 +95,27 @@ class SlotPool:
         self._queues: dict[str, _TenantQueue] = {}
         self._schedule: list[tuple[int, int, _TenantQueue]] = []
         """A heap of all queues by their next turn. An empty one stays until then, as its tenant may have turns to skip."""
+        self._first_waiters: deque[asyncio.Future[None]] = deque()
+        """They come before all queues."""
         self._current_turn = 0
         self._sequence = itertools.count()
         self._cooldown_until_s: dict[str, float] = {}
         """By tenant: when its cooldown ends, or has ended."""
+
+    @property
+    def is_full(self) -> bool:
+        """Whether all slots are in use."""
+        return self.in_use >= self._capacity
+
+    @property
+    def tenant_count(self) -> int:
+        """How many tenants take turns at present."""
+        return len(self._queues)
+
+    def count_waiting(self, tenant: str) -> int:
+        """Return how many requests of a tenant wait for a slot."""
+        queue = self._queues.get(tenant)
+        return 0 if queue is None else len(queue.waiters)
 
     def try_acquire(self, tenant: str = "") -> bool:
         """Take a slot; return False if none is free, or the tenant is in its cooldown. `release` frees it."""
@@ -136,6 +153,19 @@ class SlotPool:
         finally:
             deadline.cancel()
 
+    async def acquire_first(self) -> None:
+        """Take the next free slot, for a request that has had its turn already. It is never refused."""
+        if self.try_acquire():
+            return
+        granted = asyncio.get_running_loop().create_future()
+        self._first_waiters.append(granted)
+        try:
+            await granted
+        except asyncio.CancelledError:
+            if not granted.cancelled():
+                self.release()
+            raise
+
     def release(self, tenant: str = "", cooldown_s: float = 0.0) -> None:
         """Release a slot, and start the next request. `tenant` gets no other slot for `cooldown_s`."""
         if cooldown_s > 0:
@@ -145,6 +175,11 @@ class SlotPool:
 
     def _grant_free_slots(self) -> None:
         """Give the free slots to the next requests."""
+        while self._first_waiters and self.in_use < self._capacity:
+            granted = self._first_waiters.popleft()
+            if not granted.cancelled():
+                self.in_use += 1
+                granted.set_result(None)
         cooling_down: list[tuple[int, int, _TenantQueue]] = []
         while self._schedule and self.in_use < self._capacity:
             turn, _, queue = self._schedule[0]

@@ -10,6 +10,7 @@ from engram.api.auth.origin_guard import OriginGuard
 from engram.api.fair_queue import FairQueue
 from engram.api.http.bodies import BODY_DEADLINE_S
 from engram.api.http.open_streams import OpenStreams
+from engram.api.read_queue import ReadQueue
 from engram.file_formats.extractor import TextExtractor
 from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
@@ -96,6 +97,7 @@ class HandlerServices:
     origin_guard: OriginGuard = field(default_factory=OriginGuard)
     authenticator: Authenticator = field(default_factory=Authenticator)
     fair_queue: FairQueue = field(default_factory=FairQueue)
+    read_queue: ReadQueue = field(default_factory=ReadQueue)
     text_extractor: TextExtractor = field(default_factory=TextExtractor)
     streams: OpenStreams = field(default_factory=OpenStreams)
     recall_mode: RecallMode = "broad"

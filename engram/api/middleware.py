@@ -40,6 +40,7 @@ class MiddlewareChain:
         self.placeholders = [segment[1:-1] for segment in route.path.split("/") if segment.startswith("{")]
         self.writes = route.writes
         self.queue_weight = route.queue_weight
+        self.is_costly_read = route.is_costly_read
         self.is_about_memory = route.is_about_memory
         self.steps = [step for step, is_needed in MIDDLEWARE_STEPS.items() if is_needed(route)]
 
@@ -180,6 +181,7 @@ async def _reject_unreached_index(context: QueryContext[Any], min_index: int) ->
 
 def enter_fair_queue(context: QueryContext[Any], chain: MiddlewareChain) -> Awaitable[None] | None:
     """Wait for the tenant's turn."""
+    context.is_costly_read = chain.is_costly_read
     if chain.route.request:
         context.queue_weight = (
             chain.queue_weight

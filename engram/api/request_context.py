@@ -15,9 +15,10 @@ from aiohttp import web
 
 from engram.api.auth.authenticator import Principal
 from engram.api.auth.rights import NODE_LEVEL_RIGHTS, OPEN_ACCESS, RequiredRight
-from engram.api.fair_queue import SlotPool, UploadSlot
+from engram.api.fair_queue import TURN_BYTES, QueueRejectedError, SlotPool, UploadSlot
 from engram.api.handler_services import HandlerServices
 from engram.api.http.bodies import BODY_BYTES_MAX, check_media_type, decode_json, read_body_bytes, read_json_bytes
+from engram.api.http.connection_limits import HALF_CLOSED_KEY
 from engram.api.http.parameters import Query_co
 from engram.api.http.request_age import parse_age_ms
 from engram.api.memory.attempt import Attempt
@@ -25,9 +26,11 @@ from engram.api.memory.keys import KeyManager
 from engram.api.memory.tenant_memory import TenantMemory
 from engram.api.memory.tenants import TenantManager
 from engram.api.owner_check import ANY_OWNER, check_owner
+from engram.api.read_queue import OVERLOAD_WAIT_S, ReadSlot
 from engram.api.services import NodeServices
 from engram.errors import TimedOutError
 from engram.limits import check_id
+from engram.util.remote_wait import REMOTE_WAIT_HOOK
 
 IDEMPOTENCY_KEY: Final = "Idempotency-Key"
 """The same key leads to the same ids, on every node and after every restart, so a write counts once."""
@@ -41,6 +44,7 @@ class RequestContext:
     """A routed request: its validated parts, and the services needed to handle it."""
 
     __slots__ = (
+        "_read_slot",
         "_services",
         "_slot_acquired_s",
         "_slot_pool",
@@ -50,6 +54,7 @@ class RequestContext:
         "attempt",
         "began_ms",
         "expected_owner",
+        "is_costly_read",
         "memory",
         "node",
         "path_params",
@@ -95,6 +100,8 @@ class RequestContext:
         """That session, if it did not exist when its owner was to be checked."""
         self.queue_weight = 0
         """Weight of each byte of its body in the fair queue, which it joins when the body is complete; 0: it does not."""
+        self.is_costly_read = False
+        self._read_slot: ReadSlot | None = None
         self._slot_pool: SlotPool | None = None
         self._slot_acquired_s = 0.0
         """When it took that slot."""
@@ -117,8 +124,11 @@ class RequestContext:
             check_owner(session, self.expected_owner, may_read=self.access.has_right("read"))
 
     def try_acquire_slot(self, size_bytes: int = 0) -> bool:
-        """Take a slot in the fair queue for a text of that size; return whether one was free. `release_slots` frees it."""
+        """Take a slot in the fair queue for a text of that size; False: call `acquire_slot`. `release_slots` frees it."""
         self.node.fair_queue.count_request(self.access.tenant)
+        return not self.is_costly_read and self._take_free_slot(size_bytes)
+
+    def _take_free_slot(self, size_bytes: int) -> bool:
         slots = self.node.fair_queue.slots_for_size(size_bytes)
         if slots.try_acquire(self.access.tenant):
             self._slot_pool, self._slot_acquired_s = slots, asyncio.get_running_loop().time()
@@ -127,6 +137,33 @@ class RequestContext:
 
     async def acquire_slot(self, size_bytes: int = 0) -> None:
         """Take a slot in the fair queue when the tenant's turn comes; raises like `SlotPool.acquire`."""
+        if self.is_costly_read:
+            await self._begin_costly_read(size_bytes)
+        else:
+            await self._wait_for_slot(size_bytes)
+
+    async def _begin_costly_read(self, size_bytes: int) -> None:
+        """Take the slots of a costly read, unless its client has gone by then."""
+        loop = asyncio.get_running_loop()
+        queue = self.node.read_queue
+        arrived_s = loop.time()
+        was_queued = False
+        if size_bytes <= TURN_BYTES:  # longer ones run one at a time anyway
+            was_queued = queue.slots.is_full
+            self._read_slot = await queue.acquire(self.access.tenant)
+            REMOTE_WAIT_HOOK.set(self._read_slot.lend)
+        if not self._take_free_slot(size_bytes):
+            was_queued = True
+            await self._wait_for_slot(size_bytes)
+        # A read may never await anything. Those that arrived with it would then all run in one step of the event loop.
+        await asyncio.sleep(0)
+        # A client that has hung up looks like one that has only closed its side, and that one gets a free slot.
+        if self._is_disconnected or (was_queued and HALF_CLOSED_KEY in self.request):
+            if loop.time() - arrived_s > OVERLOAD_WAIT_S:
+                queue.note_overload()
+            raise QueueRejectedError("the client closed its connection while the request was queued", "gone")
+
+    async def _wait_for_slot(self, size_bytes: int) -> None:
         slots = self.node.fair_queue.slots_for_size(size_bytes)
         await slots.acquire(self.access.tenant, size_bytes)
         self._slot_pool, self._slot_acquired_s = slots, asyncio.get_running_loop().time()
@@ -141,6 +178,8 @@ class RequestContext:
         if self._slot_pool is not None:
             self.node.fair_queue.release(self._slot_pool, self.access.tenant, self._slot_acquired_s)
             self._slot_pool = None
+        if self._read_slot is not None:
+            self._read_slot.release()
         if self._upload_slot is not None:
             self._upload_slot.release()
 
@@ -152,8 +191,13 @@ class RequestContext:
 
     def check_connected(self) -> None:
         """Raise ConnectionResetError if the client has gone. Any thread may call this."""
-        if (transport := self.request.transport) is None or transport.is_closing():
+        if self._is_disconnected:
             raise ConnectionResetError("the client has gone")
+
+    @property
+    def _is_disconnected(self) -> bool:
+        transport = self.request.transport
+        return transport is None or transport.is_closing()
 
     @property
     def should_end_stream(self) -> bool:

@@ -1,7 +1,7 @@
 """The retry policy: when a call is retried, and on which node. Pure: time and random generator are passed in.
 
 Each known node is tried once, without a pause in between; then comes a backoff. It begins short, because a cluster has a new leader
-after 0.1 to 0.5 seconds.
+after 0.1 to 0.5 seconds. A read that a node refuses as overloaded pauses before every further attempt.
 """
 
 import random
@@ -22,6 +22,13 @@ ATTEMPT_TIMEOUT_S: Final = 10.0
 CLUSTER_ATTEMPT_TIMEOUT_S: Final = 3.0
 """Timeout of the first attempt, for a single node and for one of several: its machine may be down, or hang. Doubled after each attempt
 without an answer, because some requests take long."""
+
+QUEUED_READS: Final = ("/prompt", "/context", "/chat_context", "/search", "/diff")
+"""A busy node answers or refuses these within ATTEMPT_TIMEOUT_S, so they get that in a cluster, too."""
+
+OVERLOAD_BACKOFF_S: Final = 1.0
+OVERLOAD_BACKOFF_S_MAX: Final = 8.0
+"""After `overloaded`, a read waits for `Retry-After` and a random part of this, which doubles each time."""
 
 SLOW_NODE_BYTES_PER_S: Final = 250_000
 """Throughput of a slow node: the timeout grows with the size of the body, whose texts are tokenized and embedded."""
@@ -65,9 +72,11 @@ class RetryState:
         self._deadline_s = now_s + timeout_s
         self._startup_deadline_s = now_s + START_S_MAX
         self._rng = rng
-        self._attempt_timeout_s = CLUSTER_ATTEMPT_TIMEOUT_S if len(nodes) > 1 else ATTEMPT_TIMEOUT_S
+        fails_over_early = len(nodes) > 1 and not call.route.path.endswith(QUEUED_READS)
+        self._attempt_timeout_s = CLUSTER_ATTEMPT_TIMEOUT_S if fails_over_early else ATTEMPT_TIMEOUT_S
         self._attempt_timeout_s += len(call.body or b"") / SLOW_NODE_BYTES_PER_S
         self._backoff_s = BACKOFF_S
+        self._overload_backoff_s = OVERLOAD_BACKOFF_S
         self._retry_after_s = 0.0
         self._tried_nodes: set[str] = set()
         self._failures_by_node: dict[str, str] = {}
@@ -136,6 +145,8 @@ class RetryState:
         if error.code not in _IGNORE_RETRY_AFTER_CODES:
             retry_after = response.headers.get("Retry-After", "")
             self._retry_after_s = max(self._retry_after_s, float(retry_after) if retry_after.isdecimal() else 0.0)
+        if error.code == "overloaded" and not self._call.route.is_write:
+            return self._back_off_from_overload(now_s)
         return self._schedule_next_attempt(now_s, is_outcome_unknown=response.status_code in _OUTCOME_UNKNOWN_STATUSES)
 
     def on_redirect(self, leader: str, now_s: float) -> float:
@@ -153,6 +164,18 @@ class RetryState:
         self._tried_nodes.add(self.node)
         self.node = leader
         return 0.0
+
+    def _back_off_from_overload(self, now_s: float) -> float:
+        """The other members are likely to be as busy. The jitter leaves the next attempt half of the remaining time."""
+        spare_s = self._deadline_s - now_s - self._retry_after_s
+        if spare_s <= 0:
+            return self._schedule_next_attempt(now_s, is_outcome_unknown=False)
+        wait_s = self._retry_after_s + self._rng.uniform(0, min(self._overload_backoff_s, spare_s / 2))
+        self._overload_backoff_s = min(OVERLOAD_BACKOFF_S_MAX, 2 * self._overload_backoff_s)
+        self._retry_after_s = 0.0
+        self._tried_nodes.clear()
+        self.node = next(iter(self._nodes.fallbacks_after(self.node)), self.node)
+        return wait_s
 
     def _schedule_next_attempt(self, now_s: float, *, is_outcome_unknown: bool) -> float:
         self.may_have_applied |= is_outcome_unknown

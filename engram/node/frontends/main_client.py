@@ -40,6 +40,7 @@ from engram.recall.ranking.query_vectors import (
     RemoteEmbeddings,
 )
 from engram.util.clock import Clock
+from engram.util.remote_wait import remote_wait
 from engram.writes.recorder import Receipt
 
 UNREACHABLE_INDEX: Final = 2**62
@@ -169,9 +170,10 @@ class QueryVectorsStub(QueryEmbedder):
     async def embed_remotely(self, query: str, tenant: str) -> RemoteEmbeddings:
         """Let the main process ask the remote embedders. It caches their answers."""
         try:
-            pools = await self.channel.call(
-                EMBED_QUERY, (query[:QUERY_CHARS_MAX], tenant, tracing.propagation_headers())
-            )
+            async with remote_wait():
+                pools = await self.channel.call(
+                    EMBED_QUERY, (query[:QUERY_CHARS_MAX], tenant, tracing.propagation_headers())
+                )
         except UnavailableError:  # too many queries wait there
             return FAILED_REMOTE_EMBEDDINGS
         return pools

@@ -15,6 +15,7 @@ from multidict import CIMultiDict
 
 from engram.api.auth.login import CLIENT_ADDRESS_HEADER
 from engram.api.http.bodies import send_100_continue
+from engram.api.http.connection_limits import HALF_CLOSED_KEY
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY, POLL_INTERVAL_S
 from engram.errors import OverloadedError, unwrap_exception_group
 from engram.node.frontends.fd_passing import send_fd
@@ -95,8 +96,15 @@ class _DisconnectWatcher:
         transport = self._request.transport
         if transport is None or transport.is_closing():
             self._writer.transport.abort()
-        else:
-            self._timer = self._loop.call_later(POLL_INTERVAL_S, self._check_client)
+            return
+        if HALF_CLOSED_KEY in self._request and self.is_request_sent and not self._writer.is_closing():
+            self._writer.write_eof()
+        self._timer = self._loop.call_later(POLL_INTERVAL_S, self._check_client)
+
+    @property
+    def is_request_sent(self) -> bool:
+        """Whether the main process surely has the whole body. The end of a chunked one is written later."""
+        return self._request.content.at_eof() and hdrs.TRANSFER_ENCODING not in self._request.headers
 
 
 async def _forward_request(

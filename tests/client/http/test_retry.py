@@ -5,6 +5,7 @@ import random
 import httpx2
 import pytest
 
+from engram.api.read_queue import READ_QUEUE_TIMEOUT_S
 from engram_client import (
     ConflictError,
     DeniedError,
@@ -88,6 +89,30 @@ def test_retry_after_is_honoured_except_during_elections() -> None:
 
     assert retry.on_error_response(error_response(503, "overloaded", Retry_After="3"), 0) == 3
     assert retry.on_error_response(error_response(503, "no_leader", Retry_After="3"), 0) == 0.1
+
+
+def test_an_overloaded_read_pauses_ever_longer_before_each_member() -> None:
+    retry = make_retry_state(A, B, C, route=routes.BUILD_PROMPT)
+    overloaded = error_response(503, "overloaded", Retry_After="1")
+
+    attempts = [(retry.node, retry.on_error_response(overloaded, 0)) for _ in range(5)]
+    assert attempts == [(A, 2), (B, 3), (C, 5), (A, 9), (B, 9)]
+
+
+def test_an_overloaded_read_ends_with_the_refusal_when_no_time_is_left() -> None:
+    retry = make_retry_state(A, route=routes.BUILD_PROMPT)
+    overloaded = error_response(503, "overloaded", Retry_After="1")
+
+    assert retry.on_error_response(overloaded, 28) == 1.5
+    with pytest.raises(UnavailableError) as raised:
+        retry.on_error_response(overloaded, 29.5)
+    assert raised.value.code == "overloaded"
+
+
+def test_a_prompt_stays_with_its_member_for_longer_than_that_may_queue_it() -> None:
+    prompt, write = (make_retry_state(A, B, route=route) for route in (routes.BUILD_PROMPT, WRITE))
+
+    assert prompt.attempt_timeout(0).read > READ_QUEUE_TIMEOUT_S > write.attempt_timeout(0).read
 
 
 def test_rate_limited_call_waits_for_retry_after() -> None:

@@ -1,0 +1,146 @@
+"""Costly reads: a few run, a burst waits, and under overload the surplus is refused at once."""
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+from aiohttp import ClientSession
+
+from engram.api import read_queue
+from engram.api.fair_queue import QueueRejectedError
+from engram.api.read_queue import ACTIVE_READS_MAX, ReadQueue, ReadSlot
+from engram.api.server import HttpServer
+from tests.api.node import Node
+from tests.api.wire import exchange, read_response, request
+from tests.cluster.waiting import wait_until
+from tests.deadlines import DEADLINE_S
+
+MESSAGE = {"role": "user", "content": "I moved to Oslo."}
+PROMPT = request("POST", "/users/ann/prompt", b"{}")
+
+
+async def occupy(queue: ReadQueue) -> list[ReadSlot]:
+    return [await queue.acquire("default") for _ in range(ACTIVE_READS_MAX)]
+
+
+@pytest.fixture
+def queue(monkeypatch: pytest.MonkeyPatch) -> ReadQueue:
+    """Nothing in it ends by itself."""
+    monkeypatch.setattr(read_queue, "OVERLOAD_END_S", DEADLINE_S)
+    return ReadQueue(wait_s=DEADLINE_S, lease_s=DEADLINE_S)
+
+
+@pytest.fixture
+async def enqueue() -> AsyncIterator:
+    tasks = []
+
+    async def start(queue: ReadQueue, tenants: str) -> list[asyncio.Task[ReadSlot]]:
+        started = [asyncio.get_running_loop().create_task(queue.acquire(tenant)) for tenant in tenants]
+        tasks.extend(started)
+        await asyncio.sleep(0)
+        return started
+
+    yield start
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def test_a_burst_waits_and_is_served_in_order(queue: ReadQueue, enqueue) -> None:
+    slot, _ = await occupy(queue)
+    burst = await enqueue(queue, "a" * 200)
+
+    for task in burst:
+        assert not task.done()
+        slot.release()
+        slot = await task
+
+
+@pytest.mark.usefixtures("queue")
+async def test_after_a_timeout_the_surplus_is_refused_at_once_but_not_another_tenant(enqueue) -> None:
+    queue = ReadQueue(wait_s=0.02, lease_s=DEADLINE_S)
+    await occupy(queue)
+    with pytest.raises(QueueRejectedError, match=r"queued for 0\.02 s"):
+        await queue.acquire("a")
+
+    errors = await asyncio.gather(*await enqueue(queue, "aaaab"), return_exceptions=True)
+    assert [error.reason for error in errors] == ["late", "late", "full", "full", "late"]
+
+
+async def test_a_burst_waits_again_when_the_overload_is_over(
+    queue: ReadQueue, enqueue, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(read_queue, "OVERLOAD_END_S", 0)
+    await occupy(queue)
+    queue.note_overload()
+
+    assert not any(task.done() for task in await enqueue(queue, "a" * 20))
+
+
+async def test_slow_reads_do_not_hold_up_the_others() -> None:
+    queue = ReadQueue(wait_s=DEADLINE_S, lease_s=0.001)
+    slots = [*await occupy(queue), *await occupy(queue)]
+
+    for slot in slots:
+        slot.release()
+    assert (queue.slots.in_use, queue.overdue_count) == (0, 0)
+
+
+async def test_a_read_lends_its_slot_and_gets_the_next_one(queue: ReadQueue, enqueue) -> None:
+    lender, other = await occupy(queue)
+    borrower, later = await enqueue(queue, "aa")
+
+    async with lender.lend():
+        await borrower
+        asyncio.get_running_loop().call_soon(other.release)
+    assert (later.done(), queue.slots.in_use, queue.lending_count) == (False, ACTIVE_READS_MAX, 0)
+
+
+@pytest.fixture
+async def occupied(node: Node, queue: ReadQueue) -> list[ReadSlot]:
+    """Request it before `server` or `http`."""
+    node.read_queue = queue
+    return await occupy(queue)
+
+
+@pytest.mark.slow
+async def test_writes_pass_while_every_costly_read_is_refused(
+    occupied: list[ReadSlot], queue: ReadQueue, http: ClientSession, enqueue
+) -> None:
+    await enqueue(queue, ["default"] * ACTIVE_READS_MAX)
+    queue.note_overload()
+
+    assert (await http.post("/users/ann/messages", json=MESSAGE)).status == 204
+    assert (await http.get("/users/ann/messages")).status == 200
+    for refused in (
+        await http.post("/users/ann/prompt"),
+        await http.post("/users/ann/prompt", json={"system": "Be kind. " * 1_000}),
+        await http.post("/users/ann/search", json={"query": "Oslo"}),
+        await http.post("/documents/search", json={"query": "Oslo"}),
+        await http.get("/users/ann/context"),
+        await http.get("/users/ann/diff"),
+        await http.get("/knowledge/global"),
+    ):
+        problem = await refused.json()
+        assert (refused.status, problem["code"], refused.headers["Retry-After"]) == (503, "overloaded", "1")
+
+
+@pytest.mark.slow
+async def test_nothing_is_computed_for_a_client_that_hung_up_in_the_queue(
+    occupied: list[ReadSlot], queue: ReadQueue, server: HttpServer, http: ClientSession
+) -> None:
+    async def is_queued() -> bool:
+        return queue.slots.count_waiting("default") > 0
+
+    reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
+    writer.write(PROMPT)
+    writer.write_eof()
+    await wait_until(is_queued, "the prompt is queued", within_s=DEADLINE_S)
+    occupied[0].release()
+
+    assert (await read_response(reader)).status == 503
+    writer.close()
+    metrics = await (await http.get("/metrics")).text()
+    assert 'engram_http_turned_away_total{reason="gone"} 1' in metrics
+    assert "engram_memory_context_requests_total 0" in metrics
+    assert (await exchange(server, PROMPT, half_close=True)).status == 200, "one that need not queue is served"
