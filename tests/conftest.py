@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import itertools
+import logging
 import os
 import socket
 import sys
@@ -16,6 +17,7 @@ from blockbuster import BlockBuster, blockbuster_ctx
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 import engram  # noqa: F401  first of all: it sets what C libraries read from the environment when they are imported
+from engram.observability import analysis_failures
 from engram.settings.folder_models import apply_folder_models
 from tests.deadlines import DEADLINE_S
 from tests.server_process import ServerProcess, find_free_port
@@ -163,6 +165,17 @@ def ignore_checkout_data(pytestconfig: pytest.Config) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("engram.settings.config.apply_folder_models", apply_unless_checkout)
         yield
+
+
+@pytest.fixture(autouse=True)
+def no_analysis_failures() -> Iterator[None]:
+    """Fail a test in which a rule has raised: a node only logs that, and goes on."""
+    records: list[logging.LogRecord] = []
+    logger = logging.getLogger(analysis_failures.__name__)
+    logger.addFilter(records.append)
+    yield
+    logger.removeFilter(records.append)
+    assert [f"{record.error} at {record.place}" for record in records] == []
 
 
 @pytest.fixture

@@ -94,6 +94,8 @@ class ServerProcess:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self.end()
+        failures = [line for line in self.log.splitlines() if "a text could not be analysed" in line]
+        assert not failures, f"a rule has raised, which the node has only logged: {failures[0]}"
 
     @property
     def pid(self) -> int:

@@ -701,7 +701,8 @@ export interface Context {
   arguments?: Record<string, unknown> | null;
   /**
    * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-   * because a part of a wide scope could not be searched, or because files were not indexed yet.
+   * because a part of a wide scope could not be searched, because files were not indexed yet, or because a text
+   * could not be analysed.
    */
   degraded?: boolean;
   /** With `explain`: how the memories were chosen. */
@@ -979,8 +980,8 @@ export interface SessionContextBody {
   /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
   now?: string | null;
   /**
-   * Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-   * `+00:00`, or if it repeats a trace of this node that had the date.
+   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
+   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
    */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
@@ -999,8 +1000,8 @@ export interface SessionContextBody {
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless
-   * they are those of a trace that the node still has.
+   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+   * `strict`, unless they are those of a trace that the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1046,8 +1047,8 @@ export interface PromptBody {
   /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
   now?: string | null;
   /**
-   * Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-   * `+00:00`, or if it repeats a trace of this node that had the date.
+   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
+   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
    */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
@@ -1066,8 +1067,8 @@ export interface PromptBody {
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless
-   * they are those of a trace that the node still has.
+   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+   * `strict`, unless they are those of a trace that the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1102,8 +1103,8 @@ export interface ContextBody {
   /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
   now?: string | null;
   /**
-   * Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-   * `+00:00`, or if it repeats a trace of this node that had the date.
+   * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
+   * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
    */
   today?: boolean | null;
   /** Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`. */
@@ -1122,8 +1123,8 @@ export interface ContextBody {
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
    * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless
-   * they are those of a trace that the node still has.
+   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+   * `strict`, unless they are those of a trace that the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1267,7 +1268,8 @@ export interface SearchResults {
   results: Array<HitView>;
   /**
    * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-   * because a part of a wide scope could not be searched, or because files were not indexed yet.
+   * because a part of a wide scope could not be searched, because files were not indexed yet, or because a text
+   * could not be analysed.
    */
   degraded?: boolean;
   /** Sessions not searched, as the scope is too wide. */

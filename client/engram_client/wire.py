@@ -753,7 +753,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Of a prompt: those of the provider's call."""
     degraded: bool = False
     """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-    because a part of a wide scope could not be searched, or because files were not indexed yet."""
+    because a part of a wide scope could not be searched, because files were not indexed yet, or because a text could
+    not be analysed."""
     explain: "ContextExplained | None" = None
     """With `explain`: how the memories were chosen."""
 
@@ -998,8 +999,8 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-    `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
+    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: Format | None = None
@@ -1014,8 +1015,8 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless they
-    are those of a trace that the node still has."""
+    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+    `strict`, unless they are those of a trace that the node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1051,8 +1052,8 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-    `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
+    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: str | None = None
@@ -1067,8 +1068,8 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless they
-    are those of a trace that the node still has."""
+    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+    `strict`, unless they are those of a trace that the node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     system: str | None = None
@@ -1096,8 +1097,8 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     now: str | None = None
     """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
     today: bool | None = None
-    """Adds the weekday and date. Default: true if `now` is given; with `as_of`, only if its offset is not `Z` or
-    `+00:00`, or if it repeats a trace of this node that had the date."""
+    """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
+    `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
     explain: bool | None = None
     """Explains how memories were chosen, and adds their `score`, `similarity` and `excerpt`."""
     format: Format | None = None
@@ -1112,8 +1113,8 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
     2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; with both `as_of` and `now`, `strict`, unless they
-    are those of a trace that the node still has."""
+    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
+    `strict`, unless they are those of a trace that the node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1253,7 +1254,8 @@ class SearchResults(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What was found."""
     degraded: bool = False
     """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
-    because a part of a wide scope could not be searched, or because files were not indexed yet."""
+    because a part of a wide scope could not be searched, because files were not indexed yet, or because a text could
+    not be analysed."""
     sessions_left_out: int = 0
     """Sessions not searched, as the scope is too wide."""
     explain: "ScopeExplained | None" = None

@@ -6,6 +6,7 @@ from typing import Final
 
 from engram.events import MetadataValue, Role
 from engram.inference.secret_detection import TYPED_CHARACTERS_MAX, find_secrets, names_secret
+from engram.observability.analysis_failures import log_analysis_failure
 from engram.projections.primary.recent_activity import FirstAndLastMessages
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.text.masking import mask_codes, mask_secrets
@@ -33,8 +34,16 @@ def build_session_title(session: SessionRow, ends: FirstAndLastMessages) -> str 
     )
     if client_title or opening is None:
         return client_title
+    try:
+        return _derive_title(ends.first, opening.role)
+    except Exception as error:  # noqa: BLE001 - one text must not break the list of sessions
+        log_analysis_failure("the session gets no title", error, session_id=session.session_id)
+        return None
+
+
+def _derive_title(messages: Sequence[MessageRow], role: Role) -> str | None:
     greeting = None
-    for text in _iter_title_texts(ends.first, opening.role):
+    for text in _iter_title_texts(messages, role):
         if not is_small_talk(text):
             return first_sentence(text)
         greeting = greeting or first_sentence(text)

@@ -126,7 +126,7 @@ class ContextInputs(NamedTuple):
     @property
     def is_greeting(self) -> bool:
         """Whether the user has made only small talk. "Thanks" in the middle of a task is none: the task goes on."""
-        if self.question is not None:
+        if self.question is not None or self.request.query_source != "chat":
             return False
         messages = take_since_last_pause(sorted([*self.sources.task, *self.sources.recent], key=attrgetter("ordinal")))
         said = [message.text for message in messages if has_user_text(message)]

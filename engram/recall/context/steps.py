@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from engram.projections.primary.recall_rows import is_indexed
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.assembly import admit_candidates
 from engram.recall.context.evidence_reader import read_evidence
+from engram.recall.context.fault_isolation import skip_faulty_messages
 from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSources, SourceLoader
 from engram.recall.context.kinds.facts import read_facts_section
 from engram.recall.context.kinds.files import FilesSection, read_files_section
@@ -111,11 +113,23 @@ class ContextSteps:
         result = await self.search(inputs, notes)
         files = await read_files_section(self.searcher, inputs)
         self._timer.end_stage("search")
-        instructions = await read_instructions(self._reads, inputs, result, _choose_profile(request, notes))
-        sections += [*files.sections, instructions.section]
+        return await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
+
+    async def _admit(
+        self,
+        inputs: ContextInputs,
+        sections: Sequence[ListSection],
+        files: FilesSection,
+        notes: Profile,
+        result: SearchResult,
+    ) -> Recalled:
+        instructions = await read_instructions(self._reads, inputs, result, _choose_profile(inputs.request, notes))
+        sections = [*sections, *files.sections, instructions.section]
         evidence = await read_evidence(self._reads, inputs, result, instructions, notes.messages)
         admission = Admission(evidence, inputs.count_tokens)
         candidates = admit_candidates(choose_recall(inputs), sections, result.selection, notes, admission)
+        if admission.has_failed:
+            result = result._replace(degraded=True)
         return Recalled(inputs, candidates, result, files, notes, instructions)
 
     def build_inputs(self, request: ContextRequest, sources: ContextSources) -> ContextInputs:
@@ -123,8 +137,7 @@ class ContextSteps:
         now_ms = self._clock.now_ms() if request.now_ms is None else request.now_ms
         known = {(str(request.conversation), message.message_id) for message in sources.previous_turns}
         request = request._replace(without=request.without._replace(messages=request.without.messages | known))
-        last, before = sources.task or sources.recent, sources.recent or sources.previous_turns
-        question = build_context_query(request.query, last, before, now_ms, sources.utc_offset_min)
+        question = _build_question(request, sources, now_ms)
         if request.guess_tokens and question is not None and resembles_small_talk(question.own_text):
             question = None
         takes_guesses = request.guess_tokens and question and question.takes_guesses(in_full=request.recall == "full")
@@ -141,14 +154,19 @@ class ContextSteps:
 
     async def admit_further(
         self, recalled: Recalled, inputs: ContextInputs, result: SearchResult, question: ContextQuery
-    ) -> ContextCandidates:
+    ) -> Recalled:
         """Return the messages of a further search, as far as they may be shown for `question`."""
+        return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question), result)
+
+    async def _admit_further(
+        self, recalled: Recalled, inputs: ContextInputs, question: ContextQuery, result: SearchResult
+    ) -> Recalled:
         notes = recalled.notes
         present = inputs._replace(question=question)
         evidence = await read_evidence(self._reads, present, result, recalled.instructions, notes.messages)
         admission = Admission(evidence, inputs.count_tokens)
         candidates = admit_candidates(choose_recall(inputs), (), result.selection, notes, admission)
-        return replace(candidates, sections=())
+        return recalled._replace(inputs=inputs, candidates=replace(candidates, sections=()), result=result)
 
     def build_response(self, recalled: Recalled, packed: PackedContext) -> Context:
         """Return the response, with an explanation if the request asks for one."""
@@ -178,6 +196,19 @@ async def run_packing(pack: Callable[[], T], tokens: int, message_count: int) ->
     if tokens <= INLINE_TOKENS_MAX and message_count <= INLINE_MESSAGES_MAX:
         return pack()
     return await asyncio.to_thread(pack)
+
+
+def _build_question(request: ContextRequest, sources: ContextSources, now_ms: int) -> ContextQuery | None:
+    last = sources.task or sources.recent
+    match request.query_source:
+        case "chat":
+            before = sources.recent or sources.previous_turns
+            return build_context_query(request.query, last, before, now_ms, sources.utc_offset_min)
+        case "question":
+            own = () if request.query else last[-1:]
+            return build_context_query(request.query, own, (), now_ms, sources.utc_offset_min)
+        case "nothing":
+            return None
 
 
 def _choose_profile(request: ContextRequest, notes: Profile) -> Profile:

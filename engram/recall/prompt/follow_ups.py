@@ -45,6 +45,8 @@ async def carry_memories(steps: ContextSteps, own: Recalled) -> Recalled:
     has_limit = request.long_term_top_k is not None or request.similarity_threshold is not None
     if question is None or question.message is None or has_limit or not own.outside_count:
         return own
+    if request.query_source != "chat":
+        return own
     if not (request.guess_tokens or depends_on_earlier_turns(question.own_text)):
         return own
     followed = [each for each in find_followed_requests(sources.recent) if each.is_likely or request.guess_tokens]
@@ -78,8 +80,7 @@ async def _recall_earlier(
     result = await steps.search(inputs, own.notes)
     # Without its own words it asks for no secret. If it does, its own search finds that.
     present = question._replace(text=inputs.question_text, own_text="", offer="", includes_previous_turns=True)
-    candidates = await steps.admit_further(own, inputs, result, present)
-    return own._replace(inputs=inputs, candidates=candidates, result=result)
+    return await steps.admit_further(own, inputs, result, present)
 
 
 def _grant_room(groups: Sequence[Group], own: Recalled, text: str, likely: Sequence[Recalled]) -> CarriedMemories:

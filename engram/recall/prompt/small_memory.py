@@ -57,8 +57,10 @@ async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequen
     # Only in the first turn does a mere "yes" stand next to the open questions of other chats.
     is_mere_reply = question is not None and question.is_mere_reply and is_first_turn
     no_question = ContextQuery("", None, "", is_personal=False, is_mere_reply=is_mere_reply)
-    candidates = await steps.admit_further(recalled, inputs, result, no_question)
-    return _list_messages(candidates)
+    admitted = await steps.admit_further(recalled, inputs, result, no_question)
+    if admitted.result.degraded and not recalled.result.degraded:
+        return None  # it would lack a message, and the prompt would not say so
+    return _list_messages(admitted.candidates)
 
 
 def _list_messages(candidates: ContextCandidates) -> list[SearchHit]:

@@ -25,6 +25,7 @@ from engram.recall.index.session import (
     HAS_SEVERAL_CALLS,
     IS_PRIVATE,
     IS_QUESTION,
+    IS_UNREADABLE,
     NUMBERS_BITS,
     OFF_THE_RECORD,
     PLEA_SHIFT,
@@ -182,6 +183,12 @@ class ScopeFrame:
     def private_rows(self) -> Numbers:
         """Those of private messages, and of their replies."""
         return np.flatnonzero(self.flags & IS_PRIVATE)
+
+    @cached_property
+    def unreadable_rows(self) -> list[int]:
+        """Those whose texts could not be analysed."""
+        rows: list[int] = np.flatnonzero(self.flags & IS_UNREADABLE).tolist()
+        return rows
 
     @cached_property
     def mean_length(self) -> float:

@@ -10,6 +10,7 @@ from engram.recall.index.session import (
     HAS_INSTRUCTION,
     HAS_SECRET,
     IS_PRIVATE,
+    IS_UNREADABLE,
     MAY_REVOKE_INSTRUCTION,
     OFF_THE_RECORD,
     PLEA_SHIFT,
@@ -117,7 +118,7 @@ def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping
     return {
         timeline.find_key(row): timeline.find_key(answer)
         for row, answer in answers.items()
-        if answer is not None and not timeline.frame.flags[answer] & IS_PRIVATE
+        if answer is not None and not timeline.frame.flags[answer] & (IS_PRIVATE | IS_UNREADABLE)
     }
 
 
@@ -160,7 +161,8 @@ def _find_previous_exchange(timeline: Timeline, row: int) -> list[FlaggedKey]:
     if row == timeline.find_session_rows(row).start:
         return []
     exchange = timeline.find_exchange(row - 1)
-    return [_flag_key(timeline, each) for each in (exchange.request, exchange.answer) if each is not None]
+    keys = [_flag_key(timeline, each) for each in (exchange.request, exchange.answer) if each is not None]
+    return [key for key in keys if not key.flags & IS_UNREADABLE]
 
 
 def _flag_key(timeline: Timeline, row: int) -> FlaggedKey:

@@ -1,4 +1,4 @@
-"""Takes the proposals of one context through the rules, and records what they withhold and add. Pure."""
+"""Takes the proposals of one context through the rules, and records what they withhold and add."""
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -6,10 +6,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from engram.observability.analysis_failures import log_analysis_failure
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.lines import Line, MessageKind, PieceKind
-from engram.recall.context.admission.rules import PLEA_SUBJECTS, admit
+from engram.recall.context.admission.rules import PLEA_SUBJECTS, Decision, admit
 from engram.recall.context.layout.response_items import ContextPiece, replace_text
 from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.selection.guess_groups import Guess
@@ -41,6 +42,8 @@ class Admission:
         self._pleas_for_pieces: list[Sequence[SearchHit]] = []
         self._withheld: dict[MessageKey, SearchHit] = {}
         self._has_personal_piece = False
+        self.has_failed = False
+        """Whether a piece is left out because a rule has raised."""
 
     def admit_matches(self, hits: Sequence[SearchHit], kind: MessageKind) -> list[SearchHit]:
         """Return what may be shown of the matches and the messages around them."""
@@ -70,31 +73,44 @@ class Admission:
     def admit_section(self, section: ListSection) -> ListSection:
         """Return a list section as it may be shown. Its pieces can be masked, but no rule withholds one."""
         if section.unrelated_rows:
-            section = replace(section, unrelated_rows=list(map(self._mask_unrelated, section.unrelated_rows)))
+            unrelated = filter(None, map(self._mask_unrelated, section.unrelated_rows))
+            section = replace(section, unrelated_rows=list(unrelated))
         masked: dict[int, ContextPiece] = {}
+        failed: set[int] = set()
         for row in section.rows:
             kind: PieceKind = "guessed_passage" if section.is_guess(row) else PIECE_KINDS[section.name]
             session_key = self._evidence.session_key if kind == "summary" else None
-            decision = admit(Line(kind, row.text, session_key), self._evidence)
-            assert decision.text is not None, "no rule withholds a piece"
+            decision = self._admit_piece(Line(kind, row.text, session_key), row)
+            if decision.text is None:
+                failed.add(id(row))
+                continue
             self._has_personal_piece |= kind in PLEA_SUBJECTS
             if decision.companions:
                 self._pleas_for_pieces.append(decision.companions)
             if decision.rules:
                 masked[id(row)] = replace_text(row, decision.text, self._count_tokens(decision.text))
-        if not masked:
+        if not (masked or failed):
             return section
         return replace(
             section,
-            rows=[masked.get(id(row), row) for row in section.rows],
-            by_priority=[masked.get(id(row), row) for row in section.by_priority],
+            rows=[masked.get(id(row), row) for row in section.rows if id(row) not in failed],
+            by_priority=[masked.get(id(row), row) for row in section.by_priority if id(row) not in failed],
             masked_rows=list(masked.values()),
         )
 
-    def _mask_unrelated(self, passage: ContextPiece) -> ContextPiece:
+    def _admit_piece(self, line: Line, piece: ContextPiece) -> Decision:
+        try:
+            return admit(line, self._evidence)
+        except Exception as error:  # noqa: BLE001 - whatever a rule raises, the other pieces are shown
+            log_analysis_failure("it is not shown", error, kind=line.kind, log_index=piece.log_index)
+            self.has_failed = True
+            return Decision(None, ())
+
+    def _mask_unrelated(self, passage: ContextPiece) -> ContextPiece | None:
         """An explanation quotes a passage that is left out."""
-        decision = admit(Line("guessed_passage", passage.text), self._evidence)
-        assert decision.text is not None, "no rule withholds a piece"
+        decision = self._admit_piece(Line("guessed_passage", passage.text), passage)
+        if decision.text is None:
+            return None
         return replace_text(passage, decision.text, self._count_tokens(decision.text)) if decision.rules else passage
 
     def needs_pleas(self, memories: Mapping[MessageKey, SearchHit], recent: Sequence[MessageRow]) -> bool:

@@ -284,7 +284,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         bool,
         Meta(
             description="true: matches may be missing, because the embedder was unavailable and only words and times were compared, "
-            "because a part of a wide scope could not be searched, or because files were not indexed yet"
+            "because a part of a wide scope could not be searched, because files were not indexed yet, or because a "
+            "text could not be analysed"
         ),
     ] = False
     explain: Annotated[ContextExplained | None, Meta(description="with `explain`: how the memories were chosen")] = None
