@@ -12,7 +12,7 @@ PROGRAM: Final = "engram-hook"
 
 WINDOWS_PATH_CHARACTERS_MAX: Final = 32_768
 
-_WORD: Final = re.compile(r"""(?:&\s++)?+((?:'[^']*+'?|"[^"]*+"?|\\ |[^\s'"])++)""")
+_WORD: Final = re.compile(r"""(?>&\s++)?+((?>'[^']*+'?|"[^"]*+"?|\\ |[^\s'"])++)""")
 """A word of any shell, with PowerShell's call operator."""
 
 _PLAIN_PATH: Final = re.compile(r"[\w:/.~+-]++")

@@ -123,9 +123,9 @@ def _match_link(text: str, position: int) -> re.Match[str] | None:
 
 def _find_value_end(text: str, start: int, quote: str, limit: int) -> int:
     if quote:
-        value = re.compile(r"(\\?[\"'`]|\*\*)(?:(?!\1)\\?[^\r\n])*+").match(text, start - len(quote), limit)
+        value = re.compile(r"(\\?[\"'`]|\*\*)(?>(?!\1)\\?[^\r\n])*+").match(text, start - len(quote), limit)
     else:
-        value = re.compile(r"(?:(?!</|[&;][\w ]{1,30}+=|[.,;)]{1,3}+(?:\s|$))[^\s\"'`\\])*+").match(text, start, limit)
+        value = re.compile(r"(?>(?!</|[&;][\w ]{1,30}+=|[.,;)]{1,3}+(?:\s|$))[^\s\"'`\\])*+").match(text, start, limit)
     assert value is not None, "a value may be empty"
     return value.end()
 
@@ -170,7 +170,7 @@ def _is_secret(kind: _Kind, candidate: _Candidate) -> bool:
         return _is_password(candidate)
     if kind == "key" or len(value) < _TOKEN_CHARACTERS_MIN or " " in value or not _is_assignment(candidate):
         return False
-    if not quote and re.fullmatch(r"(?:[A-Z][a-z]++\d*+){2,}+", value) and ":" in sign:  # a type
+    if not quote and re.fullmatch(r"(?>[A-Z][a-z]++\d*+){2,}+", value) and ":" in sign:  # a type
         return False
     is_lexical = name.lower() == "token"  # parsers have tokens, too
     return (
@@ -195,7 +195,7 @@ def _is_password(candidate: _Candidate) -> bool:
         is_prose = sign != "=" and re.match(r"(?:-|option|flag|argument)|\S++ [a-z']++ [a-z]", value + following)
         return is_unusual or not (is_prose or following.startswith((",", ")")))
     is_alone = not following.strip(" \r|") or following.lstrip().startswith(("#", "</"))
-    is_type = bool(re.fullmatch(r"(?:[A-Z][a-z]++){2,}+|[a-z]++(?:_[a-z]++)++", value))
+    is_type = bool(re.fullmatch(r"(?>[A-Z][a-z]++){2,}+|[a-z]++(?>_[a-z]++)++", value))
     return is_unusual or (is_alone and "=" not in sign and not is_type)
 
 
@@ -211,9 +211,9 @@ def _is_assignment(candidate: _Candidate) -> bool:
 
 def _is_expression(value: str) -> bool:
     """Return whether an unquoted value is a call, an attribute, an operator or a small number."""
-    if re.match(r"[=>]|[&*!]?[A-Za-z_]\w*+(?:(?:\??\.|::|->)\w++)*+!?(?:[(\[]|<[A-Z\w]\w*+[>,])|[\d_.,]{1,5}$", value):
+    if re.match(r"[=>]|[&*!]?[A-Za-z_]\w*+(?>(?:\??\.|::|->)\w++)*+!?(?:[(\[]|<[A-Z\w]\w*+[>,])|[\d_.,]{1,5}$", value):
         return not _looks_random(re.split(r"[(\[<]", value)[0])
-    return bool(re.fullmatch(r"[A-Za-z_]\w*+(?:(?:\??\.|::|->)[A-Za-z_]\w*+)++!?", value)) and not _looks_random(value)
+    return bool(re.fullmatch(r"[A-Za-z_]\w*+(?>(?:\??\.|::|->)[A-Za-z_]\w*+)++!?", value)) and not _looks_random(value)
 
 
 def _is_term(value: str) -> bool:

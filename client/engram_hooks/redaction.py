@@ -55,7 +55,7 @@ def redact_blocks(text: str) -> str:
     if "PRIVATE KEY" not in text:
         return text
     return re.sub(
-        r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,10}-----(?:[^-]++|-(?!----END ))*+(?:-----END [A-Z ]{0,40}-----)?",
+        r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,10}-----(?>[^-]++|-(?!----END ))*+(?:-----END [A-Z ]{0,40}-----)?",
         SECRET,
         text,
     )

@@ -70,7 +70,7 @@ def _is_rule(sentence: str) -> bool:
     if re.search(r"\b(?:from now on|going forward)\b|^(?:in (?:the )?future|(?:new |house |as a )?rule)[,:]", sentence):
         return True
     opening = re.match(
-        r"(?:(?:and|but|also|please|ok|okay|so|no|btw|remember|important|note|in this \w++|here|we|you|must|should)[,:]?+ )*+",
+        r"(?>(?:and|but|also|please|ok|okay|so|no|btw|remember|important|note|in this \w++|here|we|you|must|should)[,:]?+ )*+",
         sentence,
     )
     for clause in (

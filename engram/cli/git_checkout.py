@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 _URL_START: Final = re.compile(r"\A(?:[a-z+]++://)?(?:[^/@]*+@)?")
 """The protocol and the credentials."""
 
-_CONFIG_LINE: Final = re.compile(r"""\s*+(?:\[([^]]*+)\])?\s*+(?:([\w-]++)\s*+=((?:[^"#;]|"[^"]*+")*+))?""")
+_CONFIG_LINE: Final = re.compile(r"""\s*+(?:\[([^]]*+)\])?\s*+(?:([\w-]++)\s*+=((?>[^"#;]|"[^"]*+")*+))?""")
 """A section, or a name and its value without the comment, or both."""
 
 INCLUDE_DEPTH_MAX: Final = 3

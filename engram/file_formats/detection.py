@@ -41,10 +41,10 @@ _OTHER_SIGNATURES: Final[Mapping[str, tuple[int, bytes | tuple[bytes, ...]]]] = 
 DOCUMENT_SUFFIXES: Final = {"pdf", "doc", "docx", "ppt", "pptx", "xls", "xlsx", "odt", "odp", "ods", "rtf", "epub"}
 
 # An XML declaration and comments may come first.
-_HTML_START: Final = re.compile(r"\A(?:\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype\s+html|html)[\s>]", re.IGNORECASE)
+_HTML_START: Final = re.compile(r"\A(?>\s|<\?xml[^<>]*>|<!--[^<>]*>)*+<(!doctype\s+html|html)[\s>]", re.IGNORECASE)
 
 # A mailbox has a line before the headers of each message.
-_MAIL_HEADERS: Final = re.compile(r"\A(?:From .*\n)?(?:[!-9;-~]{1,78}:.*\n(?:[ \t].*\n)*+){2,}+(?:\r?\n|.*\Z)")
+_MAIL_HEADERS: Final = re.compile(r"\A(?:From .*\n)?(?>[!-9;-~]{1,78}:.*\n(?>[ \t].*\n)*+){2,}+(?:\r?\n|.*\Z)")
 _MAIL_FIELD: Final = re.compile(r"^(?:MIME-Version|Received|DKIM-Signature): ", re.IGNORECASE | re.MULTILINE)
 _MAIL_SUFFIXES: Final = {"eml", "mbox", "mht", "mhtml"}
 

@@ -29,13 +29,13 @@ WINDOW_LINES: Final = 1_000
 """Lines of Markdown that are parsed at once, so that the first passages of a long file come quickly."""
 
 FOOTNOTE: Final = re.compile(r"^\[\^([^\]\s]{1,64})\]: ?(.*(?:\n(?: {4}|\t).*)*)", re.MULTILINE)
-_RULE: Final = r"[ \t]*+\|?+(?:[ \t]*+:?-++:?[ \t]*+\|)++(?:[ \t]*+:?-++:?)?[ \t]*+$"
-_MARKDOWN_TABLE: Final = re.compile(rf"^(?=[^|\n]*+\|)(.++)\n{_RULE}((?:\n(?=[^|\n]*+\|).++)*+)", re.MULTILINE)
+_RULE: Final = r"[ \t]*+\|?+(?>[ \t]*+:?-++:?[ \t]*+\|)++(?:[ \t]*+:?-++:?)?[ \t]*+$"
+_MARKDOWN_TABLE: Final = re.compile(rf"^(?=[^|\n]*+\|)(.++)\n{_RULE}((?>\n(?=[^|\n]*+\|).++)*+)", re.MULTILINE)
 _CELL_END: Final = re.compile(r"(?<!\\)\|")
 
 _CONVERTED_BLOCK: Final = re.compile(
     r"^(?:(?P<marks>#{1,6}) (?P<title>.*)|(?P<fence>`{3,}+)\n(?s:.*?)(?:^(?P=fence)$|\Z)"
-    r"|(?P<header>\| .*)\n\| ---.*(?P<rows>(?:\n\| .*)*+)|\[\^(?P<label>[^\]\s]{1,64})\]: ?(?P<note>.*))",
+    r"|(?P<header>\| .*)\n\| ---.*(?P<rows>(?>\n\| .*)*+)|\[\^(?P<label>[^\]\s]{1,64})\]: ?(?P<note>.*))",
     re.MULTILINE,
 )
 _CONVERTED_ESCAPE: Final = re.compile(r"^\\(?=\\*+(?:#{1,6} |\| |```|\[\^[^\]\s]+\]:))", re.MULTILINE)

@@ -22,7 +22,7 @@ KEYS_MAX: Final = 3
 
 _LABELLED: Final = re.compile(r"[^\W\d]+\.? [A-Z]?\d[\d.]*[.:]? [A-Z]")
 """The start of a caption, such as "Table 3. Doses of …"."""
-_LEADER: Final = re.compile(r"(?<=[^ .…])(?: ?[.…]){4,}+$")
+_LEADER: Final = re.compile(r"(?<=[^ .…])(?> ?[.…]){4,}+$")
 _SUBTOTAL: Final = re.compile(r"sub[- ]?total", re.IGNORECASE)
 _BULLETS: Final = ("•", "·", "- ", "\N{EN DASH} ")
 _YEAR: Final = re.compile(r"(?:19|20)\d\d\b(?![.,])")

@@ -24,7 +24,7 @@ _PYTHON_LITERALS: Final = {"True": "true", "False": "false", "None": "null"}
 _value_start: Final = re.compile(r"""\{\s*+(?:["'}/]|\w++\s*+:)|\[\s*+[{\]]""")
 """Not every bracket: prose has "[1]"."""
 _json_token: Final = re.compile(
-    r"""(?P<string>"(?:[^"\\]|\\.)*+"?)|'(?P<single_quoted>(?:[^'\\]|\\.)*+)'?|(?P<comment>//[^\n]*+)|\w++|\S""",
+    r"""(?P<string>"(?>[^"\\]|\\.)*+"?)|'(?P<single_quoted>(?>[^'\\]|\\.)*+)'?|(?P<comment>//[^\n]*+)|\w++|\S""",
     re.DOTALL,
 )
 _escape_or_quote: Final = re.compile(r'\\.|"', re.DOTALL)

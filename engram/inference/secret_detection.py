@@ -19,12 +19,12 @@ _IS = r"(?:[\"']? ?[:=：は是]| (?:is|was|ist|lautet|est|es|é|è|är)\b:?)(?:
 _TRANSLATED = re.compile(r"(?i)passwort|kennwort|mot de passe|contraseña|senha|wachtwoord|lösenord|暗証番号")
 _SAID = re.compile(  # any word can be a password, if the sentence says so and ends there
     rf"(?i)(?<!1)(?:pass(?:word|wd|phrase|code)|\bpwd?|security (?:question|answer))(?: (?:for|to|on|of|from)(?: [\w'-]++){{1,3}}?)?{_IS}"
-    r"(?:[\"'`“]([^\"'`”\n]{3,99}+)|(\w{4}(?: \w{4}){3}|(?:an? )?(?:[^\s,.;\u3002\uff0c]|(?<=\w{4})\.(?=\w)){1,99}+)"
+    r"(?:[\"'`“]([^\"'`”\n]{3,99}+)|(\w{4}(?: \w{4}){3}|(?:an? )?(?>[^\s,.;\u3002\uff0c]|(?<=\w{4})\.(?=\w)){1,99}+)"
     r"(?=[,.;](?!\w)|[\u3002\uff0c]|\s*+$|\n| (?:and|but|so)\b))"
     r"|\b(\w{4,99}+) (?:as|is) (?:my|our|his|her|their) (?:\w++ )?password\b(?! manager)|pass(?:word|phrase) (\w++[!@#$%&*]\w++)"
 )
 _IN_URL = re.compile(r"://[^\s:/@]{0,99}+:([^\s/@]{4,99}+)@")
-_RECOVERY_PHRASE = re.compile(r"(?<![\w'])[a-z]{3,8}+(?: [a-z]{3,8}+\b){11,}+")
+_RECOVERY_PHRASE = re.compile(r"(?<![\w'])[a-z]{3,8}+(?> [a-z]{3,8}+\b){11,}+")
 _KNOWN_FORM = re.compile(  # a card, a social security number, a recovery, licence or wallet key, or a known prefix
     r"(?:[2-6]\d{3}(?:[ -]?\d){11,12}|\d{3}-\d\d-\d{4}|(?:\d{6}-){7}\d{6}|(?:[A-Z\d]{5}-){4}[A-Z\d]{5}|0x[\da-f]{64})(?![\w-])"
     r"|(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|glpat-|xox.-|xapp-|hf_|npm_|pypi-|gsk_|xai-|dop_v1_|shpat_"
@@ -74,13 +74,13 @@ _NO_VALUE = re.compile(
 _LOGIN_AS_ATTRIBUTE = re.compile(r"(?i)\blog-?in (?!(?:is|was|for|to|as|with|details|info|data)\b)(?=[a-z]++ [a-z])")
 """In "the login page fails", the word announces no value."""
 _DIGIT = re.compile(r"\d(?:(?<=\S.)|(?=\S\S))[\w!@#$%&*+~-]*+", re.ASCII)
-_REVERSED_START = re.compile(r"^(?:[A-Za-z_!@#$%&*+~-]|\.(?=[A-Za-z]{3}))*+")
+_REVERSED_START = re.compile(r"^(?>[A-Za-z_!@#$%&*+~-]|\.(?=[A-Za-z]{3}))*+")
 _RANDOM = re.compile(r"(?=.{16})(?:(?>.*?(?:[A-Za-z](?=\d)|\d(?=[A-Za-z])|[a-z](?=[A-Z](?![a-z]{2}))))){5}")
 _SHORT_NUMBER = re.compile(r"(?!\d*00$|20[0-3]\d$)[*#]?(?:\d{4,8}|\d\d(?:-\d\d?){2}|(?=.{5,6}$)[A-D]?\d++[A-Z]\d*+)#?$")
-_PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,9}-----\s*+((?:[^-]|-(?!----))++)")
+_PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY[A-Z ]{0,9}-----\s*+((?>[^-]|-(?!----))++)")
 _CARD_CODE = re.compile(r"(?i)\bcv[vc]2?\b\D{1,9}+(\d{3,4})\b")
 _SEVERAL_WORDS = re.compile(  # up to the end of its clause: "the passphrase is blue horse 42x, and ..."
-    rf"(?i)pass(?:word|phrase){_IS}((?:(?!(?:and|but|so|for|on|in|to|if|at|since|not)\b)[^\s,.;]{{1,40}}+ ?){{2,8}}+)"
+    rf"(?i)pass(?:word|phrase){_IS}((?>(?!(?:and|but|so|for|on|in|to|if|at|since|not)\b)[^\s,.;]{{1,40}}+ ?){{2,8}}+)"
 )
 _RECOVERY_LABEL = re.compile(r"(?i)\b(?:seed|recovery|wallet|mnemonic)\b")
 _RECOVERY_WORDS: Final = frozenset(Mnemonic("english").wordlist)

@@ -103,15 +103,18 @@ def _repetitions(nodes: Nodes, prefix: str) -> Iterator[tuple[str, str]]:
             yield from ((prefix, sample) for sample in (*samples, *joined) if sample)
             # `[("][^"]*"` is slow only on the opening character that does not close.
             yield from ((opening, sample) for opening in openings for sample in samples[:1] if sample)
-        for child in _children(kind.name, value):
+        for child in list_children(kind.name, value):
             yield from _repetitions(child, prefix)
         prefix, *openings = (prefix + sample for sample in _samples([(kind, value)])[:_SAMPLES_MAX])
 
 
-def _children(kind: str, value: Any) -> Sequence[Nodes]:
+def list_children(kind: str, value: Any) -> Sequence[Nodes]:
+    """Return the parts of a node of a parsed pattern."""
     match kind:
         case "BRANCH":
             return list(value[1])
+        case "GROUPREF_EXISTS":
+            return [branch for branch in value[1:] if branch]
         case "ATOMIC_GROUP":
             return [value]
         case _:
@@ -137,7 +140,7 @@ def _choices(kind: Any, value: Any) -> Sequence[str]:
         case "IN" | "ANY" | "NOT_LITERAL":
             return _characters(kind, tuple(value) if isinstance(value, list) else value)
         case "BRANCH" | "SUBPATTERN" | "ATOMIC_GROUP":
-            return [sample for child in _children(kind.name, value) for sample in _samples(child)]
+            return [sample for child in list_children(kind.name, value) for sample in _samples(child)]
         case name if name in _REPEATS:
             samples = _samples(value[2])[:_SAMPLES_MAX]
             return [samples[0] * value[0], *(sample * max(value[0], 1) for sample in samples)]

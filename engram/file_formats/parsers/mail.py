@@ -23,8 +23,8 @@ MAILS_MAX: Final = 50_000
 _HEADERS: Final = ("From", "To", "Cc", "Date")
 _NAMES: Final = r"(?i:From|To|Cc|Date|Subject|Content-(?:Type|Disposition|Transfer-Encoding))"
 _HEADER_LINE: Final = r"(?:[!-9;-~]++:|[ \t]).*+\n"
-_PART: Final = re.compile(rf"(?:From .*+\n)?((?:{_HEADER_LINE})*+)\n?((?s:.*))")
-_FIELD: Final = re.compile(rf"\n({_NAMES}):[ \t]*+(.*+(?:\n[ \t].*+)*+)")
+_PART: Final = re.compile(rf"(?:From .*+\n)?((?>{_HEADER_LINE})*+)\n?((?s:.*))")
+_FIELD: Final = re.compile(rf"\n({_NAMES}):[ \t]*+(.*+(?>\n[ \t].*+)*+)")
 _MAILBOX_SEPARATOR: Final = re.compile(rf"\nFrom .*+\n(?=(?:{_HEADER_LINE})*?{_NAMES}:)")
 """A sentence may begin with "From ", too, and a mailbox's line may have nothing after that: only the headers below it tell."""
 _ESCAPED_FROM: Final = re.compile(r"\n>(?=>*+From )")

@@ -11,7 +11,7 @@ from engram.recall.text.terms import STOP_WORDS
 _PHRASE = re.compile(r"\b(?:from (?:now|today|here|this point) on(?:wards?)?|going forward|henceforth)\b")
 _CLAUSE_BREAK = re.compile(r",|\bso\b")
 _OPENING = re.compile(
-    r"(?:(?:and|but|also|please|pls|ok(?:ay)?|hey|just|only|always|never|(?:can|could|would) you) )*+"
+    r"(?>(?:and|but|also|please|pls|ok(?:ay)?|hey|just|only|always|never|(?:can|could|would) you) )*+"
 )
 _POLITE_REQUEST = re.compile(r"\b(?:can|could|would) (?:you|u)\b")
 _ADDRESSEE = re.compile(r"\b(?:you|your|u|ur)\b")

@@ -32,20 +32,20 @@ _hint = re.compile(r"[0-9\uff10-\uff19_./@\\](?<!\.(?!\w))(?<!\s\d(?=\d?[.,]?\s)
 
 # Without the scripts that have no spaces: there the next word follows an identifier at once.
 _WORD: Final = r"[^\W\u0e00-\u1dff\u2000-\U0010ffff]++"
-_AMOUNT: Final = r"[$€£¥₹]\d[\d.,]*+\w*+|\d{1,3}(?:,\d{3}){1,5}+(?:\.\d\d?)?(?!\.?\d)"
+_AMOUNT: Final = r"[$€£¥₹]\d[\d.,]*+\w*+|\d{1,3}(?>,\d{3}){1,5}+(?:\.\d\d?)?(?!\.?\d)"
 _JOINT: Final = r"[-.@+#]|[:/]{1,3}+\.?"
 _CLAUSE: Final = r"(?:(?<=[\d)])|(?<=\d[a-z]))\([a-z\d]{1,4}\)"
 _candidate = re.compile(
-    rf"{_AMOUNT}|((?:(?<![\w.])[#.])?{_WORD}(?:(?:{_JOINT}){_WORD}|{_CLAUSE})*+%?)",
+    rf"{_AMOUNT}|((?:(?<![\w.])[#.])?{_WORD}(?>(?:{_JOINT}){_WORD}|{_CLAUSE})*+%?)",
 )
 _ordinary = re.compile(
     r"""
-      \#?[^\W\d_]++(?:[-+:][^\W\d_]++)*+      # well-known
-    | [^\W\d_](?:\.[^\W\d_])++                # e.g
+      \#?[^\W\d_]++(?>[-+:][^\W\d_]++)*+      # well-known
+    | [^\W\d_](?>\.[^\W\d_])++                # e.g
     | [a-z]{1,2}/[a-z]++ | [a-z]++/[a-z]{1,2} # and/or
     | \d{1,2}0*+ | (?:19|20)\d\d | \d*0s      # 12, 1500, 2024, 80s
     | \d{1,3}[^\W\d_]{2,}+                    # 10th, 5km
-    | \d{1,3}(?:-[^\W\d_]{3,}+)++             # 10-year-old
+    | \d{1,3}(?>-[^\W\d_]{3,}+)++             # 10-year-old
     | \d\d?:\d\d(?:[ap]m)?                    # 9:30
     | .*%
     """,
@@ -55,7 +55,7 @@ _dash = re.compile("[\u2010-\u2013\u2212]")
 _divider = re.compile(r"[-/:@#(]|\d\.\d")
 _version_mark = re.compile(r"v(?=\d++\.\d)")
 _field = re.compile(r"[^:@#]++")
-_embedded = re.compile(r"(?<!\d)\d++(?:\.\d++)++|(?<![a-z])[a-z]++-\d++(?!\.\d)")
+_embedded = re.compile(r"(?<!\d)\d++(?>\.\d++)++|(?<![a-z])[a-z]++-\d++(?!\.\d)")
 
 
 def extract_identifiers(text: str) -> list[str]:

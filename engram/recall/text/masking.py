@@ -21,9 +21,9 @@ _REVERSED_START_OF_VALUE: Final = re.compile(r"[!#-&*+\--9?-Z^_a-z~\xc0-\u052f]*
 """A secret reaches to a space or a quote, and back to its label's sign."""
 
 _RUN: Final = re.compile(
-    r"""(?P<verbatim> https?://\S++ | ```(?:[^`]|`(?!``))*+(?:```)?     # a link or a program is left alone
+    r"""(?P<verbatim> https?://\S++ | ```(?>[^`]|`(?!``))*+(?:```)?     # a link or a program is left alone
           | (?:[A-Za-z]++[,.]?[ ]){1,64} )                              # and so are plain words, many in one step
-      | (?: [!\#-&*+\-\d@-Z_a-z]
+      | (?> [!\#-&*+\-\d@-Z_a-z]
           | (?<=\d)[ .,:/'](?=\d)                                       # 7391 0448
           | (?<=\w)[./](?=[a-z])                                        # budget2025.xlsx
         )++""",
@@ -33,7 +33,7 @@ _NAME: Final = re.compile(
     r"""[A-Z]{1,4}-?\d{1,5}[A-Za-z]?                 # a flight, a ticket, a model: LH1172, OPS-4412
       | [A-Z][A-Za-z]*+-?\d\d?[a-z]?                 # a version: PostgreSQL16, HbA1c
       | [A-Za-z]{1,6}-?\d\d?[a-z]?                   # python3, omega-3
-      | (?:[a-z]++-)++[a-z]{0,9}+\d                  # a host: staging-eu2
+      | (?>[a-z]++-)++[a-z]{0,9}+\d                  # a host: staging-eu2
       | [A-Za-z_-]*+\d++\.\d.*                       # python3.11
       | [^./]*+[./][a-z].*                           # a file or an address: budget2025.xlsx
       | \+\d.* | (?:\d{3}-)?\d{3}-\d{4}              # a telephone number""",

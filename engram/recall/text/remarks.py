@@ -20,7 +20,7 @@ _PLAN = re.compile(
     r"|\b(?:буду|будем|хочу|собираюсь|пришлю|отправлю|мне нужно)\b|我们?(?:[会要想将来]|需要|打算|接下来)"
 )
 _OPENING = re.compile(
-    r"^(?:(?:hi|hey|hello|so|ok|well|also|and|but|fyi|btw|by the way|for context|as|since|thanks)\b[ ,]*+)*+"
+    r"^(?>(?:hi|hey|hello|so|ok|well|also|and|but|fyi|btw|by the way|for context|as|since|thanks)\b[ ,]*+)*+"
 )
 _STATEMENT = re.compile(  # no imperative begins so
     r"(?:the|that|this|it|there|sorry|just so|you (?:keep|always|never)|your|im|ive|vivo|moro)\b|\w+(?:'s| is| was| here)\b|"

@@ -26,11 +26,11 @@ _CONTENT: Final = re.compile(
 )
 _CONTROL: Final = re.compile(rb"\\(?:[a-zA-Z]+-?\d* ?|'.|)|[\r\n]")
 _SIGN_WORDS: Final = frozenset(b"emdash endash lquote rquote ldblquote rdblquote bullet enspace emspace".split())
-_FONT: Final = re.compile(rb"\\f(\d{1,9})(?:\\[a-z]+-?\d* ?|\{[^{}]*\}|\s){0,20}+([A-Za-z][\w ]{0,30})[;{]")
+_FONT: Final = re.compile(rb"\\f(\d{1,9})(?>\\[a-z]+-?\d* ?|\{[^{}]*\}|\s){0,20}+([A-Za-z][\w ]{0,30})[;{]")
 _INSTRUCTION: Final = re.compile(
-    rb'(?:\\[a-z]+-?\d* ?|[{}\s]){0,80}+(?:(PAGE|NUMPAGES)\b|SYMBOL (\d{1,5}) [^{}"]{0,20}"([^"]{1,30})")'
+    rb'(?>\\[a-z]+-?\d* ?|[{}\s]){0,80}+(?:(PAGE|NUMPAGES)\b|SYMBOL (\d{1,5}) [^{}"]{0,20}"([^"]{1,30})")'
 )
-_PLAIN_TEXT: Final = re.compile(rb"(?:[^{}\\]|\\[^{}])*+")
+_PLAIN_TEXT: Final = re.compile(rb"(?>[^{}\\]|\\[^{}])*+")
 _USE_DEFAULT: Final = 25
 
 

@@ -17,7 +17,7 @@ SHEET_COLUMNS_MIN: Final = 256
 
 _SCRIPTS: Final[Mapping[str | None, Script]] = {"superscript": "super", "subscript": "sub"}
 _PREFIX: Final = re.compile(rb"<(\w+):(?:worksheet|sst)\b([^<>]*)")
-_RICH_RUN: Final = re.compile(rb"<r>\s*+(<rPr>(?:[^<]|<(?!/?rPr>))*+</rPr>)\s*+<t(?: [^<>/]*)?>")
+_RICH_RUN: Final = re.compile(rb"<r>\s*+(<rPr>(?>[^<]|<(?!/?rPr>))*+</rPr>)\s*+<t(?: [^<>/]*)?>")
 _ESCAPE: Final = re.compile(rb"_x(000[9AD]|005F)_")
 _EMPTY_CELL: Final = re.compile(rb'<c r="[^<>]*+(?<=/)>')
 _FORMULA: Final = re.compile(rb"<f(?: [^<>]*+)?(?:(?<=/)>|>[^<]*+</f>)")

@@ -33,7 +33,7 @@ NEXT_SHARE: Final = 0.7
 PREVIOUS_SHARE: Final = 0.5
 """Share of a sentence's gain that its neighbours get."""
 
-_SENTENCE: Final = re.compile(r"(?:[^.!?。\n]{1,40}+|[.!?](?!\s)){0,8}+(?:[.!?。\n]|\S{0,32}+)\s{0,32}+")
+_SENTENCE: Final = re.compile(r"(?>[^.!?。\n]{1,40}+|[.!?](?!\s)){0,8}+(?:[.!?。\n]|\S{0,32}+)\s{0,32}+")
 """A sentence or a line; one of more than some 300 characters is taken as several."""
 
 

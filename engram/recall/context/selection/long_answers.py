@@ -38,7 +38,7 @@ _LOOKUP: Final = re.compile(
     r"""(?! (?:can|could|would)\ you     # not "Can you send the plan?"
           | .*\bagain\b                  # nor "What was the plan again?"
         )
-        (?:[^.!?\n]|\.(?!\ ))*+ \?\s*+   # one sentence, which is a question""",
+        (?>[^.!?\n]|\.(?!\ ))*+ \?\s*+   # one sentence, which is a question""",
     re.IGNORECASE | re.VERBOSE,
 )
 
