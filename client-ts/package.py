@@ -36,7 +36,8 @@ def main(deno: str, dist: Path) -> None:
     command = [deno, "pack", "--quiet", "--allow-dirty", "--no-source-maps", *ignored, "--output", str(packed)]
     subprocess.run(command, cwd=HERE, env=environ, check=True)
     with tarfile.open(packed) as archive:
-        archive.extractall(dist, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # new in Python 3.11.4
+        archive.extractall(dist)  # noqa: S202 - Deno has just packed it
     packed.unlink()
     for path in package.glob("src/*.d.ts"):
         path.write_text(_declared(path.read_text()))

@@ -1,14 +1,22 @@
 """The packages that `make` and the image install are pinned by version and file hashes, not by their source."""
 
+import json
 import re
+from importlib.metadata import distributions
 from pathlib import Path
 
 import pytest
 
+from requirements import gaps
+
 PROJECT = Path(__file__).parents[1]
 PINS = sorted((PROJECT / "requirements").glob("*.txt"))
+SETS = gaps.read_pins()
+METADATA = json.loads(gaps.METADATA_PATH.read_text())
 
-PIN = re.compile(r"[\w.-]+==[\w.]+( ; python_version (<|>=) '[\d.]+')?( \\\n    --hash=sha256:[0-9a-f]{64})+\n")
+PIN = re.compile(
+    r"[\w.-]+==[\w.]+( (;|and) python(_full)?_version (<|>=) '[\d.]+')*( \\\n    --hash=sha256:[0-9a-f]{64})+\n"
+)
 
 
 @pytest.mark.parametrize("path", PINS, ids=lambda path: path.stem)
@@ -25,3 +33,74 @@ def test_pins_are_installed_by_their_hashes_alone(name: str) -> None:
 
     assert installing
     assert [line for line in installing if "--require-hashes -r" not in line] == []
+
+
+@pytest.mark.parametrize("name", SETS)
+def test_the_pins_hold_on_every_python_and_platform(name: str) -> None:
+    assert gaps.find_gaps(name, SETS, METADATA) == {}
+
+
+def test_the_recorded_metadata_is_that_of_the_pins() -> None:
+    assert set(METADATA) == {gaps.remove_marker(pin) for pins in SETS.values() for pin in pins}, (
+        "run `make pins ARGS=--keep`"
+    )
+
+
+@pytest.mark.slow
+def test_the_installed_packages_need_what_is_recorded() -> None:
+    installed = {(gaps.parse_name(each.name), each.version): each for each in distributions()}
+    actual = {
+        pin: recorded | {"requires": package.requires or []}
+        for pin, recorded in METADATA.items()
+        if (package := installed.get((gaps.parse_name(pin), pin.partition("==")[2])))
+    }
+
+    assert len(actual) > 100
+    for name in gaps.MAIN_SETS:
+        assert gaps.check_needs(name, SETS, METADATA | actual) == gaps.check_needs(name, SETS, METADATA)
+
+
+@pytest.mark.parametrize(
+    ("package", "marker"),
+    [("async-timeout", " ; python_full_version < '3.11.3'"), ("hiredis", "")],
+)
+def test_a_missing_pin_is_found_with_the_pythons_that_need_it(package: str, marker: str) -> None:
+    pins = [pin for pin in SETS["runtime"] if gaps.parse_name(pin) != package]
+
+    [(need, pythons)] = gaps.find_gaps("runtime", {"runtime": pins}, METADATA).items()
+
+    assert gaps.parse_name(need.requirement) == package
+    assert gaps.build_marker(pythons, gaps.list_pythons(METADATA)) == marker
+
+
+@pytest.mark.parametrize(
+    ("python", "requirement", "marker"),
+    [
+        (">=3.11.5", "b", " ; python_full_version < '3.11.5'"),
+        ("", "b>=2; python_version >= '3.14'", " ; python_full_version >= '3.14.0'"),
+        (
+            "",
+            "c; python_full_version == '3.12.4'",
+            " ; python_full_version >= '3.12.4' and python_full_version < '3.12.5'",
+        ),
+        ("", "c; sys_platform == 'darwin'", ""),
+        ("", "b[more]", ""),
+    ],
+)
+def test_other_kinds_of_gap_are_found(python: str, requirement: str, marker: str) -> None:
+    metadata = {
+        "a==1": gaps.Metadata(python=python, requires=[requirement]),
+        "b==1": gaps.Metadata(python="", requires=["c; extra == 'more'"]),
+    }
+
+    [pythons] = gaps.find_gaps("runtime", {"runtime": list(metadata)}, metadata).values()
+
+    assert gaps.build_marker(pythons, gaps.list_pythons(metadata)) == marker
+
+
+def test_the_pins_are_for_the_pythons_that_make_and_the_packages_name() -> None:
+    script = (PROJECT / "scripts" / "find-python.sh").read_text()
+
+    assert tuple(re.findall(r"python(3\.\d+)", script)) == gaps.PYTHONS
+    for folder in (PROJECT, PROJECT / "client"):
+        assert f'requires-python = ">={gaps.PYTHONS[0]}"' in (folder / "pyproject.toml").read_text()
