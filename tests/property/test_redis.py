@@ -64,7 +64,8 @@ class FaultInjector:
         if misfortune == "settle":
             await self.harness.settle()
         elif misfortune == "age":
-            self.harness.clock.date_ms += 1000 * TTL_S
+            # Well beyond a life: a key with milliseconds left would expire during the last comparison.
+            self.harness.clock.date_ms += 2 * 1000 * TTL_S
         elif misfortune == "breath":
             for _ in range(20):
                 await asyncio.sleep(0)
