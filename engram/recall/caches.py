@@ -40,6 +40,10 @@ class RecallCache(Generic[Key, Value]):
         """Return the cached value of a key, which may be out of date."""
         return self._values.get(key)
 
+    def evict(self, key: Key) -> None:
+        """Free the room of a value that is valid, but unlikely to be needed again."""
+        self._values.drop(key)
+
     def resize(self, cache_bytes_max: int) -> None:
         """Take this cache's share of another limit."""
         self._values.resize(self._compute_size_limit(cache_bytes_max))

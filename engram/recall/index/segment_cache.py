@@ -165,6 +165,8 @@ class SegmentCache(RecallCache[SegmentKey, _CachedSegment]):
             segment = _CachedSegment(sessions)
             self._keys[segment] = key
             await self._indexes.run([], segment.build, sessions, await self._indexes.load_uncached(sessions))
+            for session in sessions:
+                self._indexes.evict(session.session_key)
             self._keep(key, build, segment, segment.size_bytes, sessions[0].tenant)
             return segment
 

@@ -70,3 +70,14 @@ async def test_a_deleted_session_costs_one_segment(cache, reads) -> None:
     await load(cache, reads)
 
     assert reads.calls == ["recall_blobs"]
+
+
+async def test_a_merged_chat_is_in_memory_only_once(cache, reads) -> None:
+    await load(cache, reads)
+    merged_bytes = cache.size_bytes
+    cache.clear()
+    await cache.load_separately([reads.row(key) for key in reads.held])
+
+    await load(cache, reads)
+
+    assert cache.size_bytes < 1.1 * merged_bytes
