@@ -18,7 +18,10 @@ from engram.projections.state_machine.state import ENTRY_BITS
 _LINE_TOKENS: Final = 8
 """About what the date and the speaker add to a message in a context."""
 
-_OF_SESSION: Final = "v.model = '{model}' AND v.session_key = s.session_key AND v.session_key > 0"
+_IS_INDEXED: Final = "likelihood(v.session_key > 0, 1.0)"
+"""The condition of the partial index. Without the hint, SQLite 3.40 searches by this range, and so through all users."""
+
+_OF_SESSION: Final = f"v.model = '{{model}}' AND v.session_key = s.session_key AND {_IS_INDEXED}"
 _OF_MESSAGES: Final = f"""
 WITH s (session_key, first) AS (VALUES (?,?))
 SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, vectors
@@ -26,7 +29,7 @@ FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= 
 CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number
 """
 _OF_VERSION: Final = (
-    "FROM recall_vectors WHERE model = ? AND session_key = ? AND session_key > 0 AND name = ? AND source_index = ?"
+    f"FROM recall_vectors v WHERE model = ? AND session_key = ? AND {_IS_INDEXED} AND name = ? AND source_index = ?"
 )
 _PENDING_MESSAGES: Final = f"""
 m.session_key = s.session_key AND m.tokens > 0
@@ -94,7 +97,7 @@ def has_any(connection: Connection, model: RecallModelName) -> bool:
 
 def has_any_in(connection: Connection, model: RecallModelName, session_keys: Collection[int]) -> bool:
     """Return whether one of these sessions has vectors of a model."""
-    query = "SELECT 1 FROM json_each(?) CROSS JOIN recall_vectors ON model = ? AND session_key = value AND session_key > 0 LIMIT 1"
+    query = f"SELECT 1 FROM json_each(?) CROSS JOIN recall_vectors v ON model = ? AND session_key = value AND {_IS_INDEXED} LIMIT 1"
     return connection.execute(query, (str(list(session_keys)), model)).fetchone() is not None
 
 

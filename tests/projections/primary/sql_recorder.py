@@ -17,7 +17,7 @@ OTHER_DATABASES = ("log/", "disk/", "import_export/importers/", "projections/pri
 """Paths whose statements are about other files. Those of `disk/bulk.py` are found where it is called."""
 
 BULK_FUNCTIONS = {"insert_rows", "select_by_keys", "update_or_delete_rows"}
-WIDE_COLUMNS = {"tenant", "agent_hash", "collection"}
+WIDE_COLUMNS = {"tenant", "agent_hash", "collection", "model"}
 """One value of these can be that of all users' rows."""
 
 SMALL_TABLES = {"state", "tenants", "holdings", "turns", "erasures"}
