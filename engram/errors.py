@@ -198,6 +198,7 @@ class OverloadedError(UnavailableError):
     """A bounded queue is full."""
 
     code = "overloaded"
+    retry_after_s = 1
 
 
 class DiskFullError(UnavailableError):

@@ -24,9 +24,11 @@ const CLUSTER_ATTEMPT_TIMEOUT_MS = 3_000;
 /** A busy node answers or refuses these within `ATTEMPT_TIMEOUT_MS`, so they get that in a cluster, too. */
 const QUEUED_READS = /\/(prompt|context|chat_context|search|diff)$/;
 
-/** After `overloaded`, a read waits for `Retry-After` and a random part of this, which doubles each time. */
+/** After `overloaded`, a read waits for `Retry-After` and for a random part of that or of this, which doubles each time. */
 const OVERLOAD_BACKOFF_MS = 1_000;
 const OVERLOAD_BACKOFF_MS_MAX = 8_000;
+/** Such a read is not sent again with less of its timeout: the node would compute an answer that comes too late. */
+const LAST_ATTEMPT_SHARE = 1 / 3;
 
 /** The throughput of a slow node. A larger body gets a longer timeout, because its texts are tokenized and embedded. */
 const SLOW_NODE_BYTES_PER_MS = 250;
@@ -62,6 +64,8 @@ export class RetryState {
   #triedNodes = new Set<string>();
   #failuresByNode = new Map<string, string>();
   #lastError: EngramError | undefined;
+  /** The refusal that a read has paused for. It stays the cause if the time runs out in a node's queue. */
+  #overloadError: EngramError | undefined;
 
   constructor(call: ApiCall, nodes: NodePool, timeoutMs: number, bodyLength: number) {
     this.node = nodes.firstToTry(call.route[2]);
@@ -146,11 +150,14 @@ export class RetryState {
     return 0;
   }
 
-  /** The other members are likely to be as busy. The jitter leaves the next attempt half of the remaining time. */
+  /** The other members are likely to be as busy. They are asked at once only if the call has no time for any pause. */
   #backOffFromOverload(): number {
-    const spareMs = this.#timeoutMs - this.elapsedMs - this.#retryAfterMs;
+    const spareMs = (1 - LAST_ATTEMPT_SHARE) * this.#timeoutMs - this.elapsedMs - this.#retryAfterMs;
+    if (spareMs <= 0 && this.#overloadError) throw this.#buildFinalError();
     if (spareMs <= 0) return this.#scheduleNextAttempt(false);
-    const waitMs = this.#retryAfterMs + Math.random() * Math.min(this.#overloadBackoffMs, spareMs / 2);
+    this.#overloadError = this.#lastError;
+    const jitterMsMax = Math.max(this.#overloadBackoffMs, this.#retryAfterMs);
+    const waitMs = this.#retryAfterMs + Math.random() * Math.min(jitterMsMax, spareMs);
     this.#overloadBackoffMs = Math.min(OVERLOAD_BACKOFF_MS_MAX, 2 * this.#overloadBackoffMs);
     this.#retryAfterMs = 0;
     this.#triedNodes.clear();
@@ -179,7 +186,7 @@ export class RetryState {
   #buildFinalError(): EngramError {
     const failures = [...this.#failuresByNode].map(([node, failure]) => `${node}: ${failure}`).join("; ");
     const ErrorClass = this.mayHaveApplied && this.#call.route[2] ? OutcomeUnknownError : UnavailableError;
-    const { code = "", status = 0, requestId = "" } = this.#lastError ?? {};
+    const { code = "", status = 0, requestId = "" } = this.#lastError ?? this.#overloadError ?? {};
     const details = { code, status, requestId, ids: this.#call.writtenIds ?? [] };
     return new ErrorClass(`no node took it within ${this.#timeoutMs / 1000} s: ${failures}`, details);
   }

@@ -104,7 +104,7 @@ test("an overloaded read pauses before it asks the next member", async () => {
   const fetch = () => {
     requestCount += 1;
     setTimeout(() => controller.abort(new Error("enough")), 50);
-    return Promise.resolve(new Response(JSON.stringify(problem), { status: 503, headers: { "Retry-After": "20" } }));
+    return Promise.resolve(new Response(JSON.stringify(problem), { status: 503, headers: { "Retry-After": "10" } }));
   };
   const session = new Engram({ url: ["http://a:1", "http://b:1"], fetch }).session("s");
   await assert.rejects(() => session.facts({ signal: controller.signal }), { message: "enough" });

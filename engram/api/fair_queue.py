@@ -66,9 +66,10 @@ QUERY_WEIGHT: Final = 4
 class QueueRejectedError(OverloadedError):
     """The queue is full, or the wait timed out; `reason` is the label for the metrics."""
 
-    def __init__(self, detail: str, reason: str) -> None:
+    def __init__(self, detail: str, reason: str, retry_after_s: int = 1) -> None:
         super().__init__(detail)
         self.reason = reason
+        self.retry_after_s = retry_after_s
 
 
 class _Waiter(NamedTuple):
@@ -106,6 +107,11 @@ class SlotPool:
     def is_full(self) -> bool:
         """Whether all slots are in use."""
         return self.in_use >= self._capacity
+
+    @property
+    def waiting_count(self) -> int:
+        """How many requests wait in the queues."""
+        return sum(len(queue.waiters) for queue in self._queues.values())
 
     @property
     def tenant_count(self) -> int:

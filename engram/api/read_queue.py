@@ -11,7 +11,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from math import inf
+from math import ceil, inf
 from typing import Final
 
 from engram.api.fair_queue import QueueRejectedError, SlotPool
@@ -19,20 +19,49 @@ from engram.api.fair_queue import QueueRejectedError, SlotPool
 ACTIVE_READS_MAX: Final = 2
 """One can use the event loop while the other uses a thread. Each further one delays every step of every write."""
 
-READ_QUEUE_TIMEOUT_S: Final = 7.0
+READ_QUEUE_TIMEOUT_S: Final = 6.0
 """Our clients wait 10 s for such a read, and it still has to run."""
 
 OVERLOAD_WAIT_S: Final = 1.0
 """An overloaded process queues as many reads as it has begun within this time."""
 
 OVERLOAD_END_S: Final = 3.0
-"""Longer than `Retry-After`, or the retries would count as a new burst."""
+"""Longer than the shortest `Retry-After`, or its retries would count as a new burst."""
 
-LEASE_S: Final = 0.25
+RETRY_AFTER_S_MAX: Final = 10
+"""`Retry-After` is the time that the reads would take which were just refused. With one second for all, the retries at five
+times the capacity took a third of the machine."""
+
+LEASE_S: Final = 0.4
 """A read keeps its slot for this long, times the reads in progress: where all are slow, ever fewer are added."""
 
 LENDING_READS_MAX: Final = 48
 """Each also has one of the slots of all requests, and writes need some of those."""
+
+GIVE_WAY_AFTER_S: Final = 0.01
+GIVE_WAY_STEPS: Final = 32
+GIVE_WAY_S_MAX: Final = 0.05
+"""After so long, queued reads leave so many steps of the event loop to others, for at most so long. An idle step takes
+microseconds. Accepting a connection, or a message of Raft, takes several, and must not wait for a read in each."""
+
+
+class _RecentCounter:
+    """Counts the events of the last OVERLOAD_WAIT_S."""
+
+    def __init__(self) -> None:
+        self._times_s: deque[float] = deque()
+
+    def add(self, now_s: float) -> None:
+        self._times_s.append(now_s)
+        self._drop_old(now_s)
+
+    def count(self, now_s: float) -> int:
+        self._drop_old(now_s)
+        return len(self._times_s)
+
+    def _drop_old(self, now_s: float) -> None:
+        while self._times_s and self._times_s[0] < now_s - OVERLOAD_WAIT_S:
+            self._times_s.popleft()
 
 
 class ReadQueue:
@@ -44,8 +73,15 @@ class ReadQueue:
         self.overdue_count = 0
         """Reads that go on after their lease has ended."""
         self.lending_count = 0
-        self._start_times_s: deque[float] = deque()
+        self._begun = _RecentCounter()
+        self._refused = _RecentCounter()
         self._overloaded_until_s = -inf
+        self._gave_way_s = -inf
+
+    @property
+    def read_count(self) -> int:
+        """How many reads wait or run."""
+        return self.slots.waiting_count + self.slots.in_use + self.overdue_count + self.lending_count
 
     async def acquire(self, tenant: str) -> "ReadSlot":
         """Return a slot when the tenant's turn comes.
@@ -61,9 +97,20 @@ class ReadQueue:
             except QueueRejectedError:
                 self.note_overload()
                 raise
-        self._start_times_s.append(loop.time())
-        self._drop_old_start_times(loop.time())
+        self._begun.add(loop.time())
         return ReadSlot(self)
+
+    async def give_way(self) -> None:
+        """Let the event loop do its other work, before a read begins that was queued."""
+        now_s = asyncio.get_running_loop().time
+        began_s = now_s()
+        if began_s - self._gave_way_s < GIVE_WAY_AFTER_S:
+            return
+        for _ in range(GIVE_WAY_STEPS):
+            await asyncio.sleep(0)
+            if now_s() - began_s > GIVE_WAY_S_MAX:
+                break
+        self._gave_way_s = now_s()
 
     def note_overload(self) -> None:
         """Note that a read has waited in vain, or was refused."""
@@ -73,20 +120,18 @@ class ReadQueue:
         """Only a tenant's own reads count against it: one tenant's flood must not shut out the others."""
         if now_s >= self._overloaded_until_s:
             return
-        self._drop_old_start_times(now_s)
-        waiting_max = max(len(self._start_times_s), ACTIVE_READS_MAX)
+        waiting_max = max(self._begun.count(now_s), ACTIVE_READS_MAX)
         waiting = self.slots.count_waiting(tenant)
         if waiting * self.slots.tenant_count >= waiting_max:
             self.note_overload()
+            self._refused.add(now_s)
+            work_s = OVERLOAD_WAIT_S * self._refused.count(now_s) / waiting_max
             raise QueueRejectedError(
                 f"more prompts and searches arrive than the node can serve: its queue has {OVERLOAD_WAIT_S:g} s of work, "
                 "the limit under overload",
                 "full",
+                retry_after_s=min(ceil(work_s), RETRY_AFTER_S_MAX),
             )
-
-    def _drop_old_start_times(self, now_s: float) -> None:
-        while self._start_times_s and self._start_times_s[0] < now_s - OVERLOAD_WAIT_S:
-            self._start_times_s.popleft()
 
 
 class ReadSlot:

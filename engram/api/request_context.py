@@ -155,6 +155,8 @@ class RequestContext:
         if not self._take_free_slot(size_bytes):
             was_queued = True
             await self._wait_for_slot(size_bytes)
+        if was_queued:
+            await queue.give_way()
         # A read may never await anything. Those that arrived with it would then all run in one step of the event loop.
         await asyncio.sleep(0)
         # A client that has hung up looks like one that has only closed its side, and that one gets a free slot.

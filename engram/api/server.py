@@ -189,10 +189,14 @@ class HttpConnectionRunner:
         return 0 if server is None else len(server.connections)
 
     def count_active_connections(self, since_s: float) -> int:
-        """Return how many open connections have begun, or have begun a request, since that time of the event loop."""
+        """Return how many open connections have begun, or have begun a request, since that time of the event loop.
+
+        Under load a read takes longer than that, so it is at least the number of reads under way.
+        """
         server = self._server
         connections = () if server is None else server.connections
-        return sum(isinstance(each, ClientConnection) and each.active_at_s >= since_s for each in connections)
+        count = sum(isinstance(each, ClientConnection) and each.active_at_s >= since_s for each in connections)
+        return max(count, self._application.read_queue.read_count)
 
     async def run(self) -> None:
         """Run background work while the server is up. There is none here; a server with frontend processes overrides this."""

@@ -8,6 +8,7 @@ from aiohttp import ClientSession
 
 from engram.api import read_queue
 from engram.api.fair_queue import QueueRejectedError
+from engram.api.http.responses import build_problem_response
 from engram.api.read_queue import ACTIVE_READS_MAX, ReadQueue, ReadSlot
 from engram.api.server import HttpServer
 from tests.api.node import Node
@@ -67,6 +68,28 @@ async def test_after_a_timeout_the_surplus_is_refused_at_once_but_not_another_te
     assert [error.reason for error in errors] == ["late", "late", "full", "full", "late"]
 
 
+async def test_retry_after_grows_with_the_surplus_up_to_its_limit(queue: ReadQueue, enqueue) -> None:
+    await occupy(queue)
+    await enqueue(queue, "aa")
+    queue.note_overload()
+
+    errors = await asyncio.gather(*await enqueue(queue, "a" * 50), return_exceptions=True)
+    responses = [build_problem_response(error, request_id="r", applied_index=0) for error in errors]
+    assert [responses[number].headers["Retry-After"] for number in (0, 5, 49)] == ["1", "3", "10"]
+
+
+async def test_work_of_many_steps_passes_a_queued_read(queue: ReadQueue, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def take_steps() -> None:
+        for _ in range(10):
+            await asyncio.sleep(0)
+
+    monkeypatch.setattr(read_queue, "GIVE_WAY_S_MAX", DEADLINE_S)
+    async with asyncio.TaskGroup() as group:
+        other = group.create_task(take_steps())
+        await queue.give_way()
+        assert other.done()
+
+
 async def test_a_burst_waits_again_when_the_overload_is_over(
     queue: ReadQueue, enqueue, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -122,7 +145,7 @@ async def test_writes_pass_while_every_costly_read_is_refused(
         await http.get("/knowledge/global"),
     ):
         problem = await refused.json()
-        assert (refused.status, problem["code"], refused.headers["Retry-After"]) == (503, "overloaded", "1")
+        assert (refused.status, problem["code"], "Retry-After" in refused.headers) == (503, "overloaded", True)
 
 
 @pytest.mark.slow
@@ -144,3 +167,8 @@ async def test_nothing_is_computed_for_a_client_that_hung_up_in_the_queue(
     assert 'engram_http_turned_away_total{reason="gone"} 1' in metrics
     assert "engram_memory_context_requests_total 0" in metrics
     assert (await exchange(server, PROMPT, half_close=True)).status == 200, "one that need not queue is served"
+
+
+@pytest.mark.slow
+async def test_clients_whose_reads_are_under_way_count_as_active(occupied: list[ReadSlot], server: HttpServer) -> None:
+    assert server.count_active_connections(since_s=0) == len(occupied)

@@ -28,7 +28,10 @@ QUEUED_READS: Final = ("/prompt", "/context", "/chat_context", "/search", "/diff
 
 OVERLOAD_BACKOFF_S: Final = 1.0
 OVERLOAD_BACKOFF_S_MAX: Final = 8.0
-"""After `overloaded`, a read waits for `Retry-After` and a random part of this, which doubles each time."""
+"""After `overloaded`, a read waits for `Retry-After` and for a random part of that or of this, which doubles each time."""
+
+LAST_ATTEMPT_SHARE: Final = 1 / 3
+"""Such a read is not sent again with less of its timeout: the node would compute an answer that comes too late."""
 
 SLOW_NODE_BYTES_PER_S: Final = 250_000
 """Throughput of a slow node: the timeout grows with the size of the body, whose texts are tokenized and embedded."""
@@ -81,6 +84,8 @@ class RetryState:
         self._tried_nodes: set[str] = set()
         self._failures_by_node: dict[str, str] = {}
         self._last_error: EngramError | None = None
+        self._overload_error: EngramError | None = None
+        """The refusal that a read has paused for. It stays the cause if the time runs out in a node's queue."""
 
     def attempt_timeout(self, now_s: float) -> httpx2.Timeout:
         """Return the timeouts of the next attempt."""
@@ -166,11 +171,15 @@ class RetryState:
         return 0.0
 
     def _back_off_from_overload(self, now_s: float) -> float:
-        """The other members are likely to be as busy. The jitter leaves the next attempt half of the remaining time."""
-        spare_s = self._deadline_s - now_s - self._retry_after_s
+        """The other members are likely to be as busy. They are asked at once only if the call has no time for any pause."""
+        spare_s = self._deadline_s - now_s - self._retry_after_s - LAST_ATTEMPT_SHARE * self._timeout_s
+        if spare_s <= 0 and self._overload_error is not None:
+            raise self._build_final_error(f"no node took it within {self._timeout_s:g} s")
         if spare_s <= 0:
             return self._schedule_next_attempt(now_s, is_outcome_unknown=False)
-        wait_s = self._retry_after_s + self._rng.uniform(0, min(self._overload_backoff_s, spare_s / 2))
+        self._overload_error = self._last_error
+        jitter_s_max = max(self._overload_backoff_s, self._retry_after_s)
+        wait_s = self._retry_after_s + self._rng.uniform(0, min(jitter_s_max, spare_s))
         self._overload_backoff_s = min(OVERLOAD_BACKOFF_S_MAX, 2 * self._overload_backoff_s)
         self._retry_after_s = 0.0
         self._tried_nodes.clear()
@@ -197,11 +206,8 @@ class RetryState:
 
     def _build_final_error(self, summary: str) -> EngramError:
         detail = f"{summary}: {'; '.join(f'{node}: {failure}' for node, failure in self._failures_by_node.items())}"
-        code, status, request_id = (
-            ("", 0, "")
-            if self._last_error is None
-            else (self._last_error.code, self._last_error.status, self._last_error.request_id)
-        )
+        cause = self._last_error or self._overload_error
+        code, status, request_id = ("", 0, "") if cause is None else (cause.code, cause.status, cause.request_id)
         if self.may_have_applied and (self._call.route.is_write or not self._call.is_repeatable):
             return OutcomeUnknownError(
                 detail, ids=self._call.written_ids, code=code, status=status, request_id=request_id

@@ -180,6 +180,12 @@ def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
     )
 
 
+def compile_common_patterns() -> None:
+    """Compile now what the first context would, which takes some hundredths of a second."""
+    for phrases in PHRASES_BY_LANGUAGE:
+        compile_patterns(phrases)
+
+
 @cache
 def _compile_frame() -> re.Pattern[str]:
     """Return the pattern of the Russian and Chinese words that are common to all instructions."""

@@ -100,12 +100,21 @@ def test_an_overloaded_read_pauses_ever_longer_before_each_member() -> None:
 
 
 def test_an_overloaded_read_ends_with_the_refusal_when_no_time_is_left() -> None:
-    retry = make_retry_state(A, route=routes.BUILD_PROMPT)
+    retry = make_retry_state(A, B, route=routes.BUILD_PROMPT)
     overloaded = error_response(503, "overloaded", Retry_After="1")
 
-    assert retry.on_error_response(overloaded, 28) == 1.5
+    assert retry.on_error_response(overloaded, 18.5) == 1.5
     with pytest.raises(UnavailableError) as raised:
-        retry.on_error_response(overloaded, 29.5)
+        retry.on_error_response(overloaded, 20)
+    assert raised.value.code == "overloaded"
+
+
+def test_overload_stays_the_cause_when_the_time_runs_out_in_another_queue() -> None:
+    retry = make_retry_state(A, B, route=routes.BUILD_PROMPT)
+    retry.on_error_response(error_response(503, "overloaded", Retry_After="1"), 18)
+
+    with pytest.raises(UnavailableError) as raised:
+        retry.on_no_response("timed out", was_sent=True, now_s=30)
     assert raised.value.code == "overloaded"
 
 

@@ -17,6 +17,7 @@ async def samples_until_start(
     *,
     loop_share: float = 1.0,
     requests: int = 0,
+    has_queue: bool = False,
 ) -> int:
     """Return after how many looks frontends are started, when the process took these shares of a core, and none from then on."""
     cpu_shares = itertools.chain([0.0], shares, itertools.repeat(0.0))
@@ -35,7 +36,7 @@ async def samples_until_start(
 
     monkeypatch.setattr(autoscale, "asyncio", SimpleNamespace(sleep=sleep, get_running_loop=asyncio.get_running_loop))
     try:
-        await autoscale.wait_until_busy(lambda _: connections, lambda: requests)
+        await autoscale.wait_until_busy(lambda _: connections, lambda: requests, lambda: has_queue)
     except TimeoutError:
         return 0
     return count
@@ -43,6 +44,12 @@ async def samples_until_start(
 
 async def test_busy_event_loop_starts_frontends(monkeypatch: pytest.MonkeyPatch) -> None:
     assert await samples_until_start(monkeypatch, [0.2, 0.9, 0.95, 0.9], connections=8) == 4
+
+
+async def test_waiting_reads_start_frontends_where_the_node_gets_little_of_a_core(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert await samples_until_start(monkeypatch, [0.3] * 9, connections=8, has_queue=True) == 3
 
 
 async def test_short_burst_or_single_client_starts_no_frontends(monkeypatch: pytest.MonkeyPatch) -> None:
