@@ -10,6 +10,7 @@ import pytest
 from aiohttp import ClientSession
 
 from engram.inference.secret_detection import find_secrets
+from engram.recall.context.steps import STAND_IN_QUERY
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import SessionIndex
 from engram.recall.text.identifiers import count_identifier_terms
@@ -109,6 +110,7 @@ async def test_a_chat_goes_on_whichever_analysis_raises_on_one_of_its_messages(
     node: Node, http: ClientSession, later: tuple[str, ...]
 ) -> None:
     await chat(http, "monday", SOUND, "Noted.", "From now on, answer in French.")
+    await http.put("/files/sizes.txt?user_id=ann", data="My daughter wears shoes of size 34.", raise_for_status=True)
     await chat(http, "friday", FAULTY, *later)
 
     for function in ANALYSES:
@@ -116,7 +118,8 @@ async def test_a_chat_goes_on_whichever_analysis_raises_on_one_of_its_messages(
         with raising(function) as failures:
             prompt, is_degraded = await read_prompt(http, "friday")
         assert (FAULTY in prompt, "in French" in prompt, is_degraded) == (True, True, bool(failures)), function
-        assert SOUND in prompt or not later, function
+        assert SOUND in prompt, function
+        assert STAND_IN_QUERY not in prompt or not later, function
 
 
 async def test_the_log_names_a_question_that_cannot_be_searched_for(
@@ -136,6 +139,16 @@ async def test_the_reply_to_an_unreadable_message_does_not_give_its_secret_away(
     with raising(count_identifier_terms):
         prompt = await send_request(http, "POST", "/sessions/friday/prompt", {})
     assert "Maple" not in str(prompt)
+
+
+async def test_no_message_is_recalled_while_a_known_secret_cannot_be_masked(http: ClientSession) -> None:
+    await chat(http, "monday", f"My {TRIGGER} password is Maple-Harbor7.", "I have written down Maple-Harbor7.")
+    await chat(http, "friday", QUESTION)
+    await send_request(http, "POST", "/users/ann/search", {"query": "indexed"})
+
+    with raising(find_secrets):
+        prompt, is_degraded = await read_prompt(http, "friday")
+    assert (QUESTION in prompt, "Maple" in prompt, is_degraded) == (True, False, True)
 
 
 async def test_searches_and_lists_go_on_without_the_message(http: ClientSession) -> None:

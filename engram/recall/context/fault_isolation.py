@@ -24,7 +24,8 @@ ATTEMPTS_MAX: Final = 100
 
 _FALLBACKS: Final[dict[QuerySource, tuple[QuerySource, str]]] = {
     "chat": ("question", "the turns before this question are not searched for"),
-    "question": ("nothing", "this question is not searched for"),
+    "question": ("stand_in", "this question is not searched for"),
+    "stand_in": ("nothing", "no message is recalled for this question"),
 }
 
 

@@ -55,6 +55,9 @@ INLINE_MESSAGES_MAX = 64
 
 EMPTY_SEARCH_RESULT: Final = SearchResult([], degraded=False)
 
+STAND_IN_QUERY: Final = "What do you know about me?"
+"""For a question that cannot be analysed: what it finds is a better guess than nothing."""
+
 
 class _StageTimer:
     """Records how long each stage took."""
@@ -147,7 +150,7 @@ class ContextSteps:
 
     async def search(self, inputs: ContextInputs, notes: Profile) -> SearchResult:
         """Return the messages that are proposed for the question."""
-        if not inputs.sources.scope or inputs.request.max_tokens <= 0:
+        if not inputs.sources.scope or inputs.request.max_tokens <= 0 or inputs.request.query_source == "nothing":
             return EMPTY_SEARCH_RESULT
         profile = _choose_profile(inputs.request, notes)
         return await choose_recall(inputs).search(self.searcher, profile.messages.search_keys, profile.wish_keys)
@@ -207,7 +210,9 @@ def _build_question(request: ContextRequest, sources: ContextSources, now_ms: in
         case "question":
             own = () if request.query else last[-1:]
             return build_context_query(request.query, own, (), now_ms, sources.utc_offset_min)
-        case "nothing":
+        case "stand_in" if request.guess_tokens:
+            return build_context_query(STAND_IN_QUERY, (), (), now_ms, sources.utc_offset_min)
+        case _:
             return None
 
 

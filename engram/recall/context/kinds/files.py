@@ -131,7 +131,7 @@ async def _select_passages(
         earlier_requests=_list_earlier_requests(inputs),
     )
     selection = await searcher.select_passages(sessions, query)
-    if selection.relevance is None or selection.named_files or not query.is_filtered:
+    if selection.relevance is None or selection.named_files or not query.is_filtered or request.query_source != "chat":
         return selection
     # A client's own query of a session is a search, and follows up on nothing.
     conversation = inputs.sources.recent if question.message else inputs.sources.previous_turns
@@ -173,6 +173,8 @@ def _build_section(selection: PassageSelection, inputs: ContextInputs) -> ListSe
 
 
 def _list_earlier_requests(inputs: ContextInputs) -> list[str]:
+    if inputs.request.query_source != "chat":
+        return []
     rows = inputs.sources.recent or inputs.sources.previous_turns
     texts = [row.text for row in reversed(rows) if has_user_text(row) and row.tokens < PASTED_TOKENS_MIN]
     return [text for text in texts if inputs.question and text != inputs.question.own_text][:EARLIER_REQUESTS_MAX]
