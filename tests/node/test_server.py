@@ -104,6 +104,7 @@ PASSING = {
     "engram_spans_dropped_total",
     "engram_fronts",
     "engram_recall_vectors_pending",  # test_recall_model_node.py
+    "engram_redis_sessions_total",  # projections/redis/test_batches.py
     "engram_http_keyless_total",
     "engram_http_at_work",
     "engram_http_turned_away_total",
