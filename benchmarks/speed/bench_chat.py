@@ -83,20 +83,20 @@ class ChatLoad:
     def __init__(self, user_count: int) -> None:
         conversations = load_conversations("LoCoMo", CONVERSATIONS_DIR)
         self.users = [f"user-{number}" for number in range(user_count)]
-        self._texts = itertools.cycle(message.text for each in conversations for message in each.messages)
-        self._questions = itertools.cycle(question.text for each in conversations for question in each.questions)
+        self.texts = itertools.cycle(message.text for each in conversations for message in each.messages)
+        self.questions = itertools.cycle(question.text for each in conversations for question in each.questions)
 
     async def write_history(self, client: Client, user: str) -> None:
         """Write a user's earlier chats."""
         for chat in range(CHATS):
             roles = itertools.islice(itertools.cycle(("user", "assistant")), CHAT_MESSAGES)
-            messages = [{"role": role, "content": next(self._texts)} for role in roles]
+            messages = [{"role": role, "content": next(self.texts)} for role in roles]
             body = {"messages": messages, "session": {"user_id": user}}
             await _post(client.writer, f"/sessions/{user}-{chat}/messages", body)
 
     async def ask(self, client: Client, user: str) -> int:
         """Add a question to a user's current chat, and return its log index."""
-        question = {"role": "user", "content": next(self._questions)}
+        question = {"role": "user", "content": next(self.questions)}
         written = await _post(client.writer, f"/users/{user}/messages", question)
         return int(get_header(written, b"engram-index") or 0)
 
@@ -104,11 +104,11 @@ class ChatLoad:
         """Add a question, read its prompt, and add an answer."""
         index = await self.ask(client, user)
         await _post(client.reader, f"/users/{user}/prompt?min_index={index}", {})
-        await _post(client.writer, f"/users/{user}/messages", {"role": "assistant", "content": next(self._texts)})
+        await _post(client.writer, f"/users/{user}/messages", {"role": "assistant", "content": next(self.texts)})
 
     async def read_prompt(self, client: Client, user: str, *, explain: bool = False) -> HttpResponse:
         """Read a prompt for a new query: the vector of a repeated one would be cached."""
-        return await _post(client.reader, f"/users/{user}/prompt", {"query": next(self._questions), "explain": explain})
+        return await _post(client.reader, f"/users/{user}/prompt", {"query": next(self.questions), "explain": explain})
 
     async def run(
         self, ports: Sequence[int], client_count: int, step: Callable[[Client, str], Awaitable[object]], seconds: float
@@ -143,7 +143,8 @@ async def _post(connection: HttpConnection, path: str, body: object) -> HttpResp
     return response
 
 
-async def _read_metric(port: int, name: str) -> int:
+async def read_metric(port: int, name: str) -> int:
+    """Return a node's metric that has no labels."""
     async with HttpConnection.connect(port) as connection:
         metrics = await connection.send(build_request("GET", "/metrics"))
     [value] = re.findall(rf"^{name} (\S+)", metrics.body.decode(), re.MULTILINE)
@@ -151,11 +152,12 @@ async def _read_metric(port: int, name: str) -> int:
 
 
 async def _wait_for_vectors(port: int) -> None:
-    while await _read_metric(port, PENDING):  # noqa: ASYNC110 - another process has no event to wait for
+    while await read_metric(port, PENDING):  # noqa: ASYNC110 - another process has no event to wait for
         await asyncio.sleep(1)
 
 
-async def _write_histories(load: ChatLoad, port: int) -> None:
+async def write_histories(load: ChatLoad, port: int) -> None:
+    """Write the users' earlier chats, wait for their vectors, and add a question for each."""
     async with AsyncExitStack() as stack:
         client = await _connect(stack, port, port)
         for user in load.users:
@@ -194,7 +196,7 @@ async def _measure_prompts(load: ChatLoad, port: int, sizes: RunSizes) -> Table:
     table.add_row(
         *(f"{statistics.median(of_rounds):.1f}" for of_rounds in rates.values()),
         f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
-        f"{await _read_metric(port, FRONTENDS)} of {detect_frontend_count()}",
+        f"{await read_metric(port, FRONTENDS)} of {detect_frontend_count()}",
     )
     return table
 
@@ -208,10 +210,10 @@ async def _measure_turns(load: ChatLoad, nodes: Sequence[ServerProcess], sizes: 
         "median, ms": f"{timing.quantile_ms(0.5):.0f}",
         "p99, ms": f"{timing.quantile_ms(0.99):.0f}",
         "memory of all processes (PSS), MB": ", ".join(f"{group_pss_bytes(node.pid) / 1e6:.0f}" for node in nodes),
-        "frontends": ", ".join([str(await _read_metric(port, FRONTENDS)) for port in ports]),
+        "frontends": ", ".join([str(await read_metric(port, FRONTENDS)) for port in ports]),
         "new messages": str(2 * len(timing.latencies_s)),
-        "messages that wait for vectors": str(await _read_metric(ports[0], PENDING)),
-        "degraded prompts since the start": str(sum([await _read_metric(port, DEGRADED) for port in ports])),
+        "messages that wait for vectors": str(await read_metric(ports[0], PENDING)),
+        "degraded prompts since the start": str(sum([await read_metric(port, DEGRADED) for port in ports])),
         "prompts that the model ranks": await _count_ranked_by_model(load, ports),
     }
 
@@ -220,7 +222,7 @@ async def _measure(folder: Path, load: ChatLoad, sizes: RunSizes) -> None:
     console = Console()
     with ServerProcess(folder / "node-1", find_free_port(), DEFAULTS) as node:
         console.print(f"writing and embedding {sizes.users * CHATS * CHAT_MESSAGES} messages")
-        await _write_histories(load, node.port)
+        await write_histories(load, node.port)
         await load.run([node.port], CLIENTS, load.read_prompt, sizes.warm_up_s)
         await _count_ranked_by_model(load, [node.port])
         console.print(await _measure_prompts(load, node.port, sizes))
