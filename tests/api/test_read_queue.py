@@ -145,7 +145,8 @@ async def test_writes_pass_while_every_costly_read_is_refused(
         await http.get("/knowledge/global"),
     ):
         problem = await refused.json()
-        assert (refused.status, problem["code"], "Retry-After" in refused.headers) == (503, "overloaded", True)
+        assert (refused.status, problem["code"]) == (503, "overloaded")
+        assert 1 <= int(refused.headers["Retry-After"]) <= 10
 
 
 @pytest.mark.slow

@@ -131,7 +131,9 @@ async def _select_passages(
         earlier_requests=_list_earlier_requests(inputs),
     )
     selection = await searcher.select_passages(sessions, query)
-    if selection.relevance is None or selection.named_files or not query.is_filtered or request.query_source != "chat":
+    if selection.relevance is None or selection.named_files or not query.is_filtered:
+        return selection
+    if request.query_source != "chat":  # the earlier turns cannot be analysed
         return selection
     # A client's own query of a session is a search, and follows up on nothing.
     conversation = inputs.sources.recent if question.message else inputs.sources.previous_turns
