@@ -191,3 +191,32 @@ def test_a_trace_with_turns_is_repeated_without_guesses(page: Page, node: Server
 
     expect(memory(page, "Biscuit")).to_be_visible()
     expect(page.locator(".piece.guess")).to_have_count(0)
+
+
+@pytest.mark.parametrize("form", ["context", "prompt"])
+@pytest.mark.parametrize(
+    ("rule", "text", "short", "full"),
+    [
+        ("secret", "My bike shop password is Xk29!fjq7.", "a secret is masked", "the question does not ask for it"),
+        ("code", "I wrote 4821 on a note for the alarm.", "a possible code is masked", "may be a code"),
+        ("folded", "I rode my bike to work today.", "stands for its repeats", "four or more repeats"),
+    ],
+)
+def test_a_changed_memory_says_why(
+    page: Page, node: ServerProcess, *, form: str, rule: str, text: str, short: str, full: str
+) -> None:
+    user = f"{rule}-{form}"
+    for number in range(60 if rule == "folded" else 1):
+        add(node, f"{user}-{number}", user, text)
+    add(node, f"{user}-match", user, "I like to ride my bike by the river.")
+    add(node, user, user, "Where should I ride my bike?")
+    scope = {"scope": "user"} if form == "context" else {}
+    call_api(node, "POST", f"/sessions/{user}/{form}", {**scope, "max_tokens": 200 if rule == "folded" else 2000})
+    call_api(node, "POST", f"/sessions/{user}/messages", {"id": "answer", "role": "assistant", "content": "Uphill."})
+
+    line = memory(
+        open_screen(page, f"#/sessions/{user}/context?for=answer"), "to work" if rule == "folded" else "[hidden]"
+    )
+
+    expect(line.locator(".note", has_text=short)).to_be_visible()
+    expect(line.locator(".reason")).to_contain_text([full])

@@ -60,6 +60,16 @@ const GUESS_REASON = {
   full: "It may be unrelated to the question. It is among the next best, and the budget had room for it.",
 };
 
+/** @type {Record<string, { short: string, full: string }>} */
+const CHANGES_BY_RULE = {
+  secret: {
+    short: "a secret is masked",
+    full: "A password, key or the like is masked as [hidden], because the question does not ask for it.",
+  },
+  code: { short: "a possible code is masked", full: "A value that may be a code is masked." },
+  folded: { short: "stands for its repeats", full: "It stands for four or more repeats that did not fit." },
+};
+
 /**
  * Explain why an item is in the context, as a short label and as a sentence.
  *
@@ -163,13 +173,12 @@ function explainMemory(context, item) {
   const reason = item.guess && candidate?.reason !== "plea" && candidate?.reason !== "carried"
     ? GUESS_REASON
     : (candidate && explainRelatedMemory(context, candidate)) ?? explainMatch(context, item, candidate);
-  if (!item.left_out_tokens) return reason;
-  return {
-    short: `${reason.short}; cut to a passage`,
-    full: `${reason.full} It is cut to a passage, without ${
-      formatCount(item.left_out_tokens, "token")
-    } of the message.`,
-  };
+  const parts = [reason, ...(candidate?.rules ?? []).flatMap((rule) => CHANGES_BY_RULE[rule] ?? [])];
+  if (item.left_out_tokens) {
+    const cut = formatCount(item.left_out_tokens, "token");
+    parts.push({ short: "cut to a passage", full: `It is cut to a passage, without ${cut} of the message.` });
+  }
+  return { short: parts.map((part) => part.short).join("; "), full: parts.map((part) => part.full).join(" ") };
 }
 
 /**
