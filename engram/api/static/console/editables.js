@@ -3,8 +3,10 @@
 
 import { ApiError, request, requestPages } from "./api.js";
 import { formatStatement } from "./format.js";
+import { fetchPrivacy } from "./private_messages.js";
 
 /** @import { EdgeView, FactList, Item, KnowledgeView, MessageList, MessageView, NoteList } from "./answers.d.ts" */
+/** @import { Privacy } from "./private_messages.js" */
 
 /**
  * @typedef {object} Editable
@@ -15,7 +17,8 @@ import { formatStatement } from "./format.js";
  * @property {string} [correctionHint]
  * @property {string} [messageId]
  * @property {() => Promise<unknown>} forget
- * @property {(text: string) => Promise<unknown>} [correct]
+ * @property {() => Promise<Privacy>} [fetchPrivacy]
+ * @property {(text: string, isPrivate: boolean) => Promise<unknown>} [correct]
  * @property {{ ids: string[], text: string, forget: () => Promise<unknown> }} [reply] The assistant's turn after it.
  */
 
@@ -58,7 +61,8 @@ export function findItemLoader(section, { id, session_id: session }, user) {
 }
 
 /**
- * Messages never change, so a correction is a new message with the time and the speaker of the old one.
+ * Messages never change, so a correction is a new message with the time and the speaker of the old one. It leaves
+ * its exchange, so the reply to a private message needs a mark of its own.
  *
  * @param {string} session
  * @param {string} id
@@ -75,8 +79,10 @@ export async function loadMessage(session, id) {
   const turnEnd = later.findIndex((next) => next.role !== "assistant" && next.role !== "tool");
   const turn = role === "user" ? later.slice(0, turnEnd < 0 ? undefined : turnEnd) : [];
   const forget = () => deleteAll([...path, id]);
-  async function correct(/** @type {string} */ content) {
-    await request(path, { method: "POST", body: { ...replacement, content } });
+  async function correct(/** @type {string} */ content, /** @type {boolean} */ isPrivate) {
+    const mark = isPrivate || undefined;
+    const body = { ...replacement, content, private: mark };
+    await request(path, { method: "POST", parameters: { has_private: mark }, body });
     await forget();
   }
   return {
@@ -85,6 +91,7 @@ export async function loadMessage(session, id) {
     messageId: id,
     correctionHint: `${ERASED_HINT} The new message keeps its date, and moves to the end of its session.`,
     forget,
+    fetchPrivacy: () => fetchPrivacy(session, message),
     correct: isPlainText(message) ? correct : undefined,
     reply: !turn.length ? undefined : {
       ids: turn.map((next) => next.id),

@@ -6,6 +6,7 @@ import { EXCERPT_LENGTH } from "./documents.js";
 import { h, renderCount, setChildren, userText } from "./dom.js";
 import { loadMessage } from "./editables.js";
 import { renderMemoryActions } from "./memory_dialog.js";
+import { renderPrivateLabel } from "./private_messages.js";
 import { linkTo } from "./router.js";
 import { getLastTime, getTitle } from "./session_cache.js";
 import { formatDayAndTime, truncate } from "./format.js";
@@ -65,7 +66,8 @@ export async function renderLatestMessages(sessions, count, signal) {
 }
 
 /** @param {Row} row */
-function renderRow({ message: { id, role, name, content, timestamp }, session }) {
+function renderRow({ message, session }) {
+  const { id, role, name, content, timestamp } = message;
   const text = truncate(content, EXCERPT_LENGTH) || "(no text)";
   const href = linkTo(["sessions", session.session_id], { m: id });
   const source = h("a", { href }, "“", userText(truncate(getTitle(session), 40)), "”");
@@ -76,7 +78,14 @@ function renderRow({ message: { id, role, name, content, timestamp }, session })
       "p",
       {},
       userText(text),
-      h("small", {}, userText(name ?? role), ` · ${formatDayAndTime(timestamp)} · in `, source),
+      h(
+        "small",
+        {},
+        renderPrivateLabel(message),
+        userText(name ?? role),
+        ` · ${formatDayAndTime(timestamp)} · in `,
+        source,
+      ),
     ),
     renderMemoryActions(text, () => loadMessage(session.session_id, id)),
   );

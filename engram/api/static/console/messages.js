@@ -6,6 +6,7 @@ import { renderMemoryActions } from "./memory_dialog.js";
 import { renderAvatar } from "./session_cache.js";
 import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
+import { renderPrivateLabel } from "./private_messages.js";
 import { linkTo } from "./router.js";
 import { describeToolCall, formatCount, formatDateTime, formatDay, formatNumber, formatTime } from "./format.js";
 
@@ -82,7 +83,7 @@ function renderMessage(session, message, messages, position) {
   const attributes = { id: `m-${id}`, "data-index": index };
   const calls = extractToolCalls(message);
   const callRows = calls.map((call, callIndex) =>
-    renderToolCall(call, findToolResult(messages, position, call.id, callIndex))
+    renderToolCall(call, message, findToolResult(messages, position, call.id, callIndex))
   );
   if (role === "tool") return renderToolResult(message, messages, position, attributes);
   if (!message.content && calls.length) return h("li", { class: "message tool", ...attributes }, ...callRows);
@@ -106,6 +107,7 @@ function renderMessage(session, message, messages, position) {
         { datetime: message.timestamp, title: formatDateTime(message.timestamp) },
         formatTime(message.timestamp),
       ),
+      renderPrivateLabel(message),
       role === "assistant"
         ? h("a", {
           class: "why",
@@ -202,9 +204,10 @@ function findToolResult(messages, position, id, callIndex) {
 
 /**
  * @param {Call} call
+ * @param {MessageView} callMessage
  * @param {MessageView | undefined} resultMessage
  */
-function renderToolCall(call, resultMessage) {
+function renderToolCall(call, callMessage, resultMessage) {
   const { action, argumentsText } = describeToolCall(call.name, call.input);
   const result = resultMessage?.content ?? "";
   const [first, ...rest] = result.split("\n");
@@ -215,7 +218,14 @@ function renderToolCall(call, resultMessage) {
       "summary",
       {},
       icon("tool", "a call of a tool"),
-      h("span", { class: "does" }, h("b", {}, userText(action)), " ", userText(argumentsText, "told")),
+      h(
+        "span",
+        { class: "does" },
+        renderPrivateLabel(callMessage, resultMessage),
+        h("b", {}, userText(action)),
+        " ",
+        userText(argumentsText, "told"),
+      ),
       h(
         "span",
         { class: "result" },
@@ -263,7 +273,7 @@ function renderToolResult(message, messages, position, attributes) {
         "summary",
         {},
         icon("tool", "a tool"),
-        h("span", { class: "result" }, "→ ", userText(message.content.split("\n")[0])),
+        h("span", { class: "result" }, renderPrivateLabel(message), "→ ", userText(message.content.split("\n")[0])),
       ),
       h("pre", {}, userText(message.content)),
     ),
