@@ -665,11 +665,12 @@ export interface DeletedRecords {
  * for the rest. A long memory is cut to the passage that matches, with `[…]`. Everything else is included whole,
  * or listed in `omitted`. `[… messages left out …]` marks a gap in the conversation, and `[called
  * book_table({"seats":4})]` a tool call, with the first 200 characters of its arguments. Memories are in
- * chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated one is
- * shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now`
- * or than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by
- * four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's
- * message. Indented lines right below a heading say that the section has guesses, or what is not shown of a file.
+ * chronological order, with their dates. Consecutive ones of a session and day share a date. If its repeats do not
+ * fit, one ends with `(one of 40 similar messages from ...)`. If the conversation began on an earlier day than
+ * `now` or than a memory, its first message of each day has a date, too. Further lines of a stored text are
+ * indented by four spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another
+ * speaker's message. Indented lines right below a heading say that the section has guesses, or what is not shown
+ * of a file.
  */
 export interface Context {
   /** The text for the prompt. */
@@ -776,7 +777,7 @@ export interface LeftOut {
   /** The length of its text in cl100k_base tokens. */
   tokens: number;
   /**
-   * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
+   * `budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: it is shown already;
    * `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system
    * prompt, and this one has its own; `private`: it is marked so, is off the record, or has a secret that cannot be
    * masked.
@@ -859,8 +860,8 @@ export interface CandidateExplained {
   /** Its first 300 characters. */
   excerpt?: string;
   /**
-   * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
-   * shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
+   * `memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: the
+   * standing instructions show it; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is
    * another session's system prompt, and this one has its own; `private`: it is marked so, is off the record, or has
    * a secret that cannot be masked; `withheld`: see `rules`.
@@ -890,7 +891,7 @@ export interface CandidateExplained {
   fit?: number | null;
   /** The reasons for its rank in the search. */
   search: HitExplained | null;
-  /** The rules of admission that withheld it, or changed its text. */
+  /** The rules that withheld it, or changed its text. */
   rules?: Array<string>;
 }
 
@@ -1017,6 +1018,11 @@ export interface SessionContextBody {
    * a small model does not take it for the user's, but less can be cached.
    */
   memory_role?: "system" | "user" | null;
+  /**
+   * Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+   * user. Their own chat shows them in any case.
+   */
+  private?: "always" | "never" | "when_asked" | null;
   /** Whose sessions memories come from; with `user` also facts and standing instructions. */
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the section `summaries`, which grows with the session. */
@@ -1026,8 +1032,8 @@ export interface SessionContextBody {
 }
 
 /**
- * The parameters of a prompt. `today` is true by default. Without `max_matches`, matches beyond 20 get only the
- * room of guesses.
+ * The parameters of a prompt. `today` is true by default. Without `max_matches`, clear matches may use all of the
+ * free budget.
  */
 export interface PromptBody {
   /** In cl100k_base tokens; default 8000. */
@@ -1082,6 +1088,11 @@ export interface PromptBody {
    * a small model does not take it for the user's, but less can be cached.
    */
   memory_role?: "system" | "user" | null;
+  /**
+   * Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+   * user. Their own chat shows them in any case.
+   */
+  private?: "always" | "never" | "when_asked" | null;
 }
 
 /** The parameters of `GET /context`, and a few more. */
@@ -1140,6 +1151,11 @@ export interface ContextBody {
    * a small model does not take it for the user's, but less can be cached.
    */
   memory_role?: "system" | "user" | null;
+  /**
+   * Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+   * user. Their own chat shows them in any case.
+   */
+  private?: "always" | "never" | "when_asked" | null;
   /** Only sessions of this agent. */
   agent_id?: string | null;
   /** Only sessions of this user. */

@@ -5,6 +5,8 @@ from typing import Literal, TypedDict
 
 from engram_client.owner_queries import FilesMode, RecallMode
 
+PrivateMode = Literal["never", "when_asked", "always"]
+
 
 class PromptOptions(TypedDict, total=False):
     """As in `Session.prompt`. The framework gives the format and the system prompt."""
@@ -12,6 +14,7 @@ class PromptOptions(TypedDict, total=False):
     max_tokens: int
     cache_markers: bool | None
     memory_role: Literal["user", "system"] | None
+    private: PrivateMode | None
     recall: RecallMode | None
     max_matches: int | None
     now: datetime | None

@@ -723,8 +723,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     `[… messages left out …]` marks a gap in the conversation, and `[called book_table({"seats":4})]` a tool call, with the
     first 200 characters of its arguments.
 
-    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
-    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now` or
+    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date. If its repeats
+    do not fit, one ends with `(one of 40 similar messages from ...)`. If the conversation began on an earlier day than `now` or
     than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by four
     spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message. Indented
     lines right below a heading say that the section has guesses, or what is not shown of a file.
@@ -847,9 +847,9 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     tokens: int
     """The length of its text in cl100k_base tokens."""
     reason: str
-    """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is shown already;
-    `unpaired`: a tool call without its results, or the reverse; `other_prompt`: it is another session's system prompt,
-    and this one has its own; `private`: it is marked so, is off the record, or has a secret that cannot be masked."""
+    """`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: it is shown already; `unpaired`:
+    a tool call without its results, or the reverse; `other_prompt`: it is another session's system prompt, and this one
+    has its own; `private`: it is marked so, is off the record, or has a secret that cannot be masked."""
     index: int | None = None
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
@@ -889,8 +889,8 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     excerpt: str = ""
     """Its first 300 characters."""
     outcome: str
-    """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
-    shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
+    """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: the
+    standing instructions show it; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit; `other_prompt`: it is another
     session's system prompt, and this one has its own; `private`: it is marked so, is off the record, or has a secret
     that cannot be masked; `withheld`: see `rules`."""
@@ -915,7 +915,7 @@ class CandidateExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
     search: "HitExplained | None" = None
     """The reasons for its rank in the search."""
     rules: list[str] = []
-    """The rules of admission that withheld it, or changed its text."""
+    """The rules that withheld it, or changed its text."""
 
 
 class MessageReference(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1028,6 +1028,9 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     memory_role: str | None = None
     """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
     a small model does not take it for the user's, but less can be cached."""
+    private: str | None = None
+    """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+    user. Their own chat shows them in any case."""
     scope: Scope | None = None
     """Whose sessions memories come from; with `user` also facts and standing instructions."""
     summaries: bool | None = None
@@ -1037,7 +1040,7 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """The parameters of a prompt. `today` is true by default. Without `max_matches`, matches beyond 20 get only the room of guesses."""
+    """The parameters of a prompt. `today` is true by default. Without `max_matches`, clear matches may use all of the free budget."""
 
     max_tokens: int | None = None
     """In cl100k_base tokens; default 8000."""
@@ -1079,6 +1082,9 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     memory_role: str | None = None
     """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
     a small model does not take it for the user's, but less can be cached."""
+    private: str | None = None
+    """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+    user. Their own chat shows them in any case."""
 
 
 class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1126,6 +1132,9 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     memory_role: str | None = None
     """Of a prompt: whose message has the memory block; default `user`. With `system` it follows the app's words, where
     a small model does not take it for the user's, but less can be cached."""
+    private: str | None = None
+    """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
+    user. Their own chat shows them in any case."""
     agent_id: str | None = None
     """Only sessions of this agent."""
     user_id: str | None = None

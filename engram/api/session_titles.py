@@ -62,7 +62,7 @@ def _iter_title_texts(messages: Sequence[MessageRow], role: Role) -> Iterator[st
             if not secrets:
                 yield text
             elif all(secret in text for secret in secrets):
-                yield mask_codes(mask_secrets(text, secrets))  # one label may stand for several values
+                yield mask_codes(mask_secrets(text, secrets), by_shape=True)  # one label may stand for several values
         previous = "" if message.role == "system" else message.text
 
 

@@ -9,6 +9,7 @@ from typing import Final
 MEMORY_TAG: Final = "recalled_memory"
 NOTICE_START: Final = "This is memory about the user, added automatically"
 FILES_NOTICE_START: Final = "These are passages of the app's own files, added automatically"
+TIME_NOTE_START: Final = "[Time now: "
 
 _TAG: Final = rf"(?:{MEMORY_TAG}|engram-memory)>"
 _NOTICE: Final = re.compile(f"{re.escape(NOTICE_START)}|{re.escape(FILES_NOTICE_START)}")
@@ -17,7 +18,7 @@ _START: Final = re.compile(
        | (?:<{_TAG}\ ?)? (?:{_NOTICE.pattern})   # a model has lost the line break, or the tag""",
     re.VERBOSE,
 )
-_END: Final = re.compile(rf"</{_TAG}\s*+")
+_END: Final = re.compile(rf"</{_TAG}\s*+(?:{re.escape(TIME_NOTE_START)}.{{0,999}}+\s*+)?")
 _HINTS: Final = (MEMORY_TAG, "engram-memory", NOTICE_START, FILES_NOTICE_START)
 
 

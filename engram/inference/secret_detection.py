@@ -54,7 +54,7 @@ _CREDENTIAL = re.compile(
     r"(?i)\b(?:pass(?:word|phrase|code)|key|token|secret|pin|credential|card number|(?:access|security|recovery) code)s?\b"
 )
 _ASKS_TO_RECALL = re.compile(
-    r"(?i)\b(?:(?:did|have) (?:i|we)|do (?:i|we|you) (?:still )?have|remember|remind|gave|told|what(?:['\u2019]?s| is| was) (?:it|my|our))\b"
+    r"(?i)\b(?:(?:did|have) (?:i|we)|do (?:i|we|you) (?:still )?have|remember|remind(?! me to)|gave|told|what(?:['\u2019]?s| is| was) (?:it|my|our))\b"
 )
 _ASKS_FOR_EXPLANATION = re.compile(r"(?i)\b(?:how|why|explain|best way)\b")
 _PARTICULAR = re.compile(rf"(?i)\b(?:(?:my|our) (?:[\w'-]++ ){{0,3}}?|(?:the|that|which) (?:[\w'-]++ )??){_NOUN}")
@@ -99,6 +99,12 @@ def names_secret(question: str, *, in_doubt: bool) -> bool:
     text = _translate_label(question[-TYPED_CHARACTERS_MAX:])
     owners = _KIND.findall(text)
     return bool(_LABEL.search(text) or any(owners) or (in_doubt and (owners or _NUMBER_LABEL.search(text))))
+
+
+def is_label(words: str, value: str) -> bool:
+    """Return whether the English words near a value announce a secret. "Code" and "lock" announce only a short number."""
+    words = _LOGIN_AS_ATTRIBUTE.sub("", words)
+    return bool(_LABEL.search(words) or (_SHORT_NUMBER.match(value) and _NUMBER_LABEL.search(words)))
 
 
 def names_credential(question: str) -> bool:

@@ -67,6 +67,7 @@ class AsOfReader:
         *,
         model: str,
         short_term_count: int,
+        mask_codes: bool = False,
         short_term: ShortTermMemory = NO_REDIS,
         clock: Clock | None = None,
     ) -> None:
@@ -76,7 +77,11 @@ class AsOfReader:
         self._searcher = searcher
         self._models: Collection[str] = (model,)
         self._create_reader = partial(
-            ContextReader, tokens=tokens, short_term_count=short_term_count, short_term=short_term
+            ContextReader,
+            tokens=tokens,
+            short_term_count=short_term_count,
+            short_term=short_term,
+            mask_codes=mask_codes,
         )
 
     def set_query_models(self, models: Collection[str]) -> None:

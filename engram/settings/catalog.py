@@ -358,6 +358,15 @@ RECALL_MODE = Setting[RecallModeChoice](
     "* `broad`: until the memories have 2 000 tokens.\n"
     "* `full`: all of it. Use it for long histories.",
 )
+MASK_CODES = Setting(
+    "ENGRAM_MASK_CODES",
+    False,  # noqa: FBT003 - the default
+    parsers.choice_parser(BOOLEAN_VALUES),
+    group=Group.MEMORY,
+    default_text="`false`",
+    description="Also [masks](privacy.md#without-the-mark) what only looks like a code in memories that have little to do with the "
+    "question. Fewer secrets reach the model, and fewer part numbers, ports and formulas.",
+)
 SESSION_DAYS = Setting(
     "ENGRAM_SESSION_DAYS",
     0,

@@ -54,6 +54,7 @@ SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "embedding_claim_max": settings.MPSC_CHANNEL_SIZE,
     "fronts": settings.FRONTENDS,
     "recall_mode": settings.RECALL_MODE,
+    "mask_codes": settings.MASK_CODES,
     "recalls_max": settings.RECALLS,
     "short_term_count": settings.SHORT_TERM_COUNT,
     "snapshot_log_threshold": settings.SNAPSHOT_LOG_THRESHOLD,
@@ -186,6 +187,7 @@ class Config:
     fronts: int | None
     """Number of frontend processes, which serve HTTP beside the main process. None: chosen for the machine."""
     recall_cache_bytes_max: int
+    mask_codes: bool
     recall_mode: settings.RecallModeChoice
     recalls_max: int
     finds_knowledge: bool

@@ -63,7 +63,7 @@ def submit(page: Page, button: str, text: str | None = None) -> None:
 
 def open_line(page: Page, text: str) -> Locator:
     """Expand a line of a context."""
-    line = page.locator(".piece").filter(has=page.locator("summary .text", has_text=text))
+    line = page.locator(".piece").filter(has=page.locator("summary .text", has_text=text)).last
     line.locator("summary").click()
     return line
 

@@ -66,7 +66,7 @@ def user(server):
         user = User(connection, background=("[work] I am a nurse", "Noted.", "Never use emojis.", "Okay."))
         user.store_conversation("02-01", f"My son is allergic to nuts. The school's password is {SECRET}.")
         user.store_conversation(
-            "02-02", "At the cash machine I use 3309. I use a wheelchair.", f"I cannot reset {SECRET}."
+            "02-02", "3309 is the PIN for the cash machine. I use a wheelchair.", f"I cannot reset {SECRET}."
         )
         user.store_conversation("02-03", "Write the Fulmar checklist.", CHECKLIST)
         user.store_conversation("02-04", PLEA, "I'm sorry.")

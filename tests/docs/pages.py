@@ -22,8 +22,10 @@ def code_blocks(page: Path, language: str) -> str:
 
 
 def mask_variable_parts(output: str) -> str:
-    """Replace dates and ports, which differ from run to run."""
-    return re.sub(r"(?:\w+day, )?\d{4}-\d\d-\d\d|(?<=127\.0\.0\.1:)\d+", "…", output)
+    """Replace dates, times and ports, which differ from run to run."""
+    return re.sub(
+        r"(?:\w+day, )?\d{4}-\d\d-\d\d(?: \d\d:\d\d(?=\]))?|(?<=Time now: )\d\d:\d\d|(?<=127\.0\.0\.1:)\d+", "…", output
+    )
 
 
 def check_page(page: Path, folder: Path, python: Path | None = None) -> None:

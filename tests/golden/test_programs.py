@@ -231,7 +231,8 @@ def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
 
     output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), **settings)
 
-    assert mask_variable_parts(output) == mask_variable_parts(shown)
+    # Prompts have had the time of day only since 0.6.0.
+    assert mask_variable_parts(output).replace("[Time now: … UTC]\n\n", "") == mask_variable_parts(shown)
 
 
 @pytest.mark.parametrize("commit", RELEASES)

@@ -1,5 +1,9 @@
-"""While a user's memory fits, no further message removes one of their statements from a default prompt. Texts are model-written."""
+"""While a user's memory fits, no further message removes one of their statements from a default prompt.
 
+Each is there as often as it was said, with its speaker and its values. Texts are model-written.
+"""
+
+from collections import Counter
 from itertools import count
 from random import Random
 
@@ -25,6 +29,10 @@ REMARKS = (
     "Biscuit died. Please don't bring him up again.", "Bitte vergiss das nicht.", "Keep that off the record.", "Forget that.",
     "Off the record, that worries my boss.", "No, the door code is 4821.", "My password is hunter2-Xk9!", "Sorry, I meant Tuesday.",
     "You can use emojis again.", "From now on answer in French.", "Yes", "Thanks!", "Write to my boss. Don't mention my wheelchair.",
+)  # fmt: skip
+ENTRIES = (
+    "coffee 3.50", "I'm in", "Went to the gym.", "Weight today {} kg", "Paid {} euros for the parking.", "I have a Brother HL-L23{}DW.",
+    "I'm a CYP2D6 poor metabolizer.", "I got stuck on 3x+{}=200.", "The API runs on 84{} locally.",
 )  # fmt: skip
 REPLIES = (None, "Noted.", "Understood, I won't.", "No.", "Given your peanut allergy, shall I go on?")
 QUESTIONS = (
@@ -77,3 +85,27 @@ def test_a_further_message_removes_no_statement(engram, seed):
                 for rule in getattr(each, "rules", ())
             }
             assert rules & EXCEPTIONS, f"after {text!r}, the prompt lacks {missing!r}"
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("seed", range(8))
+def test_each_message_is_shown_as_often_as_it_was_said(engram, seed):
+    random = Random(seed)
+    user = engram.user(f"diarist{seed}")
+    speakers = ["Ben", "Cy", "Eli"] if seed % 2 else [None]
+    forms = random.sample(ENTRIES, 3)
+    said = Counter()
+
+    for step in range(24):
+        if step == 0 or random.random() < 0.3:
+            chat = user.session(f"chat{next(_numbers)}")
+        text = random.choices(forms, [4, 1, 1])[0].format(random.randrange(61, 99))
+        name = random.choice(speakers)
+        chat.add(text, name=name)
+        said[f"{name or 'user'}: {text}"] += 1
+        if random.random() < 0.5:
+            chat.add("Noted.", role="assistant")
+
+        shown = ask(user, random.choice([*QUESTIONS, "What is my weight?", text]))["messages"][-1]["content"]
+
+        assert {line: shown.count(f" {line}\n") for line in said} == said

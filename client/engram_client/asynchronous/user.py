@@ -41,6 +41,7 @@ from engram_client.owner_queries import (
     build_search_params,
 )
 from engram_client.prompt import Prompt, PromptFormat
+from engram_client.prompt_options import PrivateMode
 from engram_client.uploads import FileSource
 from engram_client.wire import (
     AnswerView,
@@ -245,6 +246,7 @@ class AsyncUser:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        private: PrivateMode | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -263,7 +265,7 @@ class AsyncUser:
         return await self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role,
+            memory_role=memory_role, private=private,
         )  # fmt: skip
 
     async def chat_context(

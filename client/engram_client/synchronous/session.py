@@ -44,6 +44,7 @@ from engram_client.owner_queries import (
     move_question_into_body,
 )
 from engram_client.prompt import Prompt, PromptFormat
+from engram_client.prompt_options import PrivateMode
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
 from engram_client.synchronous.hits import forget_other_kind
@@ -434,6 +435,7 @@ class Session:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        private: PrivateMode | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -450,8 +452,8 @@ class Session:
         They have one system message, with `system` and the session's stored prompt; the chat, whole if it fits; and in the user's last turn
         what is recalled, with today's date. Their beginning stays the same for several turns, so that the provider can cache it.
         `cache_markers` says where; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older ones may refuse
-        it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. The other options
-        are those of `chat_context`.
+        it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. `private` says when
+        private messages are recalled: "never", "when_asked" (the default) or "always". The other options are those of `chat_context`.
 
             chat.add(question)
             reply = openai.chat.completions.create(model=MODEL, **chat.prompt()).choices[0].message
@@ -470,6 +472,8 @@ class Session:
         }  # fmt: skip
         if memory_role is not None:  # a node of 0.4.0 refuses the field, even as null
             fields["memory_role"] = memory_role
+        if private is not None:  # and one of 0.5.0 this one
+            fields["private"] = private
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call))
 

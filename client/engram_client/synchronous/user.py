@@ -33,6 +33,7 @@ from engram_client.owner_queries import (
     build_search_params,
 )
 from engram_client.prompt import Prompt, PromptFormat
+from engram_client.prompt_options import PrivateMode
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.files import Files
@@ -246,6 +247,7 @@ class User:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        private: PrivateMode | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -264,7 +266,7 @@ class User:
         return self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role,
+            memory_role=memory_role, private=private,
         )  # fmt: skip
 
     def chat_context(

@@ -11,10 +11,12 @@ from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import NO_PROFILE, Profile
+from engram.recall.context.layout.folding import describe_repeats
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.render import find_hours_start
 from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
 from engram.recall.context.message_recall import Recall
-from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, take_top_hits
+from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates, Repeats, take_top_hits
 from engram.recall.context.selection.guess_groups import Guess, cut_guess, group_guesses, take_guesses
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit
@@ -52,15 +54,19 @@ def admit_candidates(
         question_message=None if inputs.question is None else inputs.question.message,
         memories_max=recall.memories_max,
         has_further_matches=request.has_further_matches,
+        has_surplus=bool(selection.surplus),
+        has_match_limit=(request.long_term_top_k, request.max_matches) != (None, None),
         has_hard_limit=request.long_term_top_k is not None,
         similarity_threshold=request.similarity_threshold,
         task=sources.task,
         opening=sources.opening,
         utc_offset_min=sources.utc_offset_min,
         now_ms=inputs.now_ms,
+        hours_from_ms=find_hours_start(inputs.now_ms, sources.utc_offset_min) if request.has_hours else None,
         has_block=request.prompt is not None or request.format == "block",
     )
     candidates = _add_guesses(candidates, inputs, selection, notes, admission)
+    candidates = _add_repeats(candidates, inputs, selection, notes, admission)
     return _add_records_of_admission(candidates, inputs, profile, admission)
 
 
@@ -102,6 +108,34 @@ def _add_guesses(
     )
 
 
+def _add_repeats(
+    candidates: ContextCandidates,
+    inputs: ContextInputs,
+    selection: Selection[SearchHit],
+    notes: Profile,
+    admission: Admission,
+) -> ContextCandidates:
+    """Add the repeats of the matches and guesses, and the notes that stand for them if they do not fit."""
+    if not selection.repeats:
+        return candidates
+    finder = PassageFinder(inputs.question_text)
+    proposed = {message_key(each.lead.message): each for each in group_guesses(selection.repeats)}
+    repeats: dict[MessageKey, Repeats] = {}
+    for lead in chain(candidates.hits, candidates.reserve, *candidates.guesses):
+        lead_key = message_key(lead.message)
+        if lead.repeats is None or lead_key in repeats:
+            continue
+        whens_ms, keys = lead.repeats
+        admitted = admission.admit_repeats(lead, (proposed[key] for key in keys if key in proposed and key != lead_key))
+        hits = [hit for each in admitted for hit in cut_guess(each, finder, inputs.count_tokens)]
+        texts = {message_key(hit.message): hit.message.text for hit in hits}
+        first, last = texts.get(keys[0], ""), texts.get(keys[-1], "")
+        note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.utc_offset_min)
+        annotated = notes.messages.annotate(hits, candidates.utc_offset_min, inputs.count_tokens)
+        repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(whens_ms) else None, note)
+    return replace(candidates, repeats=repeats)
+
+
 def _finish_companions(
     hits: Sequence[SearchHit], memories: Mapping[MessageKey, SearchHit], inputs: ContextInputs, profile: Profile
 ) -> list[SearchHit]:
@@ -123,18 +157,13 @@ def _add_records_of_admission(
     matches = [*candidates.hits, *candidates.reserve]
     guesses = [*chain(*candidates.guesses, *candidates.long_answers)]
     outside = [hit for hit in matches if hit.characters_max is not None]
-    memories = {message_key(hit.message): hit for hit in (*guesses, *outside)}
+    repeats = [hit for each in candidates.repeats.values() for hit in each.hits or ()]
+    memories = {message_key(hit.message): hit for hit in (*repeats, *guesses, *outside)}
     finish = partial(_finish_companions, memories=memories, inputs=inputs, profile=profile)
     needs_pleas = admission.needs_pleas(memories, candidates.recent)
     pleas = admission.list_pleas(memories, candidates.recent) if needs_pleas else []
     companions = admission.list_companions(memories)
     withheld = [hit for hit in admission.list_withheld(memories) if hit.rules[-1] not in UNREPORTED_RULES]
-    # A guess knows whether the texts that differ from it only in their numbers are shown, too.
-    repeat_counts = {
-        message_key(hit.message): hit.repeat_count
-        for hit in (*matches, *guesses)
-        if hit.reason != "guess" or hit.anchor is None
-    }
     withheld_keys = {message_key(hit.message) for hit in withheld}
     unrelated = candidates.unrelated[:REPORTED_HITS_MAX]
     return replace(
@@ -144,5 +173,4 @@ def _add_records_of_admission(
         companions={key: finish(hits) for key, hits in companions.items()},
         withheld=withheld,
         unrelated=[hit for hit in unrelated if message_key(hit.message) not in withheld_keys],
-        repeat_counts={key: count for key, count in repeat_counts.items() if count > 1},
     )

@@ -11,7 +11,6 @@ from engram.recall.context.inputs import ContextInputs, ContextReads, ContextSou
 from engram.recall.context.kinds.instructions import Instructions
 from engram.recall.context.kinds.knowledge import read_ended_sources
 from engram.recall.context.kinds.noted_messages import NotedMessages
-from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.context.selection.exchanges import group_partners
 from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 
@@ -24,7 +23,7 @@ async def read_evidence(
     selection = result.selection
     guessed = [*selection.long_answers, *selection.guesses]
     if guessed:
-        guessed += selection.partners
+        guessed += [*selection.repeats, *selection.partners]
     ended_sources = await _read_ended_sources(reads, inputs, guessed)
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
     texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
@@ -34,12 +33,14 @@ async def read_evidence(
         inputs.question,
         result.message_count,
         masks_codes=inputs.request.guess_tokens > 0,
+        by_shape=inputs.mask_codes,
     )
     return Evidence(
         session_key=None if sources.session is None else sources.session.session_key,
         conversation=set(map(message_key, (*sources.task, *sources.recent))),
         is_mere_reply=inputs.question is not None and inputs.question.is_mere_reply,
         without=inputs.request.without,
+        private=inputs.request.private,
         other_prompts=await _read_other_prompts(reads, sources, selection.matches),
         outdated=noted.outdated | ended_sources,
         delicate=noted.delicate,
@@ -58,7 +59,6 @@ def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit], secrets: Secr
     return prepare_pleas(
         [plea for plea in found if request.without.filter_hits([plea.hit])],
         secrets,
-        spare_tokens=request.max_tokens - BROAD_TOKENS if request.guess_tokens else 0,
         max_tokens=request.max_tokens if has_standing_pleas else 0,
         count_tokens=inputs.count_tokens,
     )

@@ -6,6 +6,7 @@ its own guard (`IS_UNREADABLE`).
 """
 
 from collections.abc import Awaitable, Callable, Collection
+from itertools import chain
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -102,6 +103,7 @@ def _list_messages(result: SearchResult) -> dict[MessageKey, MessageRow]:
         *(each.message for each in standing.instructions),
         *(hit.message for plea in standing.pleas for hit in (plea.hit, *plea.previous_exchange)),
         *standing.replies.values(),
+        *chain(*standing.remarks.values()),
     ]
     return {message_key(message): message for message in messages}
 
@@ -125,5 +127,8 @@ def _keep_messages(result: SearchResult, keys: Collection[MessageKey]) -> Search
             ],
             secrets=standing.secrets,
             replies={key: reply for key, reply in standing.replies.items() if message_key(reply) in keys},
+            remarks={
+                key: [each for each in later if message_key(each) in keys] for key, later in standing.remarks.items()
+            },
         ),
     )

@@ -117,6 +117,8 @@ class ContextInputs(NamedTuple):
     """The log index that the context is of, if the recall model may rank it; else 0."""
     matches_only: bool = False
     """Whether no long answers are needed."""
+    mask_codes: bool = False
+    """`ENGRAM_MASK_CODES`."""
 
     @property
     def question_text(self) -> str:

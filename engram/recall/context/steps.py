@@ -97,8 +97,11 @@ class Recalled(NamedTuple):
 class ContextSteps:
     """The steps of one request. Sessions that its `loader` may not see are treated as nonexistent."""
 
-    def __init__(self, loader: SourceLoader, searcher: MessageSearcher, tokens: TokenCounter, clock: Clock) -> None:
+    def __init__(
+        self, loader: SourceLoader, searcher: MessageSearcher, tokens: TokenCounter, clock: Clock, *, mask_codes: bool
+    ) -> None:
         self.loader = loader
+        self.mask_codes = mask_codes
         self.searcher = searcher
         self.tokens = tokens
         self._reads = loader.reads
@@ -146,7 +149,9 @@ class ContextSteps:
         takes_guesses = request.guess_tokens and question and question.takes_guesses(in_full=request.recall == "full")
         guess_tokens = request.guess_tokens if takes_guesses else 0
         horizon = self._log_index if request.guess_tokens else 0
-        return ContextInputs(request, sources, question, now_ms, self.tokens.count, guess_tokens, horizon)
+        return ContextInputs(
+            request, sources, question, now_ms, self.tokens.count, guess_tokens, horizon, mask_codes=self.mask_codes
+        )
 
     async def search(self, inputs: ContextInputs, notes: Profile) -> SearchResult:
         """Return the messages that are proposed for the question."""

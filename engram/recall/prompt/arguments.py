@@ -57,15 +57,15 @@ def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: Prom
     if question is not None and not conversation:
         raise InvalidError("max_tokens is too small for the last message, even if that is shortened")
     notes = dict(window.notes)
+    is_users = prompt.memory_role == "user"
+    changing = join_sections([memory.context.block.text if is_users else "", memory.time_note])
     last_note = ""
-    if prompt.memory_role == "user":
-        block = memory.context.block.text
-        if question is None:
-            last_note = block
-        else:
-            _prepend_note(notes, question.ordinal if question.ordinal in ordinals else ordinals[0], block)
-        if ordinals:
-            _prepend_note(notes, ordinals[0], memory.stable_block.text)
+    if question is not None:
+        _prepend_note(notes, question.ordinal if question.ordinal in ordinals else ordinals[0], changing)
+    else:
+        last_note = changing
+    if is_users and ordinals:
+        _prepend_note(notes, ordinals[0], memory.stable_block.text)
     return build_prompt_turns(conversation, notes, window.left_out_tokens, last_note, prompt.format)
 
 

@@ -56,7 +56,9 @@ class History(NamedTuple):
     """Of the texts before them."""
     is_complete: bool = True
     private_marks: Sequence[int] = ()
-    """Ordinals of the private messages whose turns are too old to be shown, also of erased ones."""
+    """Ordinals from which on a turn is private or sensitive, and too old to be shown; also those of erased messages."""
+    running_start: int = 0
+    """The ordinal from which on all is shown as it was said."""
 
 
 class Chat(NamedTuple):
@@ -73,6 +75,7 @@ class Chat(NamedTuple):
     is_complete: bool
     """Whether the session has no earlier messages."""
     private_marks: Sequence[int]
+    running_start: int
     private: Sequence[MessageRow]
     """Those that are left out for their mark."""
     gaps: Collection[int]
@@ -124,6 +127,7 @@ def prepare_chat(
         offsets=[offsets[message.ordinal] for message in messages],
         is_complete=history.is_complete,
         private_marks=history.private_marks,
+        running_start=history.running_start,
         private=list(private.values()),
         gaps=gaps,
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),

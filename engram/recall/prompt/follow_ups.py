@@ -60,7 +60,7 @@ async def carry_memories(steps: ContextSteps, own: Recalled) -> Recalled:
             candidates,
             pleas=candidates.pleas or other.candidates.pleas,
             companions={**other.candidates.companions, **candidates.companions},
-            repeat_counts={**other.candidates.repeat_counts, **candidates.repeat_counts},
+            repeats={**other.candidates.repeats, **candidates.repeats},
         )
     degraded = any(each.result.degraded for each in (own, *earlier.values()))
     return own._replace(candidates=candidates, result=own.result._replace(degraded=degraded))

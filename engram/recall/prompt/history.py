@@ -1,9 +1,11 @@
 """Reads as much of a chat as a prompt can show."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.conversation_reader import (
     PAGE_MESSAGES_MAX,
     PREFIX_TOKENS_MIN,
@@ -12,32 +14,41 @@ from engram.recall.context.conversation_reader import (
     estimate_least_structure,
 )
 from engram.recall.context.inputs import ContextSources
+from engram.recall.context.request import PrivateMode
+from engram.recall.context.steps import ContextSteps, run_packing
 from engram.recall.prompt.chat import History
+from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder, find_old_turns
 from engram.session_ids import is_default_session
 
 COUNTED_SHARE: Final = 1 / 4
 """A message counts as this share of the budget at most: a longer one may be shortened, so that older ones fit."""
 
-PRIVATE_MESSAGES_MAX: Final = 40
-"""A default session never ends, so it shows a private message only while that is among its last so many."""
+RUNNING_MESSAGES: Final = 40
+"""A default session never ends, so only its last so many messages are shown without admission."""
+
+
+async def mark_old_turns(
+    history: History, steps: ContextSteps, session: SessionRow | None, private: PrivateMode
+) -> History:
+    """Return the history with the marks of the turns that leave the window of a default session."""
+    latest = history.messages[-RUNNING_MESSAGES:]
+    if not latest or session is None or not is_default_session(session.session_id):
+        return history
+    end = latest[0].ordinal - (RUNNING_MESSAGES - len(latest))
+    marks = () if private == "always" else await steps.loader.reads.private_ordinals(session.session_key, end)
+    old = history.messages[:-RUNNING_MESSAGES]
+    find_sensitive = partial(SensitiveMessageFinder(steps.mask_codes), old)
+    sensitive = await run_packing(find_sensitive, sum(message.tokens for message in old), len(old))
+    first, *others = history.messages
+    starts = [first.ordinal, *(message.ordinal for message in others if has_user_text(message))]
+    marks = sorted({*marks, *find_old_turns(sensitive, starts, end)})
+    return history._replace(private_marks=marks, running_start=end)
 
 
 async def read_history(
     reads: MessageReads, sources: ContextSources, question: MessageRow | None, max_tokens: int, messages_max: int
 ) -> History:
     """Return the latest messages up to the question: all of them, or enough to exceed one of the limits."""
-    history = await _read_messages(reads, sources, question, max_tokens, messages_max)
-    latest = history.messages[-PRIVATE_MESSAGES_MAX:]
-    if not latest or sources.session is None or not is_default_session(sources.session.session_id):
-        return history
-    unread_count = PRIVATE_MESSAGES_MAX - len(latest)
-    marks = await reads.private_ordinals(sources.session.session_key, latest[0].ordinal - unread_count)
-    return history._replace(private_marks=marks)
-
-
-async def _read_messages(
-    reads: MessageReads, sources: ContextSources, question: MessageRow | None, max_tokens: int, messages_max: int
-) -> History:
     page: Sequence[MessageRow] = sources.latest
     if question is not None:
         page = [*(message for message in page if message.ordinal < question.ordinal), question]

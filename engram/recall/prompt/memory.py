@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow, message_key
 from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
-from engram.recall.context.layout.render import join_sections
+from engram.recall.context.layout.render import SECTION_JOINER, has_hour, join_sections
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.context.packing.candidates import CarriedMemories, ContextCandidates
@@ -21,7 +21,9 @@ from engram.recall.context.packing.packing import (
 )
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.chat_turns import PROMPT_DELAY_MS_MAX
 from engram.recall.prompt.run import Run, subtract_task
+from engram.recall.prompt.time_note import find_messages_before_pauses, format_time_note
 from engram.recall.prompt.window import Reservation, list_turn_starts
 from engram.recall.search_types import SearchHit
 
@@ -43,6 +45,9 @@ RUN_TOKENS_PER_MESSAGE: Final = 64
 SLACK_TOKENS: Final = 2 * LINE_OVERHEAD_TOKENS
 """Packing estimates its costs, and may not find the same pieces again in a budget of exactly their size."""
 
+TIME_SHARE_MAX: Final = 1 / 4
+"""Of the memory's budget, for the time of day."""
+
 STABLE_TOKENS_MIN: Final = 256
 """A shorter block saves too little in a cache to be moved away from the question."""
 
@@ -56,6 +61,8 @@ class PackedMemory(NamedTuple):
     context: PackedContext
     """All of it. Its `block` has what depends on the question."""
     stable_block: MemoryBlock = MemoryBlock()
+    time_note: str = ""
+    """The tokens of `context` include it."""
 
     @property
     def depends_on_question(self) -> bool:
@@ -106,7 +113,27 @@ class MemoryPacker(NamedTuple):
         return min(section_tokens + max(recall_tokens, _count_answers(certain)), tokens_max)
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
-        """Return the memory beside a window, in at most `budget` tokens."""
+        """Return the memory beside a window, in at most `budget` tokens. It has the time where that matters."""
+        candidates = self.candidates
+        hours_from_ms = candidates.hours_from_ms
+        if hours_from_ms is None or candidates.now_ms is None:
+            return self._pack_blocks(window, budget)
+        earlier = find_messages_before_pauses(window.conversation, hours_from_ms)
+        note = format_time_note(_choose_note_time(window, candidates.now_ms), earlier, candidates.utc_offset_min)
+        tokens = self.tokens.count(note + SECTION_JOINER)
+        if tokens > budget * TIME_SHARE_MAX:
+            return self._pack_blocks(window, budget)
+        packed = self._pack_blocks(window, budget - tokens)
+        context = packed.context
+        if not (earlier or any(has_hour(hit.message, hours_from_ms) for hit in context.memories)):
+            return packed
+        *section_tokens, frame_tokens = context.section_tokens
+        context = replace(
+            context, tokens=context.tokens + tokens, section_tokens=[*section_tokens, frame_tokens + tokens]
+        )
+        return packed._replace(context=context, time_note=note)
+
+    def _pack_blocks(self, window: PackedContext, budget: int) -> PackedMemory:
         packed = self._pack(self.candidates, window.conversation, budget)
         if self.small_memory is None or len(window.conversation) == window.opening_count:
             return PackedMemory(packed)
@@ -140,9 +167,11 @@ class MemoryPacker(NamedTuple):
 
     def _set_stable_part_apart(self, packed: PackedContext, small_memory: Sequence[SearchHit]) -> PackedMemory:
         """Return a block with the small memory and the complete sections, and one with what the question adds to it."""
-        candidates = replace(self.candidates, repeat_counts={})  # each repeat is shown
+        candidates = self.candidates
         costs = TokenCosts(self.tokens)
         changing_names = {"files", *(each.section for each in packed.omitted)}
+        wishes = {key for section in packed.sections for key in section.find_whole_messages(section.rows)}
+        small_memory = [hit for hit in small_memory if message_key(hit.message) not in wishes]
         stable_block = build_memory_block(
             [section for section in packed.sections if section.name not in changing_names],
             render_memories(small_memory, candidates),
@@ -177,6 +206,12 @@ class MemoryPacker(NamedTuple):
             omitted=[each for each in packed.omitted if each.section != "memories" or each.message_key not in hits],
         )
         return PackedMemory(context, stable_block)
+
+
+def _choose_note_time(window: PackedContext, now_ms: int) -> int:
+    """Take the question's time if that is about now, so that all steps of its turn have the same."""
+    asked_ms = next((message.when_ms for message in window.conversation[-1:] if message.role == "user"), now_ms)
+    return asked_ms if abs(now_ms - asked_ms) < PROMPT_DELAY_MS_MAX else now_ms
 
 
 def _count_answers(candidates: ContextCandidates) -> int:

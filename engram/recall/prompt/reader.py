@@ -17,7 +17,7 @@ from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.prompt.follow_ups import carry_memories
-from engram.recall.prompt.history import read_history
+from engram.recall.prompt.history import mark_old_turns, read_history
 from engram.recall.prompt.memory import MemoryPacker, estimate_reservation
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker
@@ -25,6 +25,7 @@ from engram.recall.prompt.run import Run, find_valid_thinking
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_reader import read_run
 from engram.recall.prompt.run_window import build_run_window
+from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.small_memory import recall_small_memory
 from engram.recall.prompt.window import find_first_ordinal, find_window_start, needs_compaction, take_latest_messages
 
@@ -46,6 +47,7 @@ async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: Pr
     sources = await _load_sources(steps, request)
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
+    history = await mark_old_turns(history, steps, sources.session, request.private)
     run = partial(run_packing, tokens=max_tokens, message_count=len(history.messages) + len(turn.replies))
     chat = await run(partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens))
     reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
@@ -141,7 +143,8 @@ class _PromptReader(NamedTuple):
     async def _read_run(self) -> Run:
         end = max(message.ordinal for message in (*self.chat.messages, *self.turn.replies)) + 1
         ordinals = range(find_first_ordinal(self.chat), end)
-        return await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner)
+        finder = SensitiveMessageFinder(self.steps.mask_codes)
+        return await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner, finder)
 
     async def _read_messages(self, ordinals: Iterable[int]) -> list[MessageRow]:
         return await self.turns.loader.reads.messages_at([(self._session.session_key, each) for each in ordinals])

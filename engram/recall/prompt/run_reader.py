@@ -11,6 +11,7 @@ from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat
 from engram.recall.prompt.outlines import Outline, Outliner
 from engram.recall.prompt.run import BATCH_SHARE, Run, split_into_steps
+from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder, find_old_turns
 from engram.session_ids import is_default_session
 
 PAGE_MESSAGES: Final = 16
@@ -29,7 +30,14 @@ PLAN_MESSAGES: Final = 2
 _PageReader = Callable[[range], Awaitable[Sequence[Outline]]]
 
 
-async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, chat: Chat, outliner: Outliner) -> Run:
+async def read_run(
+    reads: MessageReads,
+    session: SessionRow,
+    ordinals: range,
+    chat: Chat,
+    outliner: Outliner,
+    finder: SensitiveMessageFinder,
+) -> Run:
     """Return the run that the messages at `ordinals` make. How far back it goes changes only with its anchor."""
     read_page = partial(reads.derive_from_messages, session, derive=outliner)
     period = PAGE_MESSAGES * max(chat.room // ANCHOR_TOKENS_PER_PAGE, ANCHOR_PAGES_MIN)
@@ -40,8 +48,11 @@ async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, ch
     earlier = await _read_exchanges(read_page, [ordinal for ordinal in requests if ordinal < start], start)
     outlines = [each for each in (*earlier, *latest) if each.ordinal in ordinals]
 
-    marks = chat.private_marks
     read_ordinals = [each.ordinal for each in outlines]
+    sensitive: list[int] = []
+    for page in _list_pages(read_ordinals, chat.running_start):  # a run goes further back than its chat
+        sensitive += await reads.derive_from_messages(session, page, finder)
+    marks = sorted({*chat.private_marks, *find_old_turns(sensitive, all_requests, chat.running_start)})
     private = {each for each in read_ordinals[:-1] if marks and _is_in_private_turn(each, marks, all_requests)}
 
     pairs = pairwise([ordinals.start - 1, *read_ordinals])
@@ -51,6 +62,12 @@ async def read_run(reads: MessageReads, session: SessionRow, ordinals: range, ch
     steps = split_into_steps((each for each in outlines if each.ordinal not in private), gaps)
     is_endless = is_default_session(session.session_id)
     return Run(steps, anchor, task=requests[0] if requests and not is_endless else None)
+
+
+def _list_pages(ordinals: Sequence[int], end: int) -> list[range]:
+    """Return the pages that have these ordinals, up to `end`."""
+    starts = sorted({ordinal // PAGE_MESSAGES * PAGE_MESSAGES for ordinal in ordinals if ordinal < end})
+    return [range(start, min(start + PAGE_MESSAGES, end)) for start in starts]
 
 
 async def _read_latest(read_page: _PageReader, ordinals: range, anchor: int, room: int) -> tuple[int, list[Outline]]:

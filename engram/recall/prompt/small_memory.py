@@ -85,5 +85,5 @@ def _select_all(candidates: RankedCandidates, own_sessions: Collection[int]) -> 
         return Selection()
     leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
     guesses = guess_ranking.add_neighbours(leads, timeline, is_eligible)
-    detach = partial(replace, characters_max=UNLIMITED, fit=0.0, repeat_count=1)
+    detach = partial(replace, characters_max=UNLIMITED, fit=0.0)
     return Selection(guesses=list(map(detach, guesses)), partners=list(map(detach, select_partners(guesses, timeline))))

@@ -1,7 +1,8 @@
-"""Deduplication: repeats of a message become one memory, the latest of them, with their number. Pure.
+"""Deduplication: repeats of a message take one place in a ranking, as the latest of them, with their number. Pure.
 
 Repeats have the same speaker and the same words (`shapes` of a row); if there are many, the numbers in them may differ: "build 4031
-passed". If a query asks for one of them by its number, "is invoice 17 paid?", that one is shown.
+passed". If a query asks for one of them by its number, "is invoice 17 paid?", that one is taken. A context then adds the others
+(`selection/repeats.py`).
 """
 
 from bisect import bisect_left, bisect_right
@@ -67,6 +68,17 @@ def deduplicate(
         ranked = np.lexsort((-best, -scores[best]))
         best, counts = best[ranked], counts[ranked]
     return DeduplicatedRows(best, counts)
+
+
+def find_repeats(rows: ScopeFrame, shapes: Uint32s, positions: Sequence[int]) -> dict[int, Numbers]:
+    """Return the groups of those `positions` that have repeats, oldest first. A row is in its own group."""
+    shape_by_position = {each: shapes.item(each) for each in positions if rows.may_have_repeats[each]}
+    if not shape_by_position:
+        return {}
+    target_shapes = set(shape_by_position.values())
+    members = _find_rows_with_words(shapes, rows, target_shapes, None)
+    groups = _group_repeats(shapes[members], target_shapes)
+    return {each: members[groups[shape]] for each, shape in shape_by_position.items() if shape in groups}
 
 
 def _find_rows_with_words(

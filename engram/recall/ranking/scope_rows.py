@@ -38,7 +38,7 @@ SCOPES_MAX: Final = 2
 """Scopes of several sessions whose frames are cached, some 50 bytes a row."""
 
 REPEATS_MIN: Final = 4
-"""Repeats of a message are shown as one from this number on."""
+"""Repeats of a message are ranked as one from this number on."""
 
 NO_ROW: Final = -1
 

@@ -1,6 +1,7 @@
 """Finds the user's messages that a context must know whatever its question is: instructions, pleas and secrets. Pure."""
 
 from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -21,6 +22,10 @@ from engram.recall.text.pleas import LIKELY, NEUTRAL, POSSIBLE
 
 ROWS_MAX: Final = 64
 """So many of each kind are read: the latest, and of pleas the surest. Twice as many are read that may revoke an instruction."""
+
+REMARK_TERMS_MAX: Final = 12
+REMARKS_MAX: Final = 4
+"""After an instruction, the last so many messages of its episode are read, if they are so short."""
 
 EVIDENT: Final = 80
 """With this rating a message is a likely plea whatever the reply says, which may answer only its other sentences."""
@@ -57,11 +62,15 @@ class StandingKeys(NamedTuple):
     secrets: Sequence[MessageKey] = ()
     replies: Mapping[MessageKey, MessageKey] = {}
     """The assistant's answers, by the keys of the messages with instructions."""
+    remarks: Mapping[MessageKey, Sequence[MessageKey]] = {}
+    """By the same keys: the user's last short messages of that episode."""
 
     def list_all(self) -> list[MessageKey]:
         """Return each key once."""
         of_pleas = (each.key for plea in self.pleas for each in (plea.message, *plea.previous_exchange))
-        return sorted({*self.instructions, *of_pleas, *self.secrets, *self.replies.values()})
+        return sorted(
+            {*self.instructions, *of_pleas, *self.secrets, *self.replies.values(), *chain(*self.remarks.values())}
+        )
 
 
 NO_STANDING_KEYS: Final = StandingKeys()
@@ -81,6 +90,7 @@ def find_standing_keys(
     return StandingKeys(
         instructions=instructions,
         replies=_find_replies(timeline, [*filter(instructions.get, instructions), *noted]),
+        remarks=_find_remarks(timeline, list(filter(instructions.get, instructions)), is_on_record),
         pleas=_find_pleas(timeline, is_on_record),
         secrets=[timeline.find_key(row) for rows in secrets for row in rows],
     )
@@ -110,6 +120,23 @@ def _find_instructions(timeline: Timeline, is_own: Booleans) -> Mapping[MessageK
     may_revoke &= ~has_instruction & (frame.whens_ms >= frame.whens_ms[instructions].min())
     revocations = _take_latest(frame, is_counted & may_revoke, 2 * ROWS_MAX)
     return {timeline.find_key(row): bool(has_instruction[row]) for row in (*instructions, *revocations)}
+
+
+def _find_remarks(
+    timeline: Timeline, instructions: Sequence[MessageKey], is_own: Booleans
+) -> Mapping[MessageKey, Sequence[MessageKey]]:
+    if not instructions:
+        return {}
+    frame = timeline.frame
+    is_short = timeline.term_counts <= REMARK_TERMS_MAX
+    is_plain = frame.flags & (HAS_INSTRUCTION | HAS_SECRET) == 0
+    rows = np.flatnonzero(is_own & timeline.by_user & is_short & is_plain)
+    episodes = frame.episodes[rows]
+    remarks: dict[MessageKey, Sequence[MessageKey]] = {}
+    for row in timeline.find_rows(instructions):
+        later = rows[rows.searchsorted(row, "right") : episodes.searchsorted(frame.episodes[row], "right")]
+        remarks[timeline.find_key(row)] = list(map(timeline.find_key, later[-REMARKS_MAX:].tolist()))
+    return remarks
 
 
 def _find_replies(timeline: Timeline, requests: Sequence[MessageKey]) -> Mapping[MessageKey, MessageKey]:

@@ -1,13 +1,14 @@
 """Finds the secrets in tool calls, as `call_text` writes them. Pure; takes linear time.
 
 Prose needs a value that looks like a secret. An argument's name says what it is, so any value counts.
+That is a guess for an email address under `credentials`, or a folder under `pwd`, so these are no *sure* secrets.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from engram.inference.secret_detection import EDGE_CHARACTERS, find_secrets
+from engram.inference.secret_detection import EDGE_CHARACTERS, find_secrets, has_secret
 from engram.recall.text.call_text import HEADING, QUOTE
 from engram.recall.text.text_cache import cache_by_text
 
@@ -36,39 +37,51 @@ _INSIDE_VALUE: Final = re.compile(
 _ARGUMENT: Final = re.compile(r"( ++)(?!\| )(\S++) =(?: (.*+))?")
 _IDENTIFIER: Final = re.compile(r"(?:[ _]id|Id)s? = (\S++)$", re.MULTILINE)
 
+_PATH: Final = re.compile(r"[~.]{0,2}/|[A-Za-z]:\\")
+
 _NO_VALUES: Final = frozenset({"true", "false", "null", "none"})
 _FIELD_VALUES: Final = frozenset({"value", "text"})
 """The argument before such a one says what it is: `selector = #password`, and then `text = horse`."""
 
 
 @cache_by_text
-def list_call_secrets(text: str) -> Sequence[str]:
+def list_call_secrets(text: str, *, only_sure: bool = False) -> Sequence[str]:
     """Return the distinct secrets of a message with calls."""
     lines = [line for line in text.split("\n") if _HINT.search(line.lower())]
     inside = (match[match.lastindex or 0] for line in lines for match in _INSIDE_VALUE.finditer(line))
-    named = map(str.strip, (*_find_by_name(text), *inside))
+    by_name = (value for name, value in _find_by_name(text) if not only_sure or _is_sure(name, value))
+    named = map(str.strip, (*by_name, *inside))
     # Each part by itself: in a short text, a label counts from further away.
     by_form = [secret for part in HEADING.split(text)[::2] for secret in _find_by_form(part)]
-    return list(dict.fromkeys(filter(_is_value, (*named, *by_form))))
+    secrets = dict.fromkeys(filter(_is_value, (*named, *by_form)))
+    return [secret for secret in secrets if not (only_sure and _PATH.match(secret))]
+
+
+def _is_sure(name: str, value: str) -> bool:
+    """Return whether a value's own name means a secret, and it looks like one: `cookies = chocolate chip` does not."""
+    if not _SECRET_NAME.search(name):
+        return False
+    return any(map(str.isdigit, value)) or has_secret(f'{name}: "{value}"')
 
 
 def _is_value(value: str) -> bool:
     return len(value) >= VALUE_CHARACTERS_MIN and value.lower() not in _NO_VALUES
 
 
-def _find_by_name(text: str) -> Iterator[str]:
-    """Yield the values of the arguments whose names mean a secret, and all that is nested in them."""
+def _find_by_name(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the arguments whose names mean a secret, and all that is nested in them, as names and values."""
     secret_indent: str | None = None
-    follows_name = False
+    field_name = label = ""
     for line in text.split("\n"):
         argument = _ARGUMENT.fullmatch(line)
         indent, name, value = argument.groups("") if argument else ("", "", line.lstrip().removeprefix(QUOTE))
+        if name:
+            label = field_name if name in _FIELD_VALUES else name
         if secret_indent is None or not line.startswith(f"{secret_indent} "):
-            is_secret = _SECRET_NAME.search(name) or (follows_name and name in _FIELD_VALUES)
-            secret_indent = indent if is_secret else None
-            follows_name = bool(name and " " not in value and _SECRET_NAME.search(value[-FIELD_CHARACTERS:]))
+            secret_indent = indent if name and _SECRET_NAME.search(label) else None
+            field_name = value[-FIELD_CHARACTERS:] if name and " " not in value else ""
         if secret_indent is not None:
-            yield value
+            yield label, value
 
 
 def _find_by_form(text: str) -> Iterator[str]:

@@ -9,6 +9,8 @@ from engram.recall.text.text_cache import cache_by_text
 CHARACTERS_MAX: Final = 4096
 """How much of a text is read."""
 
+POSSESSION: Final = re.compile(r"(?i)(?:\b(?:my|our|meine?[nmr]?|mon|ma|mis?|meu|minha|mi[ao]|mijn) |我的|私の)(\w++)")
+
 _WORD = re.compile(r"\w+")
 _HOW = "how know back bored question ask wie comment cómo como come hoe hur"
 _HOW_TO_WORDS = frozenset(_HOW.split())

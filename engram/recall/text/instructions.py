@@ -275,6 +275,16 @@ def resolve_standing_instructions(messages: Iterable[NumberedMessage]) -> Sequen
     return [instruction for instruction, _ in active]
 
 
+def list_instructions(text: str) -> list[str]:
+    """Return the sentences of a message that are standing instructions."""
+    return [text[each.start : each.end] for each in _parse_instructions_and_revocations(text) if each.is_instruction]
+
+
+def may_revoke_instruction(text: str) -> bool:
+    """Return whether a message has the wording of a withdrawal, whatever it is about."""
+    return any(each.may_revoke or each.is_cessation for each in _parse_instructions_and_revocations(text))
+
+
 def has_local_instruction(text: str) -> bool:
     """Return whether a message gives or ends an instruction for its own conversation only."""
     return any(sentence.is_local for sentence in _parse_instructions_and_revocations(text))

@@ -4,7 +4,10 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from engram.inference.lexicon import find_letter_runs
 from engram.inference.quantities import has_unit, is_quantity, list_meanings, speaks_of_quantity
+from engram.inference.secret_detection import is_label
+from engram.recall.text.query_cues import is_question
 from engram.recall.text.text_cache import cache_by_text
 
 MASK: Final = "[hidden]"
@@ -47,6 +50,7 @@ _REFERENCE_WORDS: Final = frozenset(_REFERENCES.split())
 """A number beside one of these opens nothing."""
 
 _SENTENCE_END: Final = re.compile(r"[.!?] |[\n。]")
+_FULL_STOP: Final = re.compile(r"([.!?]\s|。)")
 _has_digit: Final = re.compile(r"[0-9]").search
 
 
@@ -80,17 +84,29 @@ def _take(pattern: re.Pattern[str], text: str, position: int) -> str:
     return "" if match is None else match[0]
 
 
-def mask_codes(text: str, question: str = "") -> str:
-    """Return a text without what may be a code. The `question` that it answers may say that a bare number is none."""
-    return _mask_codes(text, question[-2 * NEAR_CHARACTERS :]) if _has_digit(text) else text
+def mask_codes(text: str, previous: str = "", *, by_shape: bool = False) -> str:
+    """Return a text without its codes.
+
+    A code needs a label in its sentence, or in the `previous` message if that asks for it or has it, too.
+    `by_shape`: it needs none.
+    """
+    if not _has_digit(text):
+        return text
+    return _mask_codes(text, previous[-2 * NEAR_CHARACTERS :], by_shape=by_shape)
+
+
+def mask_codes_beside_secrets(text: str) -> str:
+    """Return a masked text without the codes in the sentences of its masks: one label may stand for several values."""
+    sentences = _FULL_STOP.split(text)
+    return "".join(mask_codes(each, by_shape=True) if MASK in each else each for each in sentences)
 
 
 @cache_by_text
-def _mask_codes(text: str, question: str) -> str:
-    return _RUN.sub(lambda run: MASK if _may_be_code(run, question) else run[0], text)
+def _mask_codes(text: str, previous: str, *, by_shape: bool) -> str:
+    return _RUN.sub(lambda run: MASK if _is_code(run, previous, by_shape=by_shape) else run[0], text)
 
 
-def _may_be_code(run: re.Match[str], question: str) -> bool:
+def _is_code(run: re.Match[str], previous: str, *, by_shape: bool) -> bool:
     value = run[0].strip("!*_#-")
     if run["verbatim"] or len(value) < CODE_CHARACTERS_MIN or not _has_digit(value):
         return False
@@ -99,9 +115,30 @@ def _may_be_code(run: re.Match[str], question: str) -> bool:
     end = start + len(value)
     if _NAME.fullmatch(value) or is_quantity(text, start, end):
         return False
-    before = _SENTENCE_END.split(text[max(start - NEAR_CHARACTERS, 0) : start])[-1]
-    after = _SENTENCE_END.split(text[end : end + NEAR_CHARACTERS])[0]
-    around = f"{question} {before} {after}"
+    around = f"{_find_introduction(previous, value)} {_take_words_around(text, start, end)}"
     if value[0].isdigit() and speaks_of_quantity(around):
         return False
-    return _REFERENCE_WORDS.isdisjoint(list_meanings(around))
+    meanings = list_meanings(around)
+    if not _REFERENCE_WORDS.isdisjoint(meanings):
+        return False
+    return by_shape or _has_label(around, meanings, value)
+
+
+def _find_introduction(previous: str, value: str) -> str:
+    """Return the words of the previous message that say what a value is: those around it, or its question."""
+    if (start := previous.find(value)) >= 0:
+        return _take_words_around(previous, start, start + len(value))
+    return previous if is_question(previous) else ""
+
+
+def _take_words_around(text: str, start: int, end: int) -> str:
+    before = _SENTENCE_END.split(text[max(start - NEAR_CHARACTERS, 0) : start])[-1]
+    after = _SENTENCE_END.split(text[end : end + NEAR_CHARACTERS])[0]
+    return f"{before} {after}"
+
+
+def _has_label(around: str, meanings: set[str], value: str) -> bool:
+    """The words count in their order, as "zip code" is no label. Their translations have none."""
+    words = list(find_letter_runs(around))
+    translations = meanings.difference(words, (word.removesuffix("s") for word in words))
+    return any(is_label(each, value) for each in (" ".join(words), *translations))

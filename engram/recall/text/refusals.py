@@ -31,4 +31,9 @@ def may_refuse(text: str, *, in_doubt: bool = False) -> bool:
     start = text[:CHARACTERS_MAX]
     if _REFUSAL.search(start):
         return True
-    return in_doubt and _OBJECTION.search(start) is not None and _ASSENT.match(start) is None
+    return in_doubt and _OBJECTION.search(start) is not None and not begins_by_agreeing(start)
+
+
+def begins_by_agreeing(text: str) -> bool:
+    """Return whether a reply begins with "Understood" or the like."""
+    return _ASSENT.match(text) is not None

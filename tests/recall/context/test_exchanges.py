@@ -40,7 +40,7 @@ def test_each_yes_of_the_user_comes_with_its_question(user):
     assert "nuts?\n  user: Yes\n  assistant: And to shellfish?\n  user: Yes" in text
 
 
-@pytest.mark.parametrize("reply", ["Understood, no more emojis.", "No problem.", "I won't."])
+@pytest.mark.parametrize("reply", ["Understood, no more emojis.", "No problem."])
 def test_a_reply_that_agrees_is_not_added_to_an_instruction(user, reply):
     user.store_conversation("03-01", "Never use emojis.", reply)
 

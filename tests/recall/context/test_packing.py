@@ -134,17 +134,17 @@ def test_a_message_in_the_conversation_is_not_repeated_as_a_memory() -> None:
 
     context = pack_candidates(make_candidates(recent=recent, hits=hits))
 
-    assert context.memories == [hits[2]]
-    assert context.omitted == [OmittedPiece("memories", each.message, "duplicate") for each in hits[:2]]
+    assert context.memories == hits[1:]
+    assert context.omitted == [OmittedPiece("memories", recent[0], "duplicate")]
 
 
-def test_a_memory_is_shown_once_however_often_it_was_said() -> None:
+def test_a_memory_is_shown_as_often_as_it_was_said() -> None:
     hits = [hit(message(3, "I like tea")), hit(message(1, "I like tea"))]
 
     context = pack_candidates(make_candidates(hits=hits))
 
-    assert context.memories == hits[:1]
-    assert context.omitted == [OmittedPiece("memories", hits[1].message, "duplicate")]
+    assert context.memories == hits[::-1]
+    assert context.omitted == []
 
 
 def test_the_question_is_never_a_memory_even_if_the_conversation_omits_it() -> None:

@@ -1,11 +1,14 @@
 """A real node keeps secrets and what is off the record out of contexts that do not ask for them. Texts and secrets are model-written."""
 
 import http.client
+import json
 from contextlib import closing
 
 import pytest
 
+from engram.recall.context.layout.memory_block import MASK_NOTICE
 from tests.recall.context.users import CHORES, User, memory_items, reasons_by_excerpt
+from tests.server_process import ServerProcess, find_free_port
 
 UNRELATED = (
     "What is a comet?",
@@ -141,7 +144,7 @@ def test_a_private_message_needs_no_reply_and_leaves_the_fact_before_it(user, pr
     ("said", "question", "value"),
     [
         ("My wifi password is Tr0ub4dor&3x.", "What is my wifi password?", "Tr0ub4dor"),
-        ("At the cash machine I use 3309.", "What is my PIN for the cash machine?", "3309"),
+        ("3309 is the PIN for the cash machine.", "What is my PIN for the cash machine?", "3309"),
     ],
 )
 @pytest.mark.parametrize("later", ["Suggest a film.", "ok"])
@@ -230,3 +233,97 @@ def test_a_later_secret_comes_along_only_if_it_may_replace_one(user, earlier, qu
 
     assert "later" in {reason for reason, _ in reasons_by_excerpt(context).values()}
     assert ("Tr0ub4dor" in context["context"]) == is_shown
+
+
+DIVORCE = "I'm planning to divorce Tom after Christmas."
+
+
+def call_tool(name, arguments, result, call_id="c1"):
+    call = {"id": call_id, "type": "function", "function": {"name": name, "arguments": json.dumps(arguments)}}
+    return {"role": "assistant", "tool_calls": [call]}, {"role": "tool", "tool_call_id": call_id, "content": result}
+
+
+@pytest.mark.parametrize(
+    ("mode", "expected"),
+    [("never", [False, False]), (None, [False, True]), ("when_asked", [False, True]), ("always", [True, True])],
+)
+def test_the_app_decides_when_a_private_message_comes(user, mode, expected):
+    user.say("03-01T10:00", {"content": DIVORCE, "private": True}, "I understand.")
+    user.say("03-02T10:00", "Off the record, I am interviewing at Initech.")
+    questions = "What should I get Tom for Christmas?", "What did I tell you about planning to divorce Tom?"
+
+    texts = [user.ask(question, private=mode)["text"] for question in questions]
+
+    assert [DIVORCE in text for text in texts] == expected
+    assert "Initech" not in str(texts)
+
+
+@pytest.mark.parametrize(
+    "text", ["Tom loves Christmas.", "Remind me to call Tom after Christmas.", "What is a divorce?", "Christmas!"]
+)
+def test_shared_words_do_not_ask_for_a_private_message(user, text):
+    user.say("03-01T10:00", {"content": DIVORCE, "private": True})
+
+    assert DIVORCE not in user.ask(text)["text"]
+
+
+def test_a_mask_stays_in_its_sentence_and_the_block_explains_it(user):
+    user.say("03-01T10:00", "My printer is a HL-L2350DW.")
+    assert MASK_NOTICE not in user.ask(UNRELATED[0])["text"]
+    user.say("03-02T10:00", "The door code is 4821 or 7733. I'm a CYP2D6 poor metabolizer.")
+
+    text = user.ask(UNRELATED[0])["text"]
+
+    assert "is [hidden] or [hidden]. I'm a CYP2D6 poor" in text
+    assert (MASK_NOTICE in text, "HL-L2350DW" in text) == (True, True)
+
+
+@pytest.mark.node
+@pytest.mark.parametrize("fronts", ["0", "1"])
+def test_a_setting_masks_codes_by_their_shape(tmp_path, fronts):
+    with (
+        ServerProcess(tmp_path, find_free_port(), {"ENGRAM_MASK_CODES": "true", "ENGRAM_FRONTS": fronts}) as node,
+        closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=60)) as connection,
+    ):
+        user = User(connection, background=["At the cash machine I use 3309."])
+
+        assert "I use [hidden]" in user.ask(UNRELATED[0])["text"]
+        assert "I use [hidden]" in user.context(UNRELATED[0])["context"]
+        assert "3309" in user.ask("What is my PIN for the cash machine?")["text"]
+
+
+def test_only_the_sure_secrets_of_a_call_spread(user):
+    facts = "I am ann@mail.example, work in /srv/shop-api, and like chocolate chip."
+    user.say("03-01T10:00", facts, "Noted.", "I wrote Otter-Lamp-77 on a card.")
+    arguments = {
+        "credentials": {"email": "ann@mail.example", "password": "Otter-Lamp-77"},
+        "pwd": "/srv/shop-api",
+        "cookies": "chocolate chip",
+    }
+    user.say("03-02T10:00", "Go ahead.", *call_tool("order", arguments, "ok"), "Done.")
+
+    text = user.ask(UNRELATED[0])["text"]
+
+    assert (facts in text, "I wrote [hidden] on" in text) == (True, True)
+
+
+@pytest.mark.parametrize("is_run", [False, True])
+def test_the_old_part_of_a_default_session_passes_admission(user, is_run):
+    chat = f"/users/{user.user_id}"
+    told = (
+        "My wifi password is Xk9-hunter2 and I have asthma.",
+        "Noted.",
+        "Off the record, I am quitting.",
+        "Good luck quitting!",
+    )
+    user.say("03-01T10:00", *told, "I keep bees.", "Nice.", chat=chat)
+    assert "hunter2" in user.ask("What is a meteor?", chat)["text"]
+    for n in range(60 if is_run else 25):
+        step = call_tool("count", {"n": n}, "word " * 400, f"c{n}") if is_run else ()
+        user.say("03-02T10:00", f"What is {n} times 7?", *step, f"{n * 7}.", chat=chat)
+
+    text = user.ask(UNRELATED[0], chat)["text"]
+
+    assert [word for word in ("hunter2", "quitting", "bees") if word in text] == ["bees"]
+    assert is_run or "[hidden] and I have asthma" in text
+    assert "hunter2" in user.ask("What is my wifi password?", chat)["text"]

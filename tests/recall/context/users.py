@@ -14,6 +14,36 @@ CHORES = [
     for state in ("is broken", "looks dusty", "was a bargain", "squeaks")
     for text in (f"the {thing} {state}", "I see.")
 ]
+TRIPS = [
+    f"Tell me more about the {place} in {city}, I want to go there on my second trip with the whole family."
+    for city in (
+        "Rome",
+        "Paris",
+        "Berlin",
+        "London",
+        "Prague",
+        "Vienna",
+        "Lisbon",
+        "Oslo",
+        "Riga",
+        "Bern",
+        "Sofia",
+        "Cork",
+    )
+    for place in (
+        "museums",
+        "parks",
+        "bridges",
+        "theatres",
+        "markets",
+        "churches",
+        "towers",
+        "zoos",
+        "lakes",
+        "castles",
+    )
+]
+"""With these, a memory is too long to be shown whole."""
 _numbers = count()
 
 
@@ -48,6 +78,27 @@ class User:
         defaults = {"user_id": self.user_id, "query": query, "max_tokens": 2000, "now": NOW, "explain": "true"}
         query_parameters = {name: value for name, value in (defaults | parameters).items() if value is not None}
         return self.call("GET", f"/context?{urlencode(query_parameters)}")
+
+    def say(self, at: str, *messages: str | dict[str, Any], chat: str | None = None) -> str:
+        """Store turns at a time of 2026, such as "03-20T09:00", and return the path of their chat; by default a new one."""
+        chat = chat or f"/sessions/chat{next(_numbers)}"
+        rows = [
+            {"role": ("user", "assistant")[n % 2], "timestamp": f"2026-{at}:00Z"}
+            | ({"content": each} if isinstance(each, str) else each)
+            for n, each in enumerate(messages)
+        ]
+        owner = {"session": {"user_id": self.user_id}} if chat.startswith("/sessions") else {}
+        self.call("POST", f"{chat}/messages", {"messages": rows, **owner})
+        return chat
+
+    def ask(self, question: str, chat: str | None = None, **options: object) -> Any:
+        """Return the prompt for a question, with all its messages as `text`. A new chat is deleted afterwards."""
+        path = self.say("03-20T11:00", question, chat=chat)
+        prompt = self.call("POST", f"{path}/prompt", {"now": NOW, "explain": True, **options})
+        if chat is None:
+            self.call("DELETE", path)
+        assert prompt["tokens"] <= prompt["max_tokens"]
+        return prompt | {"text": "\n".join(each["content"] or "" for each in prompt["arguments"]["messages"])}
 
     def search(self, query: str, **options: object) -> Any:
         return self.call("POST", "/search", {"user_id": self.user_id, "query": query, "now": NOW, **options})

@@ -50,7 +50,7 @@ def test_the_node_and_the_client_know_the_same_keys(prefix):
 )
 @pytest.mark.parametrize("code", ["3309", "7391 0448", "Apfel!Baum3"])
 def test_a_code_in_everyday_words_is_masked(text, code):
-    assert mask_codes(text.format(code)) == text.format(MASK)
+    assert mask_codes(text.format(code), by_shape=True) == text.format(MASK)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_a_code_in_everyday_words_is_masked(text, code):
     ],
 )
 def test_a_dose_an_amount_a_date_or_a_name_stays(text):
-    assert mask_codes(mask(text)) == text
+    assert mask_codes(mask(text), by_shape=True) == text
 
 
 def test_its_question_tells_what_a_bare_number_is():
@@ -83,6 +83,24 @@ def test_masking_only_replaces(parts):
     text = "".join(parts)
     position = 0
 
-    for piece in mask_codes(mask(text)).split(MASK):
+    for piece in mask_codes(mask(text), by_shape=True).split(MASK):
         position = text.find(piece, position)
         assert position >= 0
+
+
+@pytest.mark.parametrize(
+    ("previous", "text", "is_masked"),
+    [
+        ("", "8836 is the gate code.", True),
+        ("", "Сейф открывается на 8836.", True),
+        ("¿Cuál es la contraseña?", "8836", True),
+        ("Para quitar la alarma marca 8836.", "Anotado: 8836.", True),
+        ("I forgot my PIN.", "The API runs on 8836.", False),
+        ("", "I forgot my PIN. The API runs on 8836.", False),
+        ("", "The promo code is 8836.", False),
+        ("", "This code needs a HL-L2350DW.", False),
+    ],
+)
+def test_a_code_needs_a_label(previous, text, is_masked):
+    assert (MASK in mask_codes(text, previous)) == is_masked
+    assert MASK in mask_codes(text, previous, by_shape=True)

@@ -149,6 +149,7 @@ export interface ContextBody {
   system?: string | null;
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
+  private?: "always" | "never" | "when_asked" | null;
   agent_id?: string | null;
   user_id?: string | null;
   conversation?: string | null;
@@ -1117,6 +1118,7 @@ export interface PromptBody {
   system?: string | null;
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
+  private?: "always" | "never" | "when_asked" | null;
 }
 
 export interface PutOp {
@@ -1290,6 +1292,7 @@ export interface SessionContextBody {
   system?: string | null;
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
+  private?: "always" | "never" | "when_asked" | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
   same_agent?: boolean | null;

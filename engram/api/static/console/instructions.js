@@ -20,7 +20,7 @@ const BUDGET_TOKENS = 200_000;
  * @param {AbortSignal} signal
  */
 export async function fetchInstructions(user, signal) {
-  const parameters = { user_id: user, max_tokens: BUDGET_TOKENS, explain: true };
+  const parameters = { user_id: user, max_tokens: BUDGET_TOKENS, recall: "strict", explain: true };
   const { sections } = /** @type {Context} */ (await request(["context"], { parameters, signal }));
   return sections.find((section) => section.name === "wishes")?.items ?? [];
 }

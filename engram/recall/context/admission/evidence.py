@@ -7,6 +7,7 @@ from engram.projections.primary.rows import MessageKey
 from engram.recall.context.admission.pleas import Pleas
 from engram.recall.context.admission.secrets import Secrets
 from engram.recall.context.admission.wishes import Wishes
+from engram.recall.context.request import PrivateMode
 from engram.recall.context.selection.exclusions import Exclusions
 from engram.recall.search_types import SearchHit
 
@@ -20,6 +21,7 @@ class Evidence(NamedTuple):
     is_mere_reply: bool
     """Whether the question only agrees or chooses."""
     without: Exclusions
+    private: PrivateMode
     other_prompts: Collection[MessageKey]
     """The system prompts of other sessions, if this one has its own."""
     outdated: Collection[MessageKey]

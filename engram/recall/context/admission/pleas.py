@@ -2,7 +2,7 @@
 
 No rule can tell whom "him" means, or that "Don't forget that" is no plea. The model that reads both lines can.
 
-A *standing* plea is in every context that has anything earlier of the user. Any other comes only beside a line that has
+A likely plea is *standing*: it is in every context that has anything earlier of the user. Any other comes only beside a line that has
 its subject's word, or that it follows. After a mere greeting, or with `long_term_top_k`, that holds for all. A short
 plea that says only "that" or "him" comes with the exchange before it. `omitted` lists the likely ones that had no room,
 as `budget`.
@@ -18,6 +18,7 @@ from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.selection.guess_ranking import DATE_TOKENS, SPEAKER_TOKENS
 from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.search_types import PleaHit, SearchHit
+from engram.recall.text.first_person import POSSESSION
 from engram.recall.text.pleas import LIKELY, find_plea_sentence
 from engram.recall.text.small_talk import compute_specificity, has_back_reference
 from engram.recall.text.terms import split_words, strip_contractions
@@ -26,9 +27,6 @@ from engram.recall.text.text_cache import cache_by_text
 STANDING_SHARE: Final = 1 / 4
 STANDING_TOKENS_MAX: Final = 500
 """What standing pleas get of the budget: this share, and so many tokens at most."""
-
-DOUBTFUL_TOKENS_MAX: Final = 200
-"""The part of that for doubtful pleas, if the budget has room beyond the guesses."""
 
 PLEA_CHARACTERS: Final = 400
 PREVIOUS_CHARACTERS: Final = 250
@@ -44,7 +42,6 @@ COMPARED_CHARACTERS_MAX: Final = 4_000
 PLEAS_PER_LINE_MAX: Final = 2
 """More would make a line too dear to be shown."""
 
-_POSSESSION: Final = re.compile(r"(?i)\b(?:my|our|meine?[nmr]?|mon|ma|mis?|meu|minha|mi[ao]|mijn) (\w++)")
 _TOPIC: Final = re.compile(r"(?i)\b(?:the|about) (\w++)")
 
 
@@ -78,18 +75,16 @@ class Pleas(NamedTuple):
 
 
 def prepare_pleas(
-    found: Sequence[PleaHit], secrets: Secrets, max_tokens: int, spare_tokens: int, count_tokens: Callable[[str], int]
+    found: Sequence[PleaHit], secrets: Secrets, max_tokens: int, count_tokens: Callable[[str], int]
 ) -> Pleas:
-    """Return the pleas, cut to length. Likely ones are standing within their share, and doubtful ones within `spare_tokens`."""
+    """Return the pleas, cut to length. Likely ones are standing within their share."""
     remaining_tokens = min(int(max_tokens * STANDING_SHARE), STANDING_TOKENS_MAX)
     standing: list[Plea] = []
     others: list[Plea] = []
     for each in found:
         plea = _prepare_plea(each, secrets, count_tokens)
         cost = DATE_TOKENS + sum(SPEAKER_TOKENS + hit.message.tokens for hit in plea.hits)
-        if each.rating < LIKELY:  # these come last
-            remaining_tokens = min(remaining_tokens, spare_tokens, DOUBTFUL_TOKENS_MAX)
-        if cost <= remaining_tokens:
+        if each.rating >= LIKELY and cost <= remaining_tokens:
             standing.append(plea)
             remaining_tokens -= cost
         else:
@@ -112,7 +107,7 @@ def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str]
     text = hits[0].message.text
     if len(text) > DEPENDENT_CHARACTERS_MAX:
         text = sentence
-    elif has_back_reference(sentence) or not _POSSESSION.search(text):
+    elif has_back_reference(sentence) or not POSSESSION.search(text):
         hits += [cut(hit, PREVIOUS_CHARACTERS) for hit in found.previous_exchange]
     stems = _find_subject_stems(text, is_likely=found.rating >= LIKELY)
     return Plea(hits, stems, {message_key(hit.message) for hit in hits})
@@ -121,7 +116,7 @@ def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str]
 @cache_by_text
 def _find_subject_stems(text: str, *, is_likely: bool) -> set[str]:
     """Return the rare words, and those after "my". Of a doubtful plea, only rare words after "my" or "the" count."""
-    possessions = _POSSESSION.findall(text)
+    possessions = POSSESSION.findall(text)
     words = split_words(text) if is_likely else [*possessions, *_TOPIC.findall(text)]
     subjects = [word for word in words if compute_specificity(word) >= SUBJECT_RARITY_MIN]
     if is_likely:

@@ -60,10 +60,19 @@ def _is_excluded(line: Line, evidence: Evidence) -> bool:
     return hit is not None and evidence.without.has_message(hit.session.session_id, hit.message.message_id)
 
 
-def _withhold_unless_asked(flag: int) -> Callable[[Line, Evidence], Verdict]:
-    return _withhold_if(
-        lambda line, evidence: bool(line.flags & flag) and not evidence.secrets.is_clearly_asked_for(line, flag)
-    )
+def _is_private(line: Line, evidence: Evidence) -> bool:
+    return evidence.private != "always" and _is_unasked(line, evidence, IS_PRIVATE)
+
+
+def _is_off_the_record(line: Line, evidence: Evidence) -> bool:
+    """These are the user's words, which the app's `always` does not overrule."""
+    return _is_unasked(line, evidence, OFF_THE_RECORD)
+
+
+def _is_unasked(line: Line, evidence: Evidence, flag: int) -> bool:
+    if not line.flags & flag:
+        return False
+    return evidence.private == "never" or not evidence.secrets.is_clearly_asked_for(line, flag)
 
 
 def _withhold_if_guessed(keys: Callable[[Evidence], Collection[MessageKey]]) -> Callable[[Line, Evidence], Verdict]:
@@ -101,8 +110,8 @@ PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "state
 
 RULES: Final = (
     Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
-    Rule("private", (*_MEMORIES, "turn"), _withhold_unless_asked(IS_PRIVATE)),
-    Rule("off_the_record", _MEMORIES, _withhold_unless_asked(OFF_THE_RECORD)),
+    Rule("private", (*_MEMORIES, "turn"), _withhold_if(_is_private)),
+    Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record)),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
     Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
     Rule("outdated", (*_GUESSES, "partner"), _withhold_if_guessed(lambda evidence: evidence.outdated)),
@@ -117,7 +126,7 @@ RULES: Final = (
     ),
     Rule(
         "code",
-        ("match", "guess", "partner", "plea", "summary"),
+        ("match", "guess", "partner", "plea", "summary", "wish"),
         lambda line, evidence: evidence.secrets.check_codes(line),
     ),
     Rule("exchange", ("match", *_GUESSES), _add_partners),

@@ -4,9 +4,9 @@ A secret is shown if its message matches the question clearly, or if it matches 
 Stripe key". An earlier question does not count, nor does an English one that asks how or why, or is about "a password".
 A tool call's secret is shown only if the question names it, and a search masks it, too.
 
-The latest secrets are also masked where another message repeats them. A message whose secret cannot be cut out is
-withheld, and a sentence with a secret is no standing instruction. With `recall=strict`, codes in memories are not
-masked.
+The latest sure secrets are also masked where another message repeats them. A message whose secret cannot be cut out is
+withheld, and a sentence with a secret is no standing instruction. A *code* has a weaker sign than a secret, or with
+`ENGRAM_MASK_CODES` none. With `recall=strict`, codes in memories are not masked.
 """
 
 import re
@@ -24,17 +24,18 @@ from engram.inference.secret_detection import (
     names_secret,
 )
 from engram.projections.primary.rows import MessageRow, message_key
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.admission.lines import Line, Mask, Verdict, Withhold
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.selection.relevance import GENERAL_FIT_MIN, GENERAL_SUBJECT_FIT, SUBJECT_FIT
 from engram.recall.index.session import BY_USER, HAS_CALL, HAS_SECRET
 from engram.recall.ranking.clear_requests import is_clear_request
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
+from engram.recall.ranking.scope_rows import IS_ACTION
 from engram.recall.search_types import SearchHit
 from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import describe_calls
-from engram.recall.text.masking import SECRETS_MAX, mask_codes, mask_secrets
-from engram.recall.text.query_cues import is_question
+from engram.recall.text.masking import SECRETS_MAX, mask_codes, mask_codes_beside_secrets, mask_secrets
 from engram.recall.text.terms import count_terms, hash_terms, split_words
 from engram.recall.text.text_cache import cache_by_text
 
@@ -61,21 +62,25 @@ class Secrets:
         message_count: int,
         *,
         masks_codes: bool,
+        by_shape: bool,
     ) -> None:
-        """The `proposed` messages were chosen among `message_count`."""
+        """The `proposed` messages were chosen among `message_count`. `by_shape`: a code needs no label."""
         calls = {(row.session_key, describe_calls(list_calls(row))) for row in messages}
         calls |= {
             (hit.message.session_key, hit.message.text) for hit in proposed if hit.flags & _SECRET_CALL == _SECRET_CALL
         }
         self._by_call = {text: list_call_secrets(text) for _, text in calls}
-        of_calls = {(key, secret) for key, text in calls for secret in self._by_call[text][:SECRETS_MAX]}
-        self._of_calls = {secret for _, secret in of_calls}
-        self._known = of_calls | {
-            (row.session_key, secret) for row in messages for secret in _list_secrets(row.text)[:SECRETS_MAX]
+        self._in_calls = {(key, secret) for key, text in calls for secret in self._by_call[text][:SECRETS_MAX]}
+        self._of_calls = {secret for _, secret in self._in_calls}
+        self._sure = {
+            (key, secret) for key, text in calls for secret in list_call_secrets(text, only_sure=True)[:SECRETS_MAX]
         }
+        self._sure |= {(row.session_key, secret) for row in messages for secret in list_secrets(row.text)[:SECRETS_MAX]}
         self._texts = {message_key(hit.message): hit.message.text for hit in proposed}
         self._message_count = message_count
         self._masks_codes = masks_codes
+        self._by_shape = by_shape
+        self._asked = question
         self._question = "" if question is None else f"{question.offer} {question.own_text}".strip()
         self._is_general = is_about_secrets_in_general(self._question)
         self._names_secret = names_secret(self._question, in_doubt=False) and not self._is_general
@@ -87,10 +92,19 @@ class Secrets:
     def is_clearly_asked_for(self, line: Line, flag: int) -> bool:
         """Return whether the present question asks for a line, or for another message of its exchange that has `flag`, too."""
         lead = line.lead
-        if lead is None or not lead.flags & flag or not _is_of_matching_exchange(line):
+        if self._asked is None or lead is None or not lead.flags & flag or not _is_of_matching_exchange(line):
+            return False
+        message = self._asked.message
+        if message is not None and not has_user_text(message):
             return False
         terms = count_terms(split_words(lead.message.text[:COMPARED_CHARACTERS_MAX]), ()).counts
-        return is_clear_request(self._question, self._measure_own_fit(line), terms.keys(), self._message_count)
+        return is_clear_request(
+            self._asked.own_text,
+            self._measure_own_fit(line),
+            terms.keys(),
+            self._message_count,
+            is_query=message is None,
+        )
 
     def check_secret(self, line: Line) -> Verdict:
         """Mask the secrets of a line, unless the question asks for them."""
@@ -107,7 +121,7 @@ class Secrets:
             return Withhold()
         text = mask_secrets(line.text, secrets)
         if own and len(line.text) <= TYPED_CHARACTERS_MAX and not line.flags & HAS_CALL:
-            text = mask_codes(text)  # one label may stand for several values
+            text = mask_codes(text, by_shape=True) if self._by_shape else mask_codes_beside_secrets(text)
         return None if text == line.text else Mask(text)
 
     def mask_plea(self, hit: SearchHit) -> SearchHit:
@@ -124,30 +138,32 @@ class Secrets:
         """Mask the codes of a line that has little to do with the question."""
         if not self._masks_codes or len(line.text) > CODES_CHARACTERS_MAX:
             return None
-        text = mask_codes(line.text, self._find_question_before(line))
+        text = mask_codes(line.text, self._find_previous_text(line), by_shape=self._by_shape)
         return None if text == line.text or self._needs_codes(_detach_later_message(line)) else Mask(text)
 
     def _find_own_secrets(self, line: Line) -> Sequence[str]:
         if line.flags & _SECRET_CALL == _SECRET_CALL:
             return self._by_call.get(line.text) or list_call_secrets(line.text)
         if line.hit is not None:
-            return _list_secrets(line.text) if line.flags & HAS_SECRET else ()
+            return list_secrets(line.text) if line.flags & HAS_SECRET else ()
         # A summary or a passage joins short texts, in each of which a label counts more.
-        return [secret for text in {line.text, *line.text.splitlines()} for secret in _list_secrets(text)]
+        return [secret for text in {line.text, *line.text.splitlines()} for secret in list_secrets(text)]
 
     def _find_repeats(self, line: Line) -> list[str]:
-        return [
+        repeats = [
             secret
-            for session_key, secret in self._known
+            for session_key, secret in self._sure
             if secret in line.text and (session_key == line.session_key or not _is_plain(secret))
         ]
+        if line.flags & IS_ACTION:  # a result may echo any argument
+            repeats += [secret for key, secret in self._in_calls if key == line.session_key and secret in line.text]
+        return repeats
 
-    def _find_question_before(self, line: Line) -> str:
+    def _find_previous_text(self, line: Line) -> str:
         if line.key is None:
             return ""
         session_key, ordinal = line.key
-        text = self._texts.get((session_key, ordinal - 1), "")
-        return text if is_question(text) else ""
+        return self._texts.get((session_key, ordinal - 1), "")
 
     def _asks_for_secret(self, line: Line) -> bool:
         if self._is_general or not _is_match(line):
@@ -182,7 +198,7 @@ def _detach_later_message(line: Line) -> Line:
     if line.hit is None or line.lead is None or line.hit.reason != "later":
         return line
     text = line.lead.message.text[:CODES_CHARACTERS_MAX]
-    if line.lead.flags & HAS_SECRET or mask_codes(text) != text:
+    if line.lead.flags & HAS_SECRET or mask_codes(text, by_shape=True) != text:
         return line
     return replace(line, lead=line.hit)
 
@@ -201,5 +217,6 @@ def _share_word(question: str, text: str) -> bool:
 
 
 @cache_by_text
-def _list_secrets(text: str) -> Sequence[str]:
+def list_secrets(text: str) -> Sequence[str]:
+    """Return the distinct secrets of a text."""
     return list(dict.fromkeys(find_secrets(text)))

@@ -59,6 +59,13 @@ class Admission:
         """Yield what may be shown of the guesses."""
         return filter(None, (self._admit_group("guess", guess) for guess in guesses))
 
+    def admit_repeats(self, lead: SearchHit, repeats: Iterable[Guess]) -> Iterator[Guess]:
+        """Yield what may be shown of the repeats of a memory. They have as much to do with the question as that."""
+        for repeat in repeats:
+            own = replace(repeat.lead, reason=lead.reason, fit=lead.fit)
+            if admitted := self._admit_group("guess" if lead.reason == "guess" else "match", repeat._replace(lead=own)):
+                yield admitted
+
     def admit_long_answers(self, answers: Iterable[Guess]) -> Iterator[Guess]:
         """Yield what may be shown of the long answers. One that is a match is shown anyway, so it can be whole."""
         for answer in answers:
@@ -80,6 +87,8 @@ class Admission:
         for row in section.rows:
             kind: PieceKind = "guessed_passage" if section.is_guess(row) else PIECE_KINDS[section.name]
             session_key = self._evidence.session_key if kind == "summary" else None
+            if isinstance(row, MessageRow):
+                session_key = row.session_key
             decision = self._admit_piece(Line(kind, row.text, session_key), row)
             if decision.text is None:
                 failed.add(id(row))

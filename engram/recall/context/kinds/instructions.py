@@ -19,13 +19,13 @@ from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.inputs import ContextInputs, ContextReads
 from engram.recall.context.kinds.profile import Profile
-from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.kinds.wish_lines import WishWriter
 from engram.recall.context.layout.render import INSTRUCTIONS_HEADING, format_memory_prefix
 from engram.recall.context.layout.response_items import build_message_item
 from engram.recall.context.layout.sections import ListSection
+from engram.recall.context.packing.budget_fill import INSTRUCTIONS_SHARE
 from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.search_types import InstructionHit, SearchResult
-from engram.recall.text import refusals
 from engram.recall.text.instruction_feedback import is_complaint
 from engram.recall.text.instructions import (
     NumberedMessage,
@@ -63,7 +63,7 @@ async def read_instructions(
 ) -> Instructions:
     """Return the standing instructions, oldest first.
 
-    Each row of the section is a message, with only the text of its instruction.
+    Each row of the section is a message, with the text of its line.
     """
     without, here = inputs.request.without, await _find_conversation(reads, inputs, result, profile)
     disputed = _find_disputed_instructions(result.standing.instructions)
@@ -73,10 +73,13 @@ async def read_instructions(
         **profile.instruction_session_ids,
         **{each.message.log_index: each.session.session_id for each in result.standing.instructions},
     }
-    rows = [
-        _add_refusal(row, result.standing.replies.get(message_key(row)))
-        for row in without.filter_messages(instructions, session_ids)
-    ]
+    sources = inputs.sources
+    shown = set(map(message_key, (*sources.task, *sources.recent, *sources.previous_turns)))
+    writer = WishWriter(result.standing, shown, sources.utc_offset_min)
+    # The words around an instruction may be unrelated, and a request without guesses wants none of those.
+    tokens_max = int(inputs.request.max_tokens * INSTRUCTIONS_SHARE) if inputs.request.guess_tokens else 0
+    lines = writer.write(without.filter_messages(instructions, session_ids), tokens_max, inputs.count_tokens)
+    rows = [line.message for line in lines]
     section = ListSection(
         name="wishes",
         heading=INSTRUCTIONS_HEADING,
@@ -87,17 +90,10 @@ async def read_instructions(
         build_item=build_message_item,
         has_whole_texts=False,
         session_ids=session_ids,
+        whole_messages={message_key(line.message) for line in lines if line.is_whole},
     )
     in_force = {message_key(instruction): instruction.text for instruction in instructions}
     return Instructions(section, in_force, _find_ended(result.standing.instructions, {*in_force, *disputed}))
-
-
-def _add_refusal(instruction: MessageRow, reply: MessageRow | None) -> MessageRow:
-    """Return an instruction with a reply that may refuse it, in one line, so that no budget can separate the two."""
-    if reply is None or not refusals.may_refuse(reply.text, in_doubt=True):
-        return instruction
-    start = PassageFinder("").extract_passage(reply.text, refusals.CHARACTERS_MAX)
-    return instruction._replace(text=f'{instruction.text} (the assistant replied: "{start}")')
 
 
 async def _find_conversation(

@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple, get_args
 
 from engram.events import Role
-from engram.projections.primary.rows import MessageKey, MessageRow, SummaryRow, message_key
+from engram.projections.primary.rows import MessageRow, SummaryRow
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.terms import WEEKDAYS
@@ -52,7 +52,12 @@ _NEXT_LINE, _BLANK_LINE = f"\n{INDENT}", f"\n{INDENT}\n"
 
 ROLES: Final = frozenset(get_args(Role))
 NO_DATE_LABELS: Final[Mapping[int, str]] = {}
-NO_REPEATS: Final[Mapping[MessageKey, int]] = {}
+
+LAST_EVENING_MS: Final = DAY_MS // 4
+"""At one in the morning, the hour of last night's tablet still matters."""
+
+CONTINUATION_MS_MAX: Final = 5 * MINUTE_MS
+"""Where memories have their time of day, a later one gets its own."""
 
 _EPOCH = date(1970, 1, 1)
 _FIRST_DAY, _LAST_DAY = (date.min - _EPOCH).days, (date.max - _EPOCH).days
@@ -108,13 +113,29 @@ def format_summary_prefix(summary: SummaryRow, utc_offset_min: int = 0) -> str:
     return f"- [{first}] " if first == last else f"- [{first} to {last}] "
 
 
-def format_memory_prefix(message: MessageRow, utc_offset_min: int = 0, repeat_count: int = 1) -> str:
-    """Return the prefix of a memory: its day and speaker, and how often it was said until then."""
+def find_hours_start(now_ms: int, utc_offset_min: int) -> int:
+    """Return from when on messages get their time of day. It changes with the date, so a cache loses nothing."""
+    return now_ms - (now_ms + MINUTE_MS * utc_offset_min) % DAY_MS - LAST_EVENING_MS
+
+
+def has_hour(message: MessageRow, hours_from_ms: int | None) -> bool:
+    """Return whether a message is shown with its time of day."""
+    return hours_from_ms is not None and message.when_ms >= hours_from_ms
+
+
+def format_time_of_day(at_ms: int, utc_offset_min: int = 0) -> str:
+    """Return the hour and the minute, as "09:05"."""
+    hours, minutes = divmod((at_ms + MINUTE_MS * utc_offset_min) % DAY_MS // MINUTE_MS, 60)
+    return f"{hours:02}:{minutes:02}"
+
+
+def format_memory_prefix(message: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None) -> str:
+    """Return the prefix of a memory: its day, perhaps its time, and its speaker."""
     days = (message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS
-    if message.name is None and message.original is None and repeat_count == 1:
+    time = f" {format_time_of_day(message.when_ms, utc_offset_min)}" if has_hour(message, hours_from_ms) else ""
+    if message.name is None and message.original is None and not time:
         return _format_plain_prefix(days, message.role)
-    day, speaker_label = _format_epoch_day(days), format_speaker(message)
-    return f"- [{day}] {speaker_label}: " if repeat_count == 1 else f"- [{day}, {repeat_count} times] {speaker_label}: "
+    return f"- [{_format_epoch_day(days)}{time}] {format_speaker(message)}: "
 
 
 def format_continuation_prefix(message: MessageRow) -> str:
@@ -122,8 +143,12 @@ def format_continuation_prefix(message: MessageRow) -> str:
     return f"  {format_speaker(message)}: "
 
 
-def is_continuation(message: MessageRow, earlier: MessageRow, utc_offset_min: int = 0) -> bool:
+def is_continuation(
+    message: MessageRow, earlier: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None
+) -> bool:
     """Return whether two memories are shown as one: the next message of the session, of the same day."""
+    if has_hour(message, hours_from_ms) and message.when_ms - earlier.when_ms > CONTINUATION_MS_MAX:
+        return False
     utc_offset_ms = MINUTE_MS * utc_offset_min
     return (
         message.ordinal == earlier.ordinal + 1
@@ -180,21 +205,17 @@ def format_timestamp(at_ms: int) -> str:
 
 
 def build_memories_section(
-    messages: Iterable[MessageRow], utc_offset_min: int = 0, repeat_counts: Mapping[MessageKey, int] = NO_REPEATS
+    messages: Iterable[MessageRow], utc_offset_min: int = 0, hours_from_ms: int | None = None
 ) -> TextSection:
-    """Return the section of the memories, in the order given: one that continues the one above it has no date.
-
-    `repeat_counts` has how often each text was said, by session and ordinal; 1 if it is missing.
-    """
+    """Return the section of the memories, in the order given: one that continues the one above it has no date."""
     lines: list[Line] = []
     earlier: MessageRow | None = None
     for message in messages:
-        is_continued = earlier is not None and is_continuation(message, earlier, utc_offset_min)
-        repeat_count = repeat_counts.get(message_key(message), 1)
+        is_continued = earlier is not None and is_continuation(message, earlier, utc_offset_min, hours_from_ms)
         prefix = (
             format_continuation_prefix(message)
             if is_continued
-            else format_memory_prefix(message, utc_offset_min, repeat_count)
+            else format_memory_prefix(message, utc_offset_min, hours_from_ms)
         )
         lines.append((prefix, message.text))
         earlier = message

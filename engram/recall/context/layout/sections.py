@@ -4,11 +4,12 @@ To add a kind of memory, write a module with a function that reads its `ListSect
 put its name into `SectionName`.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
 
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.render import (
     TODAY_HEADING,
     TextSection,
@@ -65,6 +66,15 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     """Returns whether a piece may be unrelated to the question."""
     masked_rows: Sequence[ContextPiece] = ()
     """Those in which admission has masked a value."""
+    whole_messages: Collection[MessageKey] = ()
+    """The pieces that are whole messages, which the memories need not repeat."""
+
+    def find_whole_messages(self, rows: Iterable[ContextPiece]) -> set[MessageKey]:
+        """Return the keys of those `rows` that are whole messages, and have no mask."""
+        if not self.whole_messages:
+            return set()
+        keys = {message_key(row) for row in rows if isinstance(row, MessageRow) and row not in self.masked_rows}
+        return keys.intersection(self.whole_messages)
 
     @property
     def text_section(self) -> TextSection:

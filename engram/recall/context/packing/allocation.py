@@ -54,8 +54,10 @@ class BudgetAllocation:
     """The whole messages of those `memories` that are passages, in the order of adding."""
     completed: set[MessageKey] = field(default_factory=set)
     """Those of `memories` that were passages, and are whole now."""
-    included_texts: set[str] = field(default_factory=set)
-    """Texts of the messages already included, and of the question."""
+    unfolded: set[MessageKey] = field(default_factory=set)
+    """Those of `memories` whose repeats are all shown."""
+    skipped: set[MessageKey] = field(default_factory=set)
+    """What the memories do not repeat: the question, and the messages that the standing instructions show whole."""
 
     @property
     def remaining_tokens(self) -> int:
@@ -70,7 +72,23 @@ class BudgetAllocation:
 
     def includes(self, message: MessageRow) -> bool:
         key = message_key(message)
-        return key in self.turns or key in self.memories or message.text.strip() in self.included_texts
+        return key in self.turns or key in self.memories or key in self.skipped
+
+    def get_fold_note(self, key: MessageKey) -> str:
+        """Return what follows the text of a memory that stands for its repeats; nothing for any other."""
+        repeats = self.candidates.repeats.get(key)
+        return "" if repeats is None or key in self.unfolded else repeats.note
+
+    def unfold(self, key: MessageKey, hits: Sequence[SearchHit], tokens_max: int) -> None:
+        """Show the repeats of a memory in place of its note, if all fit."""
+        text = self.memories[key].text
+        note_tokens = self.costs.count_text(text + self.get_fold_note(key)) - self.costs.count_text(text)
+        added = self.add_group(hits, tokens_max + note_tokens)
+        if all(self.includes(hit.message) for hit in hits):
+            self.companions |= {message_key(hit.message): hit for hit in added}
+            self.unfolded.add(key)
+            self.spent -= note_tokens
+            self.memory_tokens -= note_tokens
 
     def lacks_anchor(self, hit: SearchHit) -> bool:
         """Return whether a hit depends on an anchor message that the context does not include."""
@@ -91,19 +109,13 @@ class BudgetAllocation:
         """Return the additional cost of this memory: it is less if the memory continues another one, or is continued."""
         key, ordinal = message_key(message)
         earlier, later = self.memories.get((key, ordinal - 1)), self.memories.get((key, ordinal + 1))
-        utc_offset_min = self.candidates.utc_offset_min
-        is_continued = earlier is not None and is_continuation(message, earlier, utc_offset_min)
-        repeat_count = self.candidates.repeat_counts.get((key, ordinal), 1)
-        prefix = (
-            format_continuation_prefix(message)
-            if is_continued
-            else format_memory_prefix(message, utc_offset_min, repeat_count)
-        )
-        cost = self.costs.count_line(prefix, message.text)
-        if later is not None and is_continuation(later, message, utc_offset_min):
-            cost += self.costs.count_prefix(format_continuation_prefix(later)) - self.costs.count_prefix(
-                format_memory_prefix(later, utc_offset_min)
-            )
+        clock = self.candidates.utc_offset_min, self.candidates.hours_from_ms
+        is_continued = earlier is not None and is_continuation(message, earlier, *clock)
+        prefix = format_continuation_prefix(message) if is_continued else format_memory_prefix(message, *clock)
+        cost = self.costs.count_line(prefix, message.text + self.get_fold_note((key, ordinal)))
+        if later is not None and is_continuation(later, message, *clock):
+            cost += self.costs.count_prefix(format_continuation_prefix(later))
+            cost -= self.costs.count_prefix(format_memory_prefix(later, *clock))
         return cost + (0 if self.memories else self.costs.count_heading(MEMORIES_HEADING))
 
     def turn_cost(self, message: MessageRow) -> int:
@@ -123,17 +135,11 @@ class BudgetAllocation:
         self.spent += cost
         self.memory_tokens += cost
         self.memories[message_key(message)] = message
-        self.included_texts.add(message.text.strip())
 
     def add_group(self, hits: Sequence[SearchHit], tokens_max: int) -> list[SearchHit]:
         """Add the `hits` that are not included yet, and their companions: all or none. Return the added `hits`."""
         new = {message_key(hit.message): hit for hit in hits if not self.includes(hit.message)}
-        # The same short reply means something else after another question.
-        replies = [hit for hit in hits[1:] if (hit.message.session_key, hit.message.ordinal - 1) in new]
-        needed = [
-            *(hit for hit in replies if is_bare_yes_or_no(hit.message.text)),
-            *(each for key in new for each in self.candidates.companions.get(key, ())),
-        ]
+        needed = [each for key in new for each in self.candidates.companions.get(key, ())]
         companions = self._select_missing(needed, new.keys()) if needed else {}
         if not self._add_all_or_none([*new.values(), *companions.values()], tokens_max):
             return []
@@ -163,9 +169,9 @@ class BudgetAllocation:
         return True
 
     def _select_missing(self, hits: Sequence[SearchHit], added: Collection[MessageKey]) -> dict[MessageKey, SearchHit]:
-        """Return those that are not shown yet. Their texts do not tell: each question needs its own "No."."""
+        """Return those that are not shown yet."""
         by_key = {message_key(hit.message): hit for hit in hits}
-        keys = [key for key in by_key if not (key in added or key in self.memories or key in self.turns)]
+        keys = [key for key in by_key if not (key in added or self.includes(by_key[key].message))]
         if self.candidates.has_hard_limit:
             del keys[max(self.candidates.memories_max - len(self.memories) - len(added), 0) :]
         return {key: by_key[key] for key in keys}
@@ -178,4 +184,3 @@ class BudgetAllocation:
     def mark_as_shown(self, messages: Sequence[MessageRow]) -> None:
         """Keep messages of the conversation out of the memories."""
         self.turns.update(map(message_key, messages))
-        self.included_texts.update([message.text.strip() for message in messages])

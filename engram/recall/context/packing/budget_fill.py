@@ -3,12 +3,13 @@
 Facts, summaries and memories are included whole or not at all. The user's last message and the newest exchange are always included: if they
 do not fit, they are shortened.
 
-Unused room goes to more facts, memories and summaries, then to long answers, to guesses, and last to more passages of
+Unused room goes to more facts, memories and summaries, then to long answers, clear matches and their repeats, guesses, and last to more passages of
 related files. `omitted` does not list older messages that the search did not offer.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate
 from typing import Final
 
@@ -19,7 +20,7 @@ from engram.recall.context.layout.render import GAP_MARKER, GUESSES_NOTICE
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
-from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
+from engram.recall.context.packing.candidates import ContextCandidates, Repeats, passes_similarity_threshold
 from engram.recall.search_types import SearchHit
 
 MEMORIES_SHARE: Final = 1 / 3
@@ -103,14 +104,9 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
         _sort_by_rank_and_cost(hits[: candidates.memories_max]),
         _sort_by_rank_and_cost(hits[candidates.memories_max :]),
     )
-    question_texts = set() if candidates.question_message is None else {candidates.question_message.text.strip()}
-    conversation_texts = question_texts | {message.text.strip() for message in candidates.conversation}
     parts_by_key = {message_key(message): part for part in parts for message in part}
-    outside = [
-        hit
-        for hit in best
-        if message_key(hit.message) in parts_by_key or hit.message.text.strip() not in conversation_texts
-    ]
+    elsewhere = set(map(message_key, candidates.conversation)) - parts_by_key.keys()
+    outside = [hit for hit in best if message_key(hit.message) not in elsewhere]
     if not has_query:
         _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
         memory_tokens = int(allocation.remaining_tokens * MEMORIES_SHARE)
@@ -125,7 +121,8 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     allocation.shortened |= allocation.shortened_neighbours
     _drop_instructions_in_conversation(allocation)
     _add_pleas(allocation, budget)
-    allocation.included_texts |= question_texts
+    if candidates.question_message is not None:
+        allocation.skipped.add(message_key(candidates.question_message))
     _fill_section(allocation, "core", allocation.remaining_tokens)
     _add_memories(allocation, [*best, *further], candidates.memories_max, allocation.remaining_tokens)
     _spend_rest(allocation, max_tokens)
@@ -153,7 +150,6 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         return allocation
     hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)}
     matches = {key: hits[key] for key in allocation.memories if key in hits}
-    texts = allocation.included_texts - {message.text.strip() for message in allocation.memories.values()}
     spent = allocation.spent - allocation.memory_tokens
     spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)
     result = replace(
@@ -165,7 +161,6 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
         guesses={},
         companions={},
         uncut={},
-        included_texts=texts,
     )
     _add_pleas(result, allocation.budget)
     for answer, group in groups:
@@ -202,12 +197,37 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     _add_groups(allocation, carried.groups, int(shared_tokens * carried.share))
     if candidates.has_further_matches:
         hits = _sort_by_rank_and_cost([*candidates.hits, *candidates.reserve])
+        clear = [hit for hit in hits if hit.is_clear]
+        _add_memories(allocation, clear, len(allocation.memories) + len(clear), spent_max - allocation.spent)
         further_tokens = min(spent_max - allocation.spent, candidates.long_answer_tokens - allocation.memory_tokens)
         _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
+    spent = allocation.spent
+    _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
+    own_max = min(own_max + allocation.spent - spent, spent_max)  # a long log must not push out an allergy
+    if candidates.guess_tokens:
+        _unfold(allocation, (allocation.spent + own_max) // 2, lambda repeats: repeats.lead.message.role == "user")
     _add_groups(allocation, [*candidates.long_answers, *candidates.guesses], own_max - allocation.spent)
+    if candidates.guess_tokens:
+        _unfold(allocation, own_max, lambda _: True)
     _add_groups(allocation, carried.groups, min(spent_max - allocation.spent, carried.extra_tokens))
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def _unfold(allocation: BudgetAllocation, spent_max: int, is_eligible: Callable[[Repeats], bool]) -> None:
+    """Show the repeats of the memories so far, where all of a group fit."""
+    for key, repeats in allocation.candidates.repeats.items():
+        is_folded = key in allocation.memories and key not in allocation.unfolded
+        if is_folded and repeats.hits is not None and is_eligible(repeats):
+            allocation.unfold(key, repeats.hits, spent_max - allocation.spent)
+
+
+def _may_take_free_budget(allocation: BudgetAllocation, repeats: Repeats) -> bool:
+    """The repeats of a clear match may. Those of another share the room of guesses, if there is any."""
+    candidates = allocation.candidates
+    if candidates.has_match_limit and len(allocation.memories) + len(repeats.hits or ()) > candidates.memories_max:
+        return False
+    return repeats.lead.is_clear or not candidates.guess_tokens
 
 
 def extend_sections(allocation: BudgetAllocation, spent_max: int) -> None:
@@ -270,6 +290,9 @@ def _add_rest_of_turn(allocation: BudgetAllocation) -> None:
 def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:
     """Add instructions, the date, facts and the sections that have a budget of their own, with tokens left for the task; then a prompt's window."""
     _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
+    for section in candidates.sections:
+        row_costs = allocation.section_costs.get(section.name, {})
+        allocation.skipped |= section.find_whole_messages(row for row in section.rows if id(row) in row_costs)
     task_cost = _task_cost(allocation, candidates.task)
     reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
     _fill_section(allocation, "today", int(max_tokens * TODAY_SHARE), reserved_tokens)

@@ -27,6 +27,16 @@ class CarriedMemories(NamedTuple):
     """What they get besides, if the budget has it."""
 
 
+class Repeats(NamedTuple):
+    """The messages that one memory stands for."""
+
+    lead: SearchHit
+    hits: Sequence[SearchHit] | None
+    """With the messages that they need; None if they are too many to be shown."""
+    note: str
+    """Follows the lead's text unless all of them are shown."""
+
+
 class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that a context may include."""
 
@@ -35,7 +45,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     hits: Sequence[SearchHit]
     """Best first."""
     question_message: MessageRow | None
-    """The message that was the search query, if it was one; its text is not shown again as a memory."""
+    """The message that was the search query, if it was one; it is not shown as a memory."""
     memories_max: int
     """How many hits are shown at most."""
     similarity_threshold: float | None
@@ -78,8 +88,14 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Offset of the user's clock from UTC in minutes: days are counted by it."""
     now_ms: int | None = None
     """Messages of the conversation that are of an earlier day get their date."""
-    repeat_counts: Mapping[MessageKey, int] = {}
-    """How often the text of a hit was repeated, by message key; 1 if it is missing here."""
+    hours_from_ms: int | None = None
+    """Memories from then on get their time of day."""
+    repeats: Mapping[MessageKey, Repeats] = {}
+    """By the keys of their leads, the best first."""
+    has_match_limit: bool = False
+    """Whether the caller has set `memories_max`, which then holds for the repeats of matches, too."""
+    has_surplus: bool = False
+    """Whether there are clear matches besides those here."""
 
     has_block: bool = False
     """Whether all but the conversation goes into the memory block."""
@@ -97,12 +113,13 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """The messages of its window, which the memory does not repeat."""
     carried: CarriedMemories = CarriedMemories()
     has_further_matches: bool = False
-    """Whether hits beyond `memories_max` take the room of guesses."""
+    """Whether hits beyond `memories_max` take the room of guesses, and clear ones all that is free."""
 
     @property
     def tokens(self) -> int:
         """The length of all texts, which says how long packing takes."""
-        hits = chain(self.hits, *self.long_answers, *self.carried.groups, *self.guesses)
+        repeats = (each.hits or () for each in self.repeats.values())
+        hits = chain(self.hits, *self.long_answers, *self.carried.groups, *self.guesses, *repeats)
         return (
             sum([row.tokens for section in self.sections for row in section.rows])
             + sum([message.tokens for message in self.conversation])

@@ -28,6 +28,7 @@ from msgspec.structs import replace
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.find_question import find_question_span
+from engram.recall.context.layout.folding import FOLD_RULE
 from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
 from engram.recall.context.layout.render import (
     GAP_MARKER,
@@ -202,7 +203,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
         section_tokens[-1] += sum(candidates.structure_tokens.get(ordinal, 0) for ordinal in included_ordinals)
     block = MemoryBlock()
     if candidates.has_block and (background or included.messages):
-        block = build_memory_block(list_sections, recalled, costs)
+        block = build_memory_block(list_sections, recalled, costs, lacks_matches=_lacks_matches(allocation))
         section_tokens[-1] += block.tokens - sum(section_tokens[:-1]) + PLACEHOLDER_TOKENS
     return PackedContext(
         text=join_sections((background, conversation)),
@@ -221,9 +222,15 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
     )
 
 
+def _lacks_matches(allocation: BudgetAllocation) -> bool:
+    candidates = allocation.candidates
+    hits = (*candidates.hits, *candidates.reserve)
+    return candidates.has_surplus or any(hit.is_clear and not allocation.includes(hit.message) for hit in hits)
+
+
 def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:
     """Return the section of these memories, with a notice if it has guesses."""
-    section = build_memories_section([hit.message for hit in hits], candidates.utc_offset_min, candidates.repeat_counts)
+    section = build_memories_section([hit.message for hit in hits], candidates.utc_offset_min, candidates.hours_from_ms)
     if any(hit.reason == "guess" for hit in hits):
         return section._replace(heading=section.heading + LINE_JOINER + GUESSES_NOTICE)
     return section
@@ -354,7 +361,17 @@ def _partition_hits(
         key: replace(included[key], message=allocation.memories[key], left_out_tokens=None)
         for key in allocation.completed
     }
+    included |= {key: _add_fold_note(included[key], allocation) for key in candidates.repeats if key in included}
     return list(order_chronologically(included, candidates.utc_offset_min)), omitted
+
+
+def _add_fold_note(hit: SearchHit, allocation: BudgetAllocation) -> SearchHit:
+    note = allocation.get_fold_note(message_key(hit.message))
+    if not note:
+        return hit
+    text = hit.message.text + note
+    message = hit.message._replace(text=text, tokens=allocation.costs.count(text))
+    return replace(hit, message=message, rules=(*hit.rules, FOLD_RULE))
 
 
 def order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:

@@ -71,7 +71,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         CandidateOutcome,
         Meta(
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
-            "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
+            "`repeats`: the standing instructions show it; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
             "as asked for; `budget`: it did not fit; `other_prompt`: it is another session's system prompt, and this one has its own; "
             "`private`: it is marked so, is off the record, or has a secret that cannot be masked; `withheld`: see `rules`"
         ),
@@ -101,7 +101,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         | None
     ) = None
     search: Annotated[HitExplained | None, Meta(description="the reasons for its rank in the search")]
-    rules: Annotated[list[str], Meta(description="the rules of admission that withheld it, or changed its text")] = []
+    rules: Annotated[list[str], Meta(description="the rules that withheld it, or changed its text")] = []
 
 
 class ContextExplained(Struct, frozen=True, kw_only=True):
@@ -136,7 +136,9 @@ def explain_candidates(
     prefixes = {
         message_key(message): prefix
         for message, (prefix, _) in zip(
-            messages, build_memories_section(messages, candidates.utc_offset_min).lines, strict=True
+            messages,
+            build_memories_section(messages, candidates.utc_offset_min, candidates.hours_from_ms).lines,
+            strict=True,
         )
     }
     return [
@@ -179,19 +181,18 @@ def _classify_hit_outcomes(
     guessed = {key for key, hit in shown.items() if hit.reason == "guess"}
     memories = shown.keys() - guessed
     conversation_keys = {message_key(message) for message in packed.conversation}
-    included_texts = {hit.message.text.strip() for hit in packed.memories}
-    included_texts.update(message.text.strip() for message in packed.conversation)
-    question_text = None if candidates.question_message is None else candidates.question_message.text.strip()
+    wish_keys = {key for section in packed.sections for key in section.find_whole_messages(section.rows)}
+    question_key = None if candidates.question_message is None else message_key(candidates.question_message)
     in_reserve = [hit for hit in candidates.reserve if message_key(hit.message) in memories]
     # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
     is_full = len(memories) >= candidates.memories_max and not in_reserve
     for hit in (*candidates.hits, *in_reserve):
-        key, text = message_key(hit.message), hit.message.text.strip()
+        key = message_key(hit.message)
         reasons: tuple[tuple[bool, CandidateOutcome], ...] = (
             (key in memories, "memory"),
             (key in conversation_keys, "conversation"),
-            (text == question_text, "asked"),
-            (text in included_texts, "repeats"),
+            (key == question_key, "asked"),
+            (key in wish_keys, "repeats"),
             (not passes_similarity_threshold(hit, candidates.similarity_threshold), "threshold"),
             (is_full, "top_k"),
         )
@@ -225,7 +226,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: Annotated[
         OmissionReason,
         Meta(
-            description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: its text is "
+            description="`budget`: it did not fit; `threshold`: too dissimilar or unrelated; `duplicate`: it is "
             "shown already; `unpaired`: a tool call without its results, or the reverse; "
             "`other_prompt`: it is another session's system prompt, and this one has its own; "
             "`private`: it is marked so, is off the record, or has a secret that cannot be masked"
@@ -244,8 +245,8 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `[… messages left out …]` marks a gap in the conversation, and `[called book_table({"seats":4})]` a tool call, with the
     first 200 characters of its arguments.
 
-    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date, and a repeated
-    one is shown once, as in `- [2026-05-20, 40 times] user: ...`. If the conversation began on an earlier day than `now` or
+    Memories are in chronological order, with their dates. Consecutive ones of a session and day share a date. If its repeats
+    do not fit, one ends with `(one of 40 similar messages from ...)`. If the conversation began on an earlier day than `now` or
     than a memory, its first message of each day has a date, too. Further lines of a stored text are indented by four
     spaces, and engram's own lines by less, so that no text can forge a heading, a fact or another speaker's message. Indented
     lines right below a heading say that the section has guesses, or what is not shown of a file.

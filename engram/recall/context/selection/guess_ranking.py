@@ -89,7 +89,7 @@ def add_neighbours(leads: Iterable[SelectedRow], timeline: Timeline, is_eligible
 
 
 def rank_guesses(
-    candidates: RankedCandidates, is_eligible: Booleans, tokens: int, *, looks_ahead: bool
+    candidates: RankedCandidates, is_eligible: Booleans, tokens: int, *, looks_ahead: bool, shows_private: bool
 ) -> Iterator[SelectedRow]:
     """Yield enough guesses to fill `tokens`, the best first."""
     if tokens < LINE_TOKENS_MIN:
@@ -103,28 +103,14 @@ def rank_guesses(
     if looks_ahead:
         values[_find_appointments(candidates.timeline, rows)] += np.ptp(values)
     values[frame.is_action] -= np.ptp(values)
-    # Admission withholds these. They come last, so that they take nobody's room, and are still reported if all fits.
-    values[frame.private_rows] = values.min() - 1
-    best, repeat_counts = select_distinct_rows(values, frame, frame.shapes, tokens // LINE_TOKENS_MIN, rows)
-    user_rows = rows[candidates.by_user[rows]]
-    if len(best) < len(rows) and _estimate_costs(user_rows, terms, frame.flags).sum() < tokens:
-        best, repeat_counts = _add_number_variants(best, repeat_counts, user_rows, frame.shapes)
+    if not shows_private:  # admission withholds them: they take nobody's room, and are still reported if all fits
+        values[frame.private_rows] = values.min() - 1
+    best, _ = select_distinct_rows(values, frame, candidates.shapes, tokens // LINE_TOKENS_MIN, rows)
     count = np.count_nonzero(_estimate_costs(best, terms, frame.flags).cumsum() < tokens) + 1
     fits = candidates.fits.compute(best[:count]).tolist()
-    for row, fit, repeat_count in zip(best[:count].tolist(), fits, repeat_counts[:count].tolist(), strict=True):
+    for row, fit in zip(best[:count].tolist(), fits, strict=True):
         characters_max = USER_CHARACTERS if row == frame.requests.item(row) else ANSWER_CHARACTERS
-        yield SelectedRow(row, "guess", None, characters_max, fit, repeat_count=repeat_count)
-
-
-def _add_number_variants(
-    best: Numbers, repeat_counts: Numbers, rows: Numbers, shapes: Numbers
-) -> tuple[Numbers, Numbers]:
-    """Return the `best` rows and then the other `rows`, with their repeat counts. Receipts that differ only in their sums are no repeats."""
-    others = np.setdiff1d(rows, best)[::-1]
-    sorted_shapes = np.sort(shapes[rows])
-    exact_counts = sorted_shapes.searchsorted(shapes[best], "right") - sorted_shapes.searchsorted(shapes[best], "left")
-    counts = np.where(np.isin(best, rows) & (exact_counts < repeat_counts), 1, repeat_counts)
-    return np.concatenate([best, others]), np.concatenate([counts, np.ones(len(others), np.intp)])
+        yield SelectedRow(row, "guess", None, characters_max, fit)
 
 
 def _find_appointments(timeline: Timeline, rows: Numbers) -> Numbers:

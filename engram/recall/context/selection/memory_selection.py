@@ -1,11 +1,12 @@
 """Selects the messages that are offered as memories, and records why. From the indexes alone, before any text is read. Pure.
 
 1. A question that names a time and little else gets the user's messages of that time: those on its subject, if it has one.
+   They come after the *clear* matches, which in a prompt may take all of the free budget.
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
 3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
 4. The best ones also bring similar later messages, which may supersede them.
 5. The guesses follow (`guess_ranking`). They are chosen independently, so that they change nothing about the others.
-6. Each of them gets its partners (`exchanges`).
+6. Each of them gets its `repeats`, and its partners (`exchanges`).
 """
 
 import math
@@ -40,6 +41,7 @@ from engram.recall.context.selection.relevance import (
     find_relevant_matches,
     find_self_statements,
 )
+from engram.recall.context.selection.repeats import add_repeats
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
@@ -124,20 +126,27 @@ class MemorySelector(NamedTuple):
     guess_tokens: int = 0
     """Guesses are selected for so many tokens."""
     has_long_answers: bool = False
+    clear_matches_max: int = 0
+    """Clear matches are selected up to this rank, if it exceeds `matches_max`."""
+    shows_private: bool = False
 
     def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
         """Return the rows to read."""
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         timeline = candidates.timeline
-        matches = self._select_matches(candidates)
+        matches, surplus = self._select_matches(candidates)
         unrelated = (SelectedRow(each.row, "match") for each in candidates.ranked if each.row not in matches)
+        selected = list(matches.values())
+        read = self._limit_to_read_budget(selected, timeline)
         selection = Selection(
-            matches=self._limit_to_read_budget(list(matches.values()), timeline),
+            matches=read,
+            surplus=[each for each in (*surplus, *selected[len(read) :]) if each.is_clear][:1],
             unrelated=list(islice(unrelated, self.unrelated_max)),
         )
         if self.has_long_answers:
             selection = self._add_guesses(selection, candidates)
+        selection = add_repeats(selection, candidates, self.max_tokens, self.guess_tokens or self.max_tokens)
         proposed = [each for each in selection.list_proposed() if each.row not in candidates.conversation]
         whole = {each.row for each in selection.long_answers if each.anchor is None}  # a passage would take their place
         return selection._replace(
@@ -150,7 +159,13 @@ class MemorySelector(NamedTuple):
         may_be_whole = is_eligible & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)
-        guesses = rank_guesses(candidates, is_eligible, self.guess_tokens, looks_ahead=self.question.looks_ahead)
+        guesses = rank_guesses(
+            candidates,
+            is_eligible,
+            self.guess_tokens,
+            looks_ahead=self.question.looks_ahead,
+            shows_private=self.shows_private,
+        )
         best = next((each for each in selection.matches if each.reason == "match" and may_be_whole[each.row]), None)
         revision = select_revision(best, timeline, may_be_whole) if best and self.guess_tokens else []
         return selection._replace(
@@ -158,11 +173,19 @@ class MemorySelector(NamedTuple):
             guesses=add_neighbours([*revision, *guesses], timeline, is_eligible),
         )
 
-    def _select_matches(self, candidates: RankedCandidates) -> dict[int, SelectedRow]:
-        """Return the matches and the messages around them by their rows, the most important first."""
+    def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], Sequence[SelectedRow]]:
+        """Return the matches and the messages around them by their rows, the most important first; and those beyond the limits."""
         is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
-        matches = self._find_matches(candidates)
+        found = self._find_matches(candidates)
+        clear_rows = self._find_clear_rows(found, candidates)
+        matches = [match for match in found if match.rank <= self.matches_max]
+        further = [
+            SelectedRow(match.row, "match", None, LONG_CHARACTERS, is_clear=True)
+            for match in found
+            if match.rank > self.matches_max and match.row in clear_rows
+        ]
+        further_max = max(self.clear_matches_max - self.matches_max, 0)
         by_time: Sequence[SelectedRow] = ()
         if period := self.question.period:
             within = candidates.timeline.period_mask(period)
@@ -173,6 +196,24 @@ class MemorySelector(NamedTuple):
                 matches = [match for match in matches if within[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
             by_time = self._select_from_previous_conversation(candidates.timeline, is_own_row)
+        # Beside clear matches of the question's subject, the other messages of its period are mere fillers.
+        has_subject = self.question.period_subject is not None and len(clear_rows) > LEADING_RANKS
+        selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_own_row)
+        selected |= {each.row: each for each in further[:further_max]}
+        selected |= {
+            each.row: each for each in by_time if each.row not in selected and each.row not in candidates.conversation
+        }
+        for row in clear_rows & selected.keys():
+            selected[row] = replace(selected[row], is_clear=True)
+        return selected, [each for each in further if each.row not in selected]
+
+    def _expand_matches(
+        self,
+        matches: Sequence[RelevantMatch],
+        by_time: Sequence[SelectedRow],
+        candidates: RankedCandidates,
+        is_own_row: Booleans,
+    ) -> dict[int, SelectedRow]:
         exchanges = [list(self._expand_match_to_exchange(match, candidates, is_own_row)) for match in matches]
         if candidates.timeline.frame.has_actions:
             matches, exchanges = self._add_actions(matches, exchanges, candidates)
@@ -234,8 +275,18 @@ class MemorySelector(NamedTuple):
         question = self.question
         if question.is_profile_question and not self._has_confident_match(candidates):
             return find_self_statements(candidates)
-        matches = find_relevant_matches(candidates, is_personal=question.is_personal)
-        return [match for match in matches if match.rank <= self.matches_max]
+        return find_relevant_matches(candidates, is_personal=question.is_personal)
+
+    def _find_clear_rows(self, matches: Sequence[RelevantMatch], candidates: RankedCandidates) -> set[int]:
+        """Return the users' statements that have the question's subject; only those of its period, if that has any."""
+        if not self.question.may_ask_for_all:
+            return set()
+        is_statement = candidates.by_user & _mark_statements(candidates.timeline)
+        rows = {match.row for match in matches if match.fit >= SUBJECT_FIT and is_statement[match.row]}
+        if not (rows and candidates.query.spans):
+            return rows
+        within = candidates.timeline.loose_period_mask(candidates.query.spans)
+        return {row for row in rows if within[row]} or rows
 
     def _has_confident_match(self, candidates: RankedCandidates) -> bool:
         return not self.question.includes_previous_turns and any(
@@ -414,8 +465,13 @@ def _select_similar_later_statements(
     whens_ms = timeline.frame.whens_ms
     is_later = whens_ms > whens_ms[row]
     is_later[row + 1 :] |= whens_ms[row + 1 :] == whens_ms[row]
-    is_statement = timeline.frame.flags & (IS_QUESTION | FIRST_PERSON) != IS_QUESTION
-    among = is_later & is_statement & is_own_row
+    among = is_later & _mark_statements(timeline) & is_own_row
     for later, similarity in candidates.baseline.find_most_similar(row, among, LATER_MESSAGES):
         if similarity >= LATER_SIMILARITY:
             yield SelectedRow(later, "later", row, LONG_CHARACTERS)
+
+
+def _mark_statements(timeline: Timeline) -> Booleans:
+    """Return all rows but the questions in which nobody speaks of themselves."""
+    is_statement: Booleans = timeline.frame.flags & (IS_QUESTION | FIRST_PERSON) != IS_QUESTION
+    return is_statement

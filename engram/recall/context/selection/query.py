@@ -17,6 +17,7 @@ from engram.recall.text.date_parsing import TimeSpan
 from engram.recall.text.date_translation import translate_weekdays
 from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author, remove_whole_person
 from engram.recall.text.questions import has_question_clause
+from engram.recall.text.requests import asks_for_something
 from engram.recall.text.small_talk import (
     CHARACTERS_MAX,
     compute_specificity,
@@ -108,6 +109,21 @@ class ContextQuery(NamedTuple):
         """Whether weak matches from outside its `period` can be left out."""
         return bool(self.period) and not self.is_period_translated
 
+    @property
+    def may_ask_for_all(self) -> bool:
+        """Whether it may ask for a list or a total.
+
+        The next entry of a log asks for nothing, and "What have you been up to?" for nothing of the user's. A long text
+        has many subjects, and so matches by chance.
+        """
+        if len(self.own_text) > CHARACTERS_MAX:
+            return False
+        return (
+            self.message is None
+            or bool(self.period)
+            or any(map(_may_ask_for_memories, _SENTENCE_END.split(self.own_text)))
+        )
+
     def takes_guesses(self, *, in_full: bool) -> bool:
         """Return False for small talk, and unless `in_full` for a question about the past. An "ok" that answers is no small talk."""
         is_about_period = self.period and not (self.looks_ahead or in_full)
@@ -171,6 +187,12 @@ def build_context_query(
         is_mere_reply=is_reply,
         offer=_find_offer(turns) if is_reply else "",
     )
+
+
+def _may_ask_for_memories(sentence: str) -> bool:
+    if is_about_addressee(sentence) and not is_about_author(sentence):
+        return False
+    return asks_for_something(sentence) or has_question_clause(sentence)
 
 
 def _names_subject(text: str) -> bool:

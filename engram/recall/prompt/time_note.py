@@ -1,0 +1,41 @@
+"""Tells the model the time of day. The note stands before the question, after all that a provider has cached. Pure."""
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+from engram.chat_formats.block_copies import TIME_NOTE_START
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import has_user_text, visible_text
+from engram.recall.context.layout.render import format_date, format_time_of_day, has_hour
+from engram.recall.index.session import EPISODE_GAP_MS
+from engram.recall.text.date_parsing import MINUTE_MS
+
+PAUSES_MAX: Final = 6
+QUOTE_CHARACTERS: Final = 48
+
+
+def find_messages_before_pauses(conversation: Sequence[MessageRow], hours_from_ms: int) -> list[MessageRow]:
+    """Return the latest messages of the user that a pause follows."""
+    pairs = pairwise(message for message in conversation if has_hour(message, hours_from_ms) and has_user_text(message))
+    return [message for message, later in pairs if later.when_ms - message.when_ms > EPISODE_GAP_MS][-PAUSES_MAX:]
+
+
+def format_time_note(now_ms: int, earlier: Sequence[MessageRow], utc_offset_min: int) -> str:
+    """Return the time, and that of the `earlier` messages. It names its zone, which may not be the user's."""
+    zone = "UTC"
+    if utc_offset_min:
+        zone += ("+" if utc_offset_min > 0 else "-") + format_time_of_day(abs(utc_offset_min) * MINUTE_MS)
+    parts = [f"{TIME_NOTE_START}{format_time_of_day(now_ms, utc_offset_min)} {zone}"]
+    for message in earlier:
+        quote = _quote_beginning(visible_text(message))
+        day = format_date(message.when_ms, utc_offset_min)
+        other_day = "" if day == format_date(now_ms, utc_offset_min) else f" on {day}"
+        parts.append(f'"{quote}" was sent at {format_time_of_day(message.when_ms, utc_offset_min)}{other_day}')
+    return "; ".join(parts) + "]"
+
+
+def _quote_beginning(text: str) -> str:
+    """Return its first words in one line. A script without spaces is cut anywhere."""
+    words = text[:QUOTE_CHARACTERS].split()
+    return " ".join(words) if len(text) <= QUOTE_CHARACTERS else " ".join(words[:-1] or words) + "…"

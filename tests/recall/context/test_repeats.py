@@ -1,0 +1,115 @@
+"""What is said twice counts twice, and a prompt says what it lacks. Texts are model-written."""
+
+from itertools import product
+
+import pytest
+
+from engram.recall.context.layout.folding import describe_repeats
+from engram.recall.context.layout.memory_block import SURPLUS_NOTICE
+from engram.util.clock import DAY_MS
+from tests.recall.context.users import TRIPS, memory_items
+
+pytestmark = pytest.mark.node
+
+WEIGHTS = [f"Weight today {88 - day * 0.3:.1f} kg" for day in range(24)]
+QUESTION = "How much weight have I lost?"
+EXPENSES = [
+    f"I spent {3 + n}.50 euros on {food} at the {place}."
+    for n, (food, place) in enumerate(
+        product(
+            ("soup", "bread", "pizza", "salad", "sushi", "cake", "tea", "rice", "pasta", "fruit", "cheese", "fish"),
+            ("station", "market", "office", "harbour", "mall", "airport", "beach", "kiosk", "canteen", "stadium"),
+        )
+    )
+]
+
+
+@pytest.fixture
+def user(user):
+    user.say("01-10T10:00", *({"role": "user", "content": text} for text in TRIPS))
+    return user
+
+
+def log_weights(user):
+    for day, text in enumerate(WEIGHTS, 1):
+        user.say(f"02-{day:02}T07:00", text, "Logged.")
+
+
+def list_folded(prompt):
+    return [each["excerpt"] for each in prompt["explain"]["candidates"] if "folded" in each["rules"]]
+
+
+@pytest.mark.parametrize("question", [QUESTION, "Plot my weight", "Weight today 80 kg"])
+@pytest.mark.parametrize("recall", ["strict", "broad"])
+def test_a_log_that_fits_is_whole(user, question, recall):
+    log_weights(user)
+
+    prompt = user.ask(question, recall=recall)
+
+    assert [prompt["text"].count(f"[2026-02-{day:02}] user: {text}\n") for day, text in enumerate(WEIGHTS, 1)] == [
+        1
+    ] * 24
+    assert list_folded(prompt) == []
+
+
+@pytest.mark.parametrize("limit", [{"max_tokens": 400}, {"long_term_top_k": 3}])
+def test_a_folded_line_has_the_days_and_both_ends_but_nothing_private(user, limit):
+    log_weights(user)
+    for day in ("01-20", "03-01"):
+        user.say(f"{day}T07:00", {"content": "Weight today 99.9 kg", "private": True})
+
+    prompt = user.ask(QUESTION, private="never", **limit)
+
+    [line] = list_folded(prompt)
+    assert f'(one of 24 similar messages from 2026-02-01 to 2026-02-24; the first: "{WEIGHTS[0]}"' in line
+    assert WEIGHTS[-1] in line
+    assert "99.9" not in prompt["text"]
+    assert len(memory_items(prompt)) <= limit.get("long_term_top_k", 20)
+
+
+def test_a_folded_line_quotes_no_secret(user):
+    for day in range(1, 29):
+        user.say(f"02-{day:02}T07:00", f"Today the code of the gate is {4821 + day}", "Noted.")
+
+    prompt = user.ask("How do I choose a good code for a gate?", max_tokens=400)
+
+    assert list_folded(prompt)
+    assert "48" not in prompt["text"]
+
+
+def test_a_period_is_taken_out_of_a_long_log(user):
+    for month, day in product(("01", "02", "03"), range(1, 20)):
+        user.say(f"{month}-{day:02}T07:00", "I had a migraine today.")
+
+    prompt = user.ask("How many migraines did I have in February?", max_tokens=900)
+
+    assert prompt["text"].count("- [2026-02-") == 19
+
+
+@pytest.mark.parametrize(
+    ("days", "description"),
+    [
+        ([0, 0, 0, 0], "of that day"),
+        ([0, 0, 0, 4], "from 1970-01-01 to 1970-01-05: 3 on 1970-01-01, 1 on 1970-01-05"),
+        (range(40), "from 1970-01-01 to 1970-02-09: 31 in 1970-01, 9 in 1970-02"),
+        (range(365), "from 1970-01-01 to 1970-12-31"),
+    ],
+)
+def test_a_note_counts_by_the_shortest_period_that_keeps_it_short(days, description):
+    note = describe_repeats("b", "b", "c", [day * DAY_MS for day in days], 0)
+
+    assert note == f' (one of {len(days)} similar messages {description}; the last: "c")'
+
+
+@pytest.mark.parametrize(("max_tokens", "is_complete"), [(8000, True), (1500, False)])
+def test_matches_take_the_free_budget_and_the_block_says_if_that_is_not_enough(user, max_tokens, is_complete):
+    for n, text in enumerate(EXPENSES):
+        user.say(
+            f"03-{16 + n % 4}T{8 + n % 12:02}:00", "Lovely weather for a stroll, is it not?", "It is.", text, "Noted."
+        )
+
+    text = user.ask("How many euros have I spent this week?", max_tokens=max_tokens)["text"]
+
+    assert all(each in text for each in EXPENSES) == is_complete
+    assert (SURPLUS_NOTICE in text) != is_complete
+    assert text.count("Lovely weather") <= 2
