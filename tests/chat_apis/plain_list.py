@@ -5,11 +5,11 @@ from typing import Any
 
 from tests.chat_apis.rules import drop_cache_markers
 
-_BLOCKS = re.compile(r"\A(?:<recalled_memory>\n.*?\n</recalled_memory>(?:\n\n|\Z))+", re.DOTALL)
+_BLOCKS = re.compile(r"\A(?:(?:<recalled_memory>\n.*?\n</recalled_memory>|\[Time now: [^\n]*)(?:\n\n|\Z))+", re.DOTALL)
 
 
 def strip_additions(value: Any) -> Any:
-    """Return a request, or a part of it, without memory blocks, cache markers and nulls. Each content is a list of parts."""
+    """Return a request, or a part of it, without memory blocks, the time, cache markers and nulls. Each content is a list of parts."""
     return _strip_blocks(drop_cache_markers(value))
 
 

@@ -145,7 +145,7 @@ def test_the_block_can_follow_the_system_prompt(user: User, api: str, *, cache_m
     said = ["Good day.", "Bonjour.", "My boiler is cold."]
     user.add_all(zip(("user", "assistant", "user"), said, strict=True))
 
-    prompt = user.prompt(api, system=RULES, memory_role="system", cache_markers=cache_markers)
+    prompt = user.prompt(api, system=RULES, memory_role="system", cache_markers=cache_markers, today=False)
 
     with ModelServer() as server, Sdks(server.url) as sdks:
         sdks.send(api, prompt)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import Role
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageRow, message_key
 from engram.recall.context.layout.render import (
     build_conversation_section,
     build_memories_section,
@@ -231,11 +231,10 @@ def test_memories_do_not_repeat_the_conversation_each_other_or_the_question(data
 
     packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
 
-    question_texts = [] if candidates.question_message is None else [candidates.question_message.text.strip()]
-    memories = [hit.message.text.strip() for hit in packed.memories]
-    conversation_texts = [row.text.strip() for row in conversation_rows(candidates, packed)]
+    memories = [message_key(hit.message) for hit in packed.memories]
+    others = filter(None, [*conversation_rows(candidates, packed), candidates.question_message])
     assert len(set(memories)) == len(memories) <= candidates.memories_max
-    assert not set(memories) & {*conversation_texts, *question_texts}
+    assert set(memories).isdisjoint(map(message_key, others))
     rows = [hit.message for hit in packed.memories]
     firsts = [row.when_ms for row in rows[:1]]
     firsts += [row.when_ms for earlier, row in pairwise(rows) if not is_continuation(row, earlier)]
@@ -262,10 +261,12 @@ def test_omission_reasons_are_accurate(data: st.DataObject) -> None:
     threshold = candidates.similarity_threshold
     packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
     near = {id(hit.message): hit.similarity for hit in candidates.hits}
-    question_texts = [] if candidates.question_message is None else [candidates.question_message.text.strip()]
-    shown = {
-        row.text.strip() for row in [*conversation_rows(candidates, packed), *(hit.message for hit in packed.memories)]
-    }
+    rows = [
+        *conversation_rows(candidates, packed),
+        *(hit.message for hit in packed.memories),
+        candidates.question_message,
+    ]
+    shown = {message_key(row) for row in rows if row is not None}
 
     for section, piece, reason in packed.omitted:
         if section != "memories":
@@ -273,7 +274,7 @@ def test_omission_reasons_are_accurate(data: st.DataObject) -> None:
             continue
         similarity = near[id(piece)]
         passes = threshold is None or (similarity is not None and similarity >= threshold)
-        repeats = piece.text.strip() in {*shown, *question_texts}
+        repeats = message_key(piece) in shown
         assert reason == ("duplicate" if repeats else "budget" if passes else "threshold")
 
 

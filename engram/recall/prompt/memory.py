@@ -20,10 +20,11 @@ from engram.recall.context.packing.packing import (
     render_memories,
 )
 from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.index.session import EPISODE_GAP_MS
 from engram.recall.prompt.chat import Chat
 from engram.recall.prompt.chat_turns import PROMPT_DELAY_MS_MAX
 from engram.recall.prompt.run import Run, subtract_task
-from engram.recall.prompt.time_note import find_messages_before_pauses, format_time_note
+from engram.recall.prompt.time_note import find_messages_before_pauses, format_start_notice, format_time_note
 from engram.recall.prompt.window import Reservation, list_turn_starts
 from engram.recall.search_types import SearchHit
 
@@ -61,6 +62,8 @@ class PackedMemory(NamedTuple):
     context: PackedContext
     """All of it. Its `block` has what depends on the question."""
     stable_block: MemoryBlock = MemoryBlock()
+    start_ms: int | None = None
+    """When the chat began, if that block says so."""
     time_note: str = ""
     """The tokens of `context` include it."""
 
@@ -119,13 +122,15 @@ class MemoryPacker(NamedTuple):
         if hours_from_ms is None or candidates.now_ms is None:
             return self._pack_blocks(window, budget)
         earlier = find_messages_before_pauses(window.conversation, hours_from_ms)
-        note = format_time_note(_choose_note_time(window, candidates.now_ms), earlier, candidates.utc_offset_min)
+        now_ms = _choose_note_time(window, candidates.now_ms)
+        note = format_time_note(now_ms, earlier, candidates.utc_offset_min)
         tokens = self.tokens.count(note + SECTION_JOINER)
         if tokens > budget * TIME_SHARE_MAX:
             return self._pack_blocks(window, budget)
         packed = self._pack_blocks(window, budget - tokens)
         context = packed.context
-        if not (earlier or any(has_hour(hit.message, hours_from_ms) for hit in context.memories)):
+        is_start_enough = packed.start_ms is not None and now_ms - packed.start_ms <= EPISODE_GAP_MS
+        if is_start_enough or not (earlier or self._has_hours(context.memories)):
             return packed
         *section_tokens, frame_tokens = context.section_tokens
         context = replace(
@@ -133,11 +138,15 @@ class MemoryPacker(NamedTuple):
         )
         return packed._replace(context=context, time_note=note)
 
+    def _has_hours(self, memories: Sequence[SearchHit]) -> bool:
+        return any(has_hour(hit.message, self.candidates.hours_from_ms) for hit in memories)
+
     def _pack_blocks(self, window: PackedContext, budget: int) -> PackedMemory:
         packed = self._pack(self.candidates, window.conversation, budget)
         if self.small_memory is None or len(window.conversation) == window.opening_count:
             return PackedMemory(packed)
-        split = self._set_stable_part_apart(packed, self.small_memory)
+        start_ms = window.conversation[window.opening_count].when_ms if self._has_hours(self.small_memory) else None
+        split = self._set_stable_part_apart(packed, self.small_memory, start_ms)
         is_small = STABLE_TOKENS_MIN <= split.stable_block.tokens <= STABLE_TOKENS_MAX
         return split if is_small and split.context.tokens <= budget else PackedMemory(packed)
 
@@ -165,7 +174,9 @@ class MemoryPacker(NamedTuple):
         memory = replace(candidates, opening=(), recent=(), task=(), shown=shown, reserved_tokens=reserved_tokens)
         return pack_context(memory, self.max_tokens, self.tokens)
 
-    def _set_stable_part_apart(self, packed: PackedContext, small_memory: Sequence[SearchHit]) -> PackedMemory:
+    def _set_stable_part_apart(
+        self, packed: PackedContext, small_memory: Sequence[SearchHit], start_ms: int | None
+    ) -> PackedMemory:
         """Return a block with the small memory and the complete sections, and one with what the question adds to it."""
         candidates = self.candidates
         costs = TokenCosts(self.tokens)
@@ -176,6 +187,7 @@ class MemoryPacker(NamedTuple):
             [section for section in packed.sections if section.name not in changing_names],
             render_memories(small_memory, candidates),
             costs,
+            [] if start_ms is None else [format_start_notice(start_ms, candidates.utc_offset_min)],
         )
         hits = {message_key(hit.message): hit for hit in small_memory}
         added: list[SearchHit] = []
@@ -205,7 +217,7 @@ class MemoryPacker(NamedTuple):
             section_tokens=[*section_tokens, tokens - sum(section_tokens)],
             omitted=[each for each in packed.omitted if each.section != "memories" or each.message_key not in hits],
         )
-        return PackedMemory(context, stable_block)
+        return PackedMemory(context, stable_block, start_ms)
 
 
 def _choose_note_time(window: PackedContext, now_ms: int) -> int:

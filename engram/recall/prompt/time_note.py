@@ -22,17 +22,29 @@ def find_messages_before_pauses(conversation: Sequence[MessageRow], hours_from_m
 
 
 def format_time_note(now_ms: int, earlier: Sequence[MessageRow], utc_offset_min: int) -> str:
-    """Return the time, and that of the `earlier` messages. It names its zone, which may not be the user's."""
-    zone = "UTC"
-    if utc_offset_min:
-        zone += ("+" if utc_offset_min > 0 else "-") + format_time_of_day(abs(utc_offset_min) * MINUTE_MS)
-    parts = [f"{TIME_NOTE_START}{format_time_of_day(now_ms, utc_offset_min)} {zone}"]
+    """Return the time, and that of the `earlier` messages."""
+    parts = [TIME_NOTE_START + _format_with_zone(now_ms, utc_offset_min)]
     for message in earlier:
         quote = _quote_beginning(visible_text(message))
         day = format_date(message.when_ms, utc_offset_min)
         other_day = "" if day == format_date(now_ms, utc_offset_min) else f" on {day}"
         parts.append(f'"{quote}" was sent at {format_time_of_day(message.when_ms, utc_offset_min)}{other_day}')
     return "; ".join(parts) + "]"
+
+
+def format_start_notice(start_ms: int, utc_offset_min: int) -> str:
+    """Return the time for a block that is cached. Early in a chat it saves the note, so that each prompt extends the last."""
+    return (
+        f"This chat began on {format_date(start_ms, utc_offset_min)} at {_format_with_zone(start_ms, utc_offset_min)}."
+    )
+
+
+def _format_with_zone(at_ms: int, utc_offset_min: int) -> str:
+    """The zone may not be the user's, so it is named."""
+    zone = "UTC"
+    if utc_offset_min:
+        zone += ("+" if utc_offset_min > 0 else "-") + format_time_of_day(abs(utc_offset_min) * MINUTE_MS)
+    return f"{format_time_of_day(at_ms, utc_offset_min)} {zone}"
 
 
 def _quote_beginning(text: str) -> str:

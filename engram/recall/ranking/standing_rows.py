@@ -130,6 +130,7 @@ def _find_remarks(
     frame = timeline.frame
     is_short = timeline.term_counts <= REMARK_TERMS_MAX
     is_plain = frame.flags & (HAS_INSTRUCTION | HAS_SECRET) == 0
+    is_plain[1:] &= ~(frame.follows_question & (timeline.term_counts[1:] <= 1))  # "4821" needs its "Which PIN?"
     rows = np.flatnonzero(is_own & timeline.by_user & is_short & is_plain)
     episodes = frame.episodes[rows]
     remarks: dict[MessageKey, Sequence[MessageKey]] = {}

@@ -113,3 +113,18 @@ def test_matches_take_the_free_budget_and_the_block_says_if_that_is_not_enough(u
     assert all(each in text for each in EXPENSES) == is_complete
     assert (SURPLUS_NOTICE in text) != is_complete
     assert text.count("Lovely weather") <= 2
+
+
+def test_an_answer_that_all_users_got_brings_none_of_their_requests(user):
+    for name in ("ann", "ben", "cy", "dee", "eli"):
+        messages = [
+            {"role": "user", "content": f"Where is the parcel of {name}?"},
+            {"role": "assistant", "content": "It arrives within 3 days."},
+        ]
+        body = {"messages": messages, "session": {"user_id": name, "agent_id": "shop"}}
+        user.call("POST", f"/sessions/{name}/messages", body)
+    user.call("POST", "/sessions/new/messages", {**body, "messages": [{"role": "user", "content": "What is a comet?"}]})
+
+    text = user.call("GET", "/sessions/new/context?scope=agent")["context"]
+
+    assert (text.count("parcel of"), "parcel of eli" in text, "similar" in text) == (1, True, False)

@@ -23,11 +23,13 @@ def test_the_memories_of_today_have_their_hours_in_the_users_zone(user):
     chat = user.say("03-20T07:05", DOSE)
     user.say("03-20T09:30", "I took one ibuprofen.", chat=chat)
 
-    text = user.ask("Can I take more yet?", now="2026-03-20T07:30:00-03:30")["text"]
+    text = user.ask("When did I take paracetamol and ibuprofen?", now="2026-03-20T07:30:00-03:30", recall="strict")[
+        "text"
+    ]
 
     assert f"- [2026-03-20 03:35] user: {DOSE}\n- [2026-03-20 06:00] user: I took one" in text
     assert "[Time now: 07:30 UTC-03:30]" in text
-    assert strip_block_copies(text) == "Can I take more yet?"
+    assert strip_block_copies(text) == "When did I take paracetamol and ibuprofen?"
 
 
 @pytest.mark.parametrize(("at", "options"), [("03-19T11:00", {}), ("03-20T07:00", {"today": False})])
@@ -44,11 +46,11 @@ def test_the_hour_leaves_the_cached_beginning_alone(user, memory_role):
     user.say("03-20T07:05", DOSE)
     chat = user.say("03-20T08:00", "What is a comet?", "A ball of ice.", "And what is a meteor?")
     body = {"now": "2026-03-20T08:00:00Z", "memory_role": memory_role}
-    *beginning, question = user.call("POST", f"{chat}/prompt", body)["arguments"]["messages"]
+    beginning = user.call("POST", f"{chat}/prompt", body)["arguments"]["messages"]
     user.say("03-20T08:00", {"role": "assistant", "content": "A burning rock."}, chat=chat)
 
     later = user.ask("Can I take more paracetamol?", chat, memory_role=memory_role)["arguments"]["messages"]
 
     assert DOSE in str(beginning)
     assert later[: len(beginning)] == beginning
-    assert ("now: 08:00" in question["content"], "now: 11:00" in later[-1]["content"]) == (True, True)
+    assert ("began on 2026-03-20 at 08:00" in str(beginning), "now: 11:00" in later[-1]["content"]) == (True, True)

@@ -8,7 +8,7 @@ WISH = "From now on translate everything I type into Italian."
 
 
 def read_wishes(user, **options):
-    return user.ask("What is a comet?", **options)["text"].partition("Standing wishes:\n")[2].partition("\n\n")[0]
+    return user.ask("What is a comet?", **options)["context"].partition("Standing wishes:\n")[2].partition("\n\n")[0]
 
 
 def test_it_has_its_whole_message_and_a_refusal_in_any_words(user):
@@ -30,6 +30,7 @@ def test_it_has_its_whole_message_and_a_refusal_in_any_words(user):
         ("The printer is jammed again.", False, False),
         ("What is a meteor?", True, False),
         ("The door code is 4821.", True, False),
+        ("4821 is the door code.", True, False),
         ("Off the record, I am back from Rome.", True, False),
         ({"content": "I am back from Rome.", "private": True}, True, False),
     ],

@@ -126,7 +126,7 @@ RULES: Final = (
     ),
     Rule(
         "code",
-        ("match", "guess", "partner", "plea", "summary", "wish"),
+        ("match", "guess", "partner", "plea", "summary"),
         lambda line, evidence: evidence.secrets.check_codes(line),
     ),
     Rule("exchange", ("match", *_GUESSES), _add_partners),

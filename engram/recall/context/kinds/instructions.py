@@ -73,9 +73,7 @@ async def read_instructions(
         **profile.instruction_session_ids,
         **{each.message.log_index: each.session.session_id for each in result.standing.instructions},
     }
-    sources = inputs.sources
-    shown = set(map(message_key, (*sources.task, *sources.recent, *sources.previous_turns)))
-    writer = WishWriter(result.standing, shown, sources.utc_offset_min)
+    writer = WishWriter(result.standing, inputs)
     # The words around an instruction may be unrelated, and a request without guesses wants none of those.
     tokens_max = int(inputs.request.max_tokens * INSTRUCTIONS_SHARE) if inputs.request.guess_tokens else 0
     lines = writer.write(without.filter_messages(instructions, session_ids), tokens_max, inputs.count_tokens)

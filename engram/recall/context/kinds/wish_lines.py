@@ -4,19 +4,21 @@ No rule can tell that "I'm back from Rome" ends "translate everything into Itali
 All is in one line, so that no budget can separate it. Where the lines exceed their share, the oldest get shorter.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.inference.secret_detection import has_secret
-from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.projections.primary.rows import MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import format_message_date
 from engram.recall.search_types import StandingMessages
 from engram.recall.text import refusals
 from engram.recall.text.first_person import is_about_addressee
 from engram.recall.text.instructions import is_request, list_instructions, may_revoke_instruction
+from engram.recall.text.masking import mask_codes
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import compute_specificity, is_mere_reply, is_small_talk
 from engram.recall.text.terms import split_words
@@ -41,11 +43,13 @@ class WishLine(NamedTuple):
 class WishWriter:
     """Writes the instructions of one context."""
 
-    def __init__(self, standing: StandingMessages, shown: Collection[MessageKey], utc_offset_min: int) -> None:
-        """The messages that are `shown` elsewhere are not quoted: a running chat must not change the line."""
+    def __init__(self, standing: StandingMessages, inputs: ContextInputs) -> None:
+        sources = inputs.sources
         self._standing = standing
-        self._shown = shown
-        self._utc_offset_min = utc_offset_min
+        # The running chat is not quoted: it must not change a line that is cached.
+        self._shown = set(map(message_key, (*sources.task, *sources.recent, *sources.previous_turns)))
+        self._utc_offset_min = sources.utc_offset_min
+        self._mask_codes = inputs.mask_codes
         self._texts = {message_key(each.message): each.message.text for each in standing.instructions}
         self._withdrawals = [
             each.message
@@ -73,14 +77,16 @@ class WishWriter:
         key = message_key(instruction)
         said = self._texts.get(key, "")
         is_intact = instruction.text == " ".join(list_instructions(said))  # none has ended, and no model has noted them
-        text = said if is_intact and not has_secret(said) else instruction.text
+        text = said if is_intact and not self._is_sensitive(said) else instruction.text
         reply = refusal = ""
         if (answer := self._standing.replies.get(key)) is not None:
             quote = (
                 f' (the assistant replied: "{PassageFinder("").extract_passage(answer.text, refusals.CHARACTERS_MAX)}")'
             )
             refusal = quote if refusals.may_refuse(answer.text, in_doubt=True) else ""
-            reply = refusal if refusals.begins_by_agreeing(answer.text) else quote
+            is_long = len(answer.text) > refusals.CHARACTERS_MAX  # it answers the rest of the message
+            is_sensitive = self._is_sensitive(said) or self._is_sensitive(answer.text[: refusals.CHARACTERS_MAX])
+            reply = refusal if is_long or is_sensitive or refusals.begins_by_agreeing(answer.text) else quote
         remarks = ", ".join(map(self._quote, self._select_remarks(instruction)))
         later = f" (said later, and may or may not end it: {remarks})" if remarks else ""
         forms = [
@@ -105,7 +111,11 @@ class WishWriter:
         if len(text) > REMARK_CHARACTERS_MAX or message_key(message) in self._shown or not has_user_text(message):
             return False
         is_about_world = is_question(text) and not is_about_addressee(text)
-        return not (is_about_world or is_small_talk(text) or is_mere_reply(text) or has_secret(text))
+        return not (is_about_world or is_small_talk(text) or is_mere_reply(text) or self._is_sensitive(text))
+
+    def _is_sensitive(self, text: str) -> bool:
+        """Such a text stays among the memories, where a question can unmask it."""
+        return has_secret(text) or mask_codes(text, by_shape=self._mask_codes) != text
 
     def _quote(self, remark: MessageRow) -> str:
         return f'[{format_message_date(remark, self._utc_offset_min)}] "{remark.text}"'

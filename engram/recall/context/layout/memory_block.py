@@ -33,13 +33,11 @@ class MemoryBlock(NamedTuple):
 
 
 def build_memory_block(
-    sections: Sequence[ListSection], memories: TextSection, costs: TokenCosts, *, lacks_matches: bool = False
+    sections: Sequence[ListSection], memories: TextSection, costs: TokenCosts, notices: Sequence[str] = ()
 ) -> MemoryBlock:
     """Return the sections and the memories in their tags; nothing if they have no lines."""
     parts = [section.split_by_owner() for section in sections]
-    of_user = _enclose(
-        _MEMORY_OPENING, [*(part.of_user for part in parts), memories], costs, [SURPLUS_NOTICE] if lacks_matches else []
-    )
+    of_user = _enclose(_MEMORY_OPENING, [*(part.of_user for part in parts), memories], costs, notices)
     of_app = _enclose(_FILES_OPENING, [part.of_app for part in parts], costs, [])
     return MemoryBlock(join_sections([of_user.text, of_app.text]), of_user.tokens + of_app.tokens)
 

@@ -29,7 +29,7 @@ from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.recall.context.layout.find_question import find_question_span
 from engram.recall.context.layout.folding import FOLD_RULE
-from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_block
+from engram.recall.context.layout.memory_block import SURPLUS_NOTICE, MemoryBlock, build_memory_block
 from engram.recall.context.layout.render import (
     GAP_MARKER,
     GUESSES_NOTICE,
@@ -203,7 +203,9 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
         section_tokens[-1] += sum(candidates.structure_tokens.get(ordinal, 0) for ordinal in included_ordinals)
     block = MemoryBlock()
     if candidates.has_block and (background or included.messages):
-        block = build_memory_block(list_sections, recalled, costs, lacks_matches=_lacks_matches(allocation))
+        block = build_memory_block(
+            list_sections, recalled, costs, [SURPLUS_NOTICE] if _lacks_matches(allocation) else []
+        )
         section_tokens[-1] += block.tokens - sum(section_tokens[:-1]) + PLACEHOLDER_TOKENS
     return PackedContext(
         text=join_sections((background, conversation)),

@@ -146,7 +146,9 @@ class MemorySelector(NamedTuple):
         )
         if self.has_long_answers:
             selection = self._add_guesses(selection, candidates)
-        selection = add_repeats(selection, candidates, self.max_tokens, self.guess_tokens or self.max_tokens)
+        selection = add_repeats(
+            selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
+        )
         proposed = [each for each in selection.list_proposed() if each.row not in candidates.conversation]
         whole = {each.row for each in selection.long_answers if each.anchor is None}  # a passage would take their place
         return selection._replace(
@@ -175,7 +177,8 @@ class MemorySelector(NamedTuple):
 
     def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], Sequence[SelectedRow]]:
         """Return the matches and the messages around them by their rows, the most important first; and those beyond the limits."""
-        is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
+        timeline = candidates.timeline
+        is_own_row = candidates.by_user & timeline.session_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
         found = self._find_matches(candidates)
         clear_rows = self._find_clear_rows(found, candidates)
@@ -188,14 +191,16 @@ class MemorySelector(NamedTuple):
         further_max = max(self.clear_matches_max - self.matches_max, 0)
         by_time: Sequence[SelectedRow] = ()
         if period := self.question.period:
-            within = candidates.timeline.period_mask(period)
+            within = timeline.period_mask(period)
             by_time = self._select_from_period(
                 candidates, self._narrow_to_subject(candidates, matches, is_own_row & within)
             )
             if by_time and self.question.is_only_about_period and all(span.end_ms <= self.now_ms for span in period):
-                matches = [match for match in matches if within[match.row] or match.fit >= CONFIDENT_FIT]
+                # A row from the day after may stand for the repeats within the period.
+                is_kept = within | (timeline.loose_period_mask(period) & timeline.frame.may_have_repeats)
+                matches = [match for match in matches if is_kept[match.row] or match.fit >= CONFIDENT_FIT]
         elif self.question.may_resume and not self._has_confident_match(candidates):
-            by_time = self._select_from_previous_conversation(candidates.timeline, is_own_row)
+            by_time = self._select_from_previous_conversation(timeline, is_own_row)
         # Beside clear matches of the question's subject, the other messages of its period are mere fillers.
         has_subject = self.question.period_subject is not None and len(clear_rows) > LEADING_RANKS
         selected = self._expand_matches(matches, () if has_subject else by_time, candidates, is_own_row)
@@ -282,7 +287,10 @@ class MemorySelector(NamedTuple):
         if not self.question.may_ask_for_all:
             return set()
         is_statement = candidates.by_user & _mark_statements(candidates.timeline)
-        rows = {match.row for match in matches if match.fit >= SUBJECT_FIT and is_statement[match.row]}
+        # "Suggest a snack" is near to every meal that was logged.
+        is_about_memory = self.question.is_personal or candidates.names_speaker or candidates.query.spans
+        fit_min = SUBJECT_FIT if is_about_memory else CONFIDENT_FIT
+        rows = {match.row for match in matches if match.fit >= fit_min and is_statement[match.row]}
         if not (rows and candidates.query.spans):
             return rows
         within = candidates.timeline.loose_period_mask(candidates.query.spans)

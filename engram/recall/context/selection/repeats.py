@@ -4,18 +4,21 @@ They are ranked as one, so that forty reminders push out nothing else. But three
 shows all of them if they fit.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
-import numpy as np
 from msgspec.structs import replace
 
-from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS, add_neighbours
+from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS, add_neighbours, mark_eligible_rows
 from engram.recall.ranking.candidates import RankedCandidates, RepeatGroup, SelectedRow, Selection
 from engram.recall.ranking.dedup import find_repeats
 
 
 def add_repeats(
-    selection: Selection[SelectedRow], candidates: RankedCandidates, clear_tokens: int, other_tokens: int
+    selection: Selection[SelectedRow],
+    candidates: RankedCandidates,
+    own_sessions: Collection[int],
+    clear_tokens: int,
+    other_tokens: int,
 ) -> Selection[SelectedRow]:
     """Return a selection with its repeats. Those of clear matches, and the others, are read for so many tokens."""
     timeline = candidates.timeline
@@ -23,6 +26,9 @@ def add_repeats(
     groups = find_repeats(timeline.frame, candidates.shapes, [each.row for each in leads])
     if not groups:
         return selection
+    is_eligible = mark_eligible_rows(candidates, own_sessions)
+    # Actions have a small share of their own, and each chat has a copy of the system prompt. These stay folded.
+    may_unfold = (timeline.by_user | is_eligible) & ~timeline.frame.is_action
     remaining_tokens = {True: clear_tokens, False: other_tokens}
     group_by_lead: dict[int, RepeatGroup] = {}
     first_rows: set[int] = set()
@@ -34,7 +40,7 @@ def add_repeats(
         first_rows.add(group.item(0))
         least_tokens = int((timeline.term_counts[group] + SPEAKER_TOKENS).sum())
         rows = [group.item(0), group.item(-1)]
-        if least_tokens <= remaining_tokens[lead.is_clear] and _is_said(lead.row, candidates):
+        if least_tokens <= remaining_tokens[lead.is_clear] and may_unfold[group].all():
             remaining_tokens[lead.is_clear] -= least_tokens
             rows = group.tolist()
         keys = list(map(timeline.find_key, rows))
@@ -46,12 +52,10 @@ def add_repeats(
     guesses = [
         each for each in selection.guesses if (each.row if each.anchor is None else each.anchor) not in second_leads
     ]
-    is_outside = np.ones_like(timeline.by_user)
-    is_outside[list(candidates.conversation)] = False
     return selection._replace(
         matches=_attach_groups(selection.matches, group_by_lead),
         guesses=_attach_groups(guesses, group_by_lead),
-        repeats=add_neighbours(repeats, timeline, is_outside),
+        repeats=add_neighbours(repeats, timeline, is_eligible),
     )
 
 
@@ -64,9 +68,3 @@ def _attach_groups(rows: Sequence[SelectedRow], groups: Mapping[int, RepeatGroup
 
 def _may_stand_for_others(selected: SelectedRow) -> bool:
     return selected.reason in {"match", "guess"} and selected.anchor is None and selected.characters_max is not None
-
-
-def _is_said(row: int, candidates: RankedCandidates) -> bool:
-    """Actions have a small share of their own, and each chat has a copy of the system prompt. These stay folded."""
-    timeline = candidates.timeline
-    return bool(timeline.by_user[row] or timeline.frame.by_assistant[row]) and not timeline.frame.is_action[row]
