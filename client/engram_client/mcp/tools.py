@@ -65,8 +65,8 @@ NOTED: Final = "noted"
 NOTE_TOKENS: Final = 25
 """Tokens of a context that are reserved for the note about what was left out."""
 
-PREFIX_BYTES_PER_TOKEN: Final = 1.5
-"""Estimate for the id and the date before a memory."""
+PREFIX_BYTES_PER_TOKEN: Final = 1.25
+"""Estimate for the id and the date before a memory. Where letters and digits alternate, each is a token."""
 
 LOAD_ATTEMPTS: Final = 3
 
