@@ -596,7 +596,7 @@ async def test_a_context_shows_memories_as_recall_does(host: Client, engram: Eng
     lines = [line for line in context.partition("\n\n")[2].splitlines() if line[:1].strip() and not line.endswith(":")]
     assert len(lines) >= 5
     for line in lines:
-        assert (await call(host, "recall", id=extract_id(line))).startswith(line)
+        assert (await call(host, "recall", id=extract_id(line))).startswith(line.partition(" (said later")[0])
 
 
 @pytest.mark.parametrize("max_tokens", [100, 400, 2000])

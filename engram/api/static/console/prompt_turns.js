@@ -22,8 +22,7 @@ const ITEM_START = /\n(?=- | {2}\S)/;
 const ITEM_PREFIX = /^-$|[\]:]$/;
 
 /** What engram puts before a message: the time, the mark of a gap, a date, and the role if it is not that of the turn. */
-const MESSAGE_NOTES =
-  /^(\[Time now: .*\s*)?(\[… messages left out …\]\s*)?(\[\d{4}-\d\d-\d\d\]\s*)?((tool|system): )?/;
+const MESSAGE_NOTES = /^(\[Time now: .*\s*)?(\[… messages left out …\]\s*)?(\[\d{4}-\d\d-\d\d\]\s*)?((tool|system): )?/;
 
 const EXCERPT_LENGTH = 300;
 const SKIPPED_MESSAGES_MAX = 20;
