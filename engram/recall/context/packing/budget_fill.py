@@ -3,8 +3,8 @@
 Facts, summaries and memories are included whole or not at all. The user's last message and the newest exchange are always included: if they
 do not fit, they are shortened.
 
-Unused room goes to more facts, memories and summaries, then to long answers, clear matches and their repeats, guesses, and last to more passages of
-related files. `omitted` does not list older messages that the search did not offer.
+Unused room goes to more facts, memories and summaries, then to long answers, clear matches and their repeats,
+guesses, and last to more passages of related files. `omitted` does not list older messages that the search did not offer.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
