@@ -129,7 +129,8 @@ def _add_repeats(
         admitted = admission.admit_repeats(lead, (proposed[key] for key in keys if key in proposed and key != lead_key))
         hits = [hit for each in admitted for hit in cut_guess(each, finder, inputs.count_tokens)]
         texts = {message_key(hit.message): hit.message.text for hit in hits}
-        first, last = texts.get(keys[0], ""), texts.get(keys[-1], "")
+        first = texts.get(keys[0], "")
+        last = texts.get(keys[-1], "")
         note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.utc_offset_min)
         annotated = notes.messages.annotate(hits, candidates.utc_offset_min, inputs.count_tokens)
         repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(whens_ms) else None, note)

@@ -181,7 +181,7 @@ class MemoryPacker(NamedTuple):
         candidates = self.candidates
         costs = TokenCosts(self.tokens)
         changing_names = {"files", *(each.section for each in packed.omitted)}
-        wishes = {key for section in packed.sections for key in section.find_whole_messages(section.rows)}
+        wishes = packed.whole_wishes
         small_memory = [hit for hit in small_memory if message_key(hit.message) not in wishes]
         stable_block = build_memory_block(
             [section for section in packed.sections if section.name not in changing_names],

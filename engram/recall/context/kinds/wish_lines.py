@@ -22,6 +22,7 @@ from engram.recall.text.masking import mask_codes
 from engram.recall.text.query_cues import is_question
 from engram.recall.text.small_talk import compute_specificity, is_mere_reply, is_small_talk
 from engram.recall.text.terms import split_words
+from engram.recall.text.text_cache import cache_by_text
 
 PREFIX_TOKENS: Final = 16
 SUBJECT_RARITY_MIN: Final = 1.0
@@ -80,9 +81,8 @@ class WishWriter:
         text = said if is_intact and not self._is_sensitive(said) else instruction.text
         reply = refusal = ""
         if (answer := self._standing.replies.get(key)) is not None:
-            quote = (
-                f' (the assistant replied: "{PassageFinder("").extract_passage(answer.text, refusals.CHARACTERS_MAX)}")'
-            )
+            start = PassageFinder("").extract_passage(answer.text, refusals.CHARACTERS_MAX)
+            quote = f' (the assistant replied: "{start}")'
             refusal = quote if refusals.may_refuse(answer.text, in_doubt=True) else ""
             is_long = len(answer.text) > refusals.CHARACTERS_MAX  # it answers the rest of the message
             is_sensitive = self._is_sensitive(said) or self._is_sensitive(answer.text[: refusals.CHARACTERS_MAX])
@@ -124,10 +124,16 @@ class WishWriter:
 def _may_concern(withdrawal: MessageRow, instruction: MessageRow) -> bool:
     """Much is said with "again" or "instead". It must be said to the assistant, or share a word with the instruction."""
     text = withdrawal.text
-    if is_request(text.lower()) or (is_about_addressee(text) and not is_question(text)):
+    if _is_said_to_assistant(text):
         return True
     return not _find_content_words(text).isdisjoint(_find_content_words(instruction.text))
 
 
+@cache_by_text
+def _is_said_to_assistant(text: str) -> bool:
+    return is_request(text.lower()) or (is_about_addressee(text) and not is_question(text))
+
+
+@cache_by_text
 def _find_content_words(text: str) -> set[str]:
     return {word for word in split_words(text) if compute_specificity(word) >= SUBJECT_RARITY_MIN}

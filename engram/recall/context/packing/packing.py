@@ -126,6 +126,11 @@ class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
         return {*self.left_out_tokens, *(piece.ordinal for piece in omitted if isinstance(piece, MessageRow))}
 
     @property
+    def whole_wishes(self) -> set[MessageKey]:
+        """The messages that the standing instructions show whole."""
+        return {key for section in self.sections for key in section.find_whole_messages(section.rows)}
+
+    @property
     def notes(self) -> Mapping[int, str]:
         """The markers before messages of the conversation, by their ordinals: a gap, a date, or both."""
         days = {ordinal: f"[{day}]" for ordinal, day in self.days.items()}

@@ -181,7 +181,7 @@ def _classify_hit_outcomes(
     guessed = {key for key, hit in shown.items() if hit.reason == "guess"}
     memories = shown.keys() - guessed
     conversation_keys = {message_key(message) for message in packed.conversation}
-    wish_keys = {key for section in packed.sections for key in section.find_whole_messages(section.rows)}
+    wish_keys = packed.whole_wishes
     question_key = None if candidates.question_message is None else message_key(candidates.question_message)
     in_reserve = [hit for hit in candidates.reserve if message_key(hit.message) in memories]
     # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
