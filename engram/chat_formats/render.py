@@ -81,32 +81,31 @@ def restore_sanitized(row: StoredMessage) -> Message:
     return sent
 
 
-def render_for_dialect(row: StoredMessage, dialect: Dialect) -> Sequence[Message]:
-    """Render a stored message for a request to the API of `dialect`.
+def render_for_dialect(sent: Message, stored_role: Role, dialect: Dialect) -> Sequence[Message]:
+    """Render a restored message for a request to the API of `dialect`.
 
     A message that was sent in this dialect is returned as it was, with its tool calls, results and images. Any other is translated.
     For OpenAI (Chat Completions), each tool result becomes a message of its own. Content without an equivalent in the dialect (signed
     thinking, calls of server-side tools, audio) is dropped, so the result may be empty. For Anthropic, a tool result is a user message
     that must directly follow its call, so the caller has to merge consecutive messages of one role. A `system` message keeps its role.
     """
-    sent = restore_sanitized(row)
     if dialect == "anthropic":
-        role = "user" if row.role == "tool" else row.role
+        role = "user" if stored_role == "tool" else stored_role
         content = sent["content"] if isinstance(sent.get("content"), str) else None
         blocks = to_anthropic_blocks(sent)
         if content is not None and [block["type"] for block in blocks] == ["text"]:
             return [{"role": role, "content": content}]
         return [{"role": role, "content": blocks}] if blocks else []
     if dialect == "responses":
-        if is_responses_item(sent) or ("phase" in sent and sent.get("content") and row.role == "assistant"):
+        if is_responses_item(sent) or ("phase" in sent and sent.get("content") and stored_role == "assistant"):
             return [to_request_item(sent)]
         if sent.get("images"):
-            messages: Iterable[Message] = _blocks_to_openai_messages(row.role, to_anthropic_blocks(sent))
+            messages: Iterable[Message] = _blocks_to_openai_messages(stored_role, to_anthropic_blocks(sent))
         else:
-            messages = render_for_dialect(row, "openai")
+            messages = render_for_dialect(sent, stored_role, "openai")
         return [item for message in messages for item in convert_chat_message(message)]
     if is_responses_item(sent) or has_anthropic_content(sent):
-        return list(_blocks_to_openai_messages(row.role, to_anthropic_blocks(sent)))
+        return list(_blocks_to_openai_messages(stored_role, to_anthropic_blocks(sent)))
     return [_to_openai_request_message(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
 
 

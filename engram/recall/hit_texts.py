@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Sequence
 
-from engram.chat_formats.tool_use import ToolCall, list_calls, list_result_ids
+from engram.chat_formats.decoding import ToolCall
+from engram.chat_formats.tool_use import list_calls, list_result_ids
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import visible_text
 from engram.recall.search_types import SearchRequest

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from engram.chat_formats.parse import parse_message
-from engram.chat_formats.render import Dialect, render_for_dialect
+from engram.chat_formats.render import Dialect, render_for_dialect, restore_sanitized
 from engram.events import Role
 from tests.chat_formats.chats import (
     ANTHROPIC,
@@ -30,7 +30,7 @@ class Stored(NamedTuple):
 
 def rendered(message: Message, dialect: Dialect) -> list[Message]:
     stored = Stored(*parse_message(message), name=message.get("name"))
-    return list(render_for_dialect(stored, dialect))
+    return list(render_for_dialect(restore_sanitized(stored), stored.role, dialect))
 
 
 def tool_use_block(call_id: str, name: str, arguments: Any) -> Message:

@@ -27,6 +27,7 @@ from engram.projections.primary.rows import (
     VectorRow,
 )
 from engram.projections.primary.session_selection import SessionSelection
+from engram.projections.primary.turns import OrdinalQuery
 from engram.projections.state_machine.erasures import message_trace_subject
 from engram.projections.state_machine.state import first_slot, slot_log_index
 
@@ -151,9 +152,9 @@ class PastReads(SessionReads):
         past = await self.run_query(partial(_rewind_sessions, horizon=horizon, rows=changed), is_small=True)
         return [past.get(row.session_key, row) for row in rows]
 
-    async def request_ordinals(self, session: SessionRow, end: int) -> Sequence[int]:
+    async def find_ordinals(self, session: SessionRow, end: int, find: OrdinalQuery) -> Sequence[int]:
         """Take the present's cached result: messages are only appended."""
-        return await self.present.request_ordinals(session, end)
+        return await self.present.find_ordinals(session, end, find)
 
     async def derive_from_messages(
         self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[ResultT]]

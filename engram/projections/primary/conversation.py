@@ -16,19 +16,6 @@ SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND ordinal >
 ORDER BY ordinal DESC LIMIT 1
 """
 
-_REQUEST_ORDINALS: Final = f"""
-SELECT ordinal FROM messages WHERE session_key = ?1 AND ordinal >= ?2 AND ordinal < ?3 AND CASE
-  WHEN role = 'system' THEN 'assistant' = (
-    SELECT m.role FROM messages m WHERE m.session_key = ?1 AND m.ordinal < messages.ordinal ORDER BY m.ordinal DESC LIMIT 1
-  )
-  WHEN role = 'user' AND tokens = 0 THEN EXISTS (
-    SELECT 1 FROM contents c
-    WHERE c.slot = messages.slot AND instr(c.original, '"role"') AND NOT instr(c.original, '"tool_result"')
-  )
-  ELSE {HAS_USER_TEXT_SQL}
-END ORDER BY ordinal
-"""
-
 _FIRST_ROLES: Final = "SELECT role FROM messages WHERE session_key = ? AND ordinal < ? ORDER BY ordinal LIMIT ?"
 
 _TOKENS_BEFORE: Final = """
@@ -119,11 +106,6 @@ def count_tokens_before(connection: Connection, _horizon: int, session_key: int,
     """Return the tokens of a session's texts before an ordinal. It reads only the later messages."""
     row = connection.execute(_TOKENS_BEFORE, (session_key, ordinal)).fetchone()
     return 0 if row is None else int(row[0])
-
-
-def list_request_ordinals(connection: Connection, session_key: int, first: int, end: int) -> list[int]:
-    """Return where turns begin: at a user's words or pictures, and at a system message after the assistant's."""
-    return [ordinal for (ordinal,) in connection.execute(_REQUEST_ORDINALS, (session_key, first, end))]
 
 
 def read_opening_messages(connection: Connection, _horizon: int, session_key: int, end: int) -> list[MessageRow]:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 from engram.projections.primary.conversation import OPENING_MESSAGES_MAX, QUESTION_LOOKBACK_MESSAGES, Conversation
 from engram.projections.primary.rows import MessageKey, MessageRow, SessionRow
 from engram.projections.primary.speaker_role import speaker_role
+from engram.projections.primary.turns import OrdinalQuery
 from engram.recall.context.packing.budget_fill import LONG_MESSAGE_TOKENS
 from engram.recall.context.recent_messages import (
     find_current_task,
@@ -55,8 +56,8 @@ class MessageReads(Protocol):
     async def messages_at(self, keys: Sequence[MessageKey]) -> list[MessageRow]:
         """Return messages by key, in the order of `keys`; missing ones are left out."""
 
-    async def request_ordinals(self, session: SessionRow, end: int) -> Sequence[int]:
-        """Return the ordinals before `end` at which turns begin."""
+    async def find_ordinals(self, session: SessionRow, end: int, find: OrdinalQuery) -> Sequence[int]:
+        """Return the ordinals before `end` that a query lists."""
 
     async def derive_from_messages(
         self, session: SessionRow, ordinals: range, derive: Callable[[Sequence[MessageRow]], Sequence[T]]

@@ -3,11 +3,10 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from engram.chat_formats.provider_tools import find_paused_dialect
-from engram.chat_formats.render import restore_sanitized
+from engram.chat_formats.tool_use import read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
-from engram.recall.context.packing.call_ids import read_call_and_result_ids
+from engram.projections.primary.turns import is_answer
 from engram.recall.context.packing.candidates import find_exchange_end
 from engram.recall.index.session import EPISODE_GAP_MS
 
@@ -50,7 +49,7 @@ def move_resumed_turns(messages: Sequence[MessageRow]) -> tuple[Sequence[Message
     turns_by_call: dict[str, list[MessageRow]] = {}
     lacks_call = False
     for message in messages:
-        calls, results = read_call_and_result_ids(message)
+        calls, results = read_tool_ids(message)
         resumed = turns_by_call.pop(min(results), None) if results else None
         if resumed is not None:
             _move_to_end(turns, resumed)
@@ -118,29 +117,6 @@ def find_current_task(messages: Sequence[MessageRow], recent: Sequence[MessageRo
     if not start or all(speaker_role(message) != "tool" for message in messages[start:]):
         return task
     return [messages[start - 1], *task] if is_answer(messages[start - 1]) else task
-
-
-def find_open_turn(recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
-    """Return the message that the model is answering, and all since; nothing if it is not among these.
-
-    That is the user's last one, also if it has only an image, or a system message after an answer.
-    """
-    for position in reversed(range(len(recent))):
-        message = recent[position]
-        if has_user_text(message) or (message.role == "user" and not read_call_and_result_ids(message)[1]):
-            return recent[position:]
-        if message.role == "system" and position and is_answer(recent[position - 1]):
-            return recent[position:]
-    return ()
-
-
-def is_answer(message: MessageRow) -> bool:
-    """Return whether a message is an assistant's text that ends its turn: it has no calls, and is not paused."""
-    if message.role != "assistant" or not message.text:
-        return False
-    if "role" not in restore_sanitized(message):  # the text is the output of a tool that the provider has run
-        return False
-    return not (read_call_and_result_ids(message)[0] or find_paused_dialect(message))
 
 
 def find_last_user_messages(messages: Sequence[MessageRow]) -> Sequence[MessageRow]:

@@ -145,7 +145,6 @@ def build_conversation(messages: Sequence[MessageRow], question: MessageRow | No
         memories_max=0,
         similarity_threshold=None,
         has_block=True,
-        is_window=True,
     )
 
 

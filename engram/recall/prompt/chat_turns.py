@@ -9,15 +9,15 @@ A question that has waited longer than PROMPT_DELAY_MS_MAX gets the current date
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple
 
+from engram.chat_formats.tool_use import read_tool_ids
 from engram.events import SessionRestriction
 from engram.projections.as_of.erasures import ErasingEntry, list_erasures
 from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.projections.primary.turns import find_turn_starts, is_answer, list_turn_starts
 from engram.recall.as_of import AsOfReader
 from engram.recall.context.inputs import SourceLoader
-from engram.recall.context.packing.call_ids import read_call_and_result_ids
 from engram.recall.context.packing.tool_calls import has_thinking
 from engram.recall.context.reader import ContextReader
-from engram.recall.context.recent_messages import find_open_turn, is_answer
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.steps import ContextSteps
 from engram.recall.prompt.chat import OpenTurn
@@ -107,9 +107,10 @@ class ChatTurnReader(NamedTuple):
         session, recent = conversation.session, messages.recent
         if not recent or is_answer(recent[-1]):
             return None
-        if turn := find_open_turn(recent):
-            return StoredTurn(session, turn[0], turn[1:], is_complete=True)
-        ordinals = await loader.reads.request_ordinals(session, recent[0].ordinal + 1)
+        if starts := find_turn_starts(recent):
+            question, *replies = recent[starts[-1] :]
+            return StoredTurn(session, question, replies, is_complete=True)
+        ordinals = await loader.reads.find_ordinals(session, recent[0].ordinal + 1, list_turn_starts)
         found = await loader.reads.messages_at([(session.session_key, each) for each in ordinals[-1:]])
         if not found:
             return None
@@ -164,7 +165,7 @@ class ChatTurnReader(NamedTuple):
         now_ms = clock_ms if request.now_ms is None else request.now_ms
         if abs(now_ms - clock_ms) >= PROMPT_DELAY_MS_MAX:
             return PromptTime(now_ms, is_stable=True)
-        first_call_ms = next((reply.at_ms for reply in replies if read_call_and_result_ids(reply)[0]), now_ms)
+        first_call_ms = next((reply.at_ms for reply in replies if read_tool_ids(reply).calls), now_ms)
         if first_call_ms - asked_ms >= PROMPT_DELAY_MS_MAX:
             return PromptTime(first_call_ms, is_stable=False)
         return PromptTime(asked_ms, is_stable=True)

@@ -25,7 +25,7 @@ from engram.recall.prompt.chat import Chat
 from engram.recall.prompt.chat_turns import PROMPT_DELAY_MS_MAX
 from engram.recall.prompt.run import Run, subtract_task
 from engram.recall.prompt.time_note import find_messages_before_pauses, format_start_notice, format_time_note
-from engram.recall.prompt.window import Reservation, list_turn_starts
+from engram.recall.prompt.window import Reservation, list_window_starts
 from engram.recall.search_types import SearchHit
 
 MEMORY_SHARE_MAX: Final = 2 / 5
@@ -101,7 +101,7 @@ class MemoryPacker(NamedTuple):
         steady = min(section_tokens + max(estimate_reservation(chat).steady, answer_tokens), tokens_max)
         needed = self._measure(certain, min(section_tokens + max(_limit_matches(chat), answer_tokens), tokens_max))
         # Matches give way to the last two turns, or to the question: a pasted text resembles many messages.
-        for start in list_turn_starts(chat)[-2:]:
+        for start in list_window_starts(chat)[-2:]:
             if (free_tokens := chat.room - chat.tokens_from[start]) >= section_tokens:
                 return Reservation(min(needed, free_tokens), steady)
         return Reservation(needed, steady)

@@ -14,22 +14,20 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from engram.chat_formats.render import Dialect
+from engram.chat_formats.tool_use import read_tool_ids
 from engram.projections.primary.rows import MessageRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.layout.render import join_sections
 from engram.recall.context.packing import tool_calls
-from engram.recall.context.packing.call_ids import read_call_and_result_ids
-from engram.recall.context.packing.candidates import REPORTED_HITS_MAX, ContextCandidates
-from engram.recall.context.packing.formats import pack_in_format
+from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import (
     ESTIMATE_ERROR_TOKENS,
-    OmittedPiece,
     PackedContext,
-    extend_conversation,
 )
 from engram.recall.prompt.chat import Chat, OpenTurn, build_conversation, count_messages
 from engram.recall.prompt.memory import MEMORY_SHARE_MAX, MemoryPacker, PackedMemory
 from engram.recall.prompt.window import Reservation, Window, cut_window, find_window_start
+from engram.recall.prompt.window_packing import WindowPacker
 
 FIRST_REPLY_SHARE: Final = 1 / 8
 """Of the room: what guesses leave free for calls and results, ..."""
@@ -82,6 +80,15 @@ class PromptPacker:
         self._dialect: Dialect = dialect
         self._max_tokens = memory.max_tokens
         self._tokens = memory.tokens
+        self._windows = WindowPacker(
+            chat,
+            turn.question,
+            memory.max_tokens,
+            dialect,
+            memory.tokens,
+            memory.candidates.now_ms,
+            memory.candidates.utc_offset_min,
+        )
         self._late_results, self._replies = _separate_late_results(turn.replies if turn.is_complete else ())
 
     def choose_window_start(self) -> int:
@@ -102,7 +109,7 @@ class PromptPacker:
             free_tokens = self._count_free_tokens(layout)
             if sum(costs) <= free_tokens:
                 replies = self._drop_stale_thinking(replies, costs, outgrown_tokens)
-                return layout._replace(window=extend_conversation(layout.window, replies, self._tokens))
+                return layout._replace(window=self._windows.extend(layout.window, replies))
             outgrown_tokens = max(outgrown_tokens, free_tokens)
         return None
 
@@ -112,11 +119,11 @@ class PromptPacker:
 
     def pack_compacted(self, window: Window, memory_tokens: int) -> PackedPrompt:
         """Return the prompt of a window that was compacted to leave `memory_tokens`."""
-        packed = self._pack_window(window, memory_tokens)
+        packed = self._windows.pack(window, memory_tokens)
         if packed.incomplete_ordinals - {message.ordinal for message in window.omitted}:
             # It took more than was estimated, so the beginning may have changed.
             window = window._replace(messages=list(map(tool_calls.drop_thinking, window.messages)))
-            packed = self._pack_window(window, memory_tokens)
+            packed = self._windows.pack(window, memory_tokens)
         # What is shown only in part can be recalled. The replies must not change the memory.
         end = self._chat.messages[-1].ordinal
         whole = [
@@ -142,7 +149,7 @@ class PromptPacker:
     def _list_layouts(self, start: int) -> Iterator[PackedPrompt]:
         """Yield the prompts without the replies."""
         room = self._chat.room
-        window = self._pack_window(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
+        window = self._windows.pack(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
         free_tokens = room * FIRST_REPLY_SHARE
         if all(speaker_role(message) != "tool" for message in window.conversation):
             free_tokens = min(free_tokens, (self._max_tokens - window.tokens) * UNUSED_SHARE_MAX)
@@ -157,26 +164,6 @@ class PromptPacker:
         if budget < self._chat.room * MEMORY_SHARE_MAX:
             budget = min(max(budget, self._reservation.needed), unused_tokens)
         return PackedPrompt(window, self.memory.pack(window, budget))
-
-    def _pack_window(self, window: Window, reserved_tokens: int) -> PackedContext:
-        """Return the app's words and a window, shortened if they leave less than `reserved_tokens`."""
-        chat = self._chat
-        question = self._turn.question
-        if question is not None:  # as it is shown
-            question = next((each for each in window.messages if each.ordinal == question.ordinal), None)
-        candidates = replace(
-            build_conversation(window.messages, question),
-            utc_offset_min=self.memory.candidates.utc_offset_min,
-            now_ms=self.memory.candidates.now_ms,
-            opening=chat.opening,
-            is_cut=bool(window.messages) and window.messages[0].ordinal in window.gaps,
-            gaps=window.gaps,
-            reserved_tokens=reserved_tokens,
-        )
-        packed = pack_in_format(candidates, candidates.recent, self._max_tokens, self._dialect, self._tokens)
-        cut = [OmittedPiece("conversation", each, "budget") for each in window.omitted]
-        private = [OmittedPiece("conversation", each, "private") for each in chat.private[-REPORTED_HITS_MAX:]]
-        return replace(packed, omitted=[*private, *cut, *packed.omitted])
 
     def _prepare_replies(self, thinking_ordinals: Collection[int]) -> ContextCandidates:
         """Return the replies as the API accepts them after the question. Those at these ordinals keep their thinking."""
@@ -207,7 +194,7 @@ def _separate_late_results(replies: Sequence[MessageRow]) -> tuple[list[MessageR
     others: list[MessageRow] = []
     call_ids: set[str] = set()
     for reply in replies:
-        calls, results = read_call_and_result_ids(reply)
+        calls, results = read_tool_ids(reply)
         call_ids |= calls
         if results - call_ids:
             late_results.append(reply)

@@ -6,6 +6,7 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from engram.chat_formats.decoding import decode_once
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextSources
@@ -39,6 +40,11 @@ async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: Pr
         NotFoundError: The session is unknown.
         InvalidError: The budget has no room for `system`, or for the question.
     """
+    with decode_once():
+        return await _read_prompt(turns, request, prompt)
+
+
+async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
     # 1. Go back to the question, so that each step of its turn gets the same beginning.
     turn, request, steps = await turns.find_turn_start(request)
     max_tokens = request.max_tokens

@@ -7,6 +7,7 @@ from itertools import chain, pairwise
 from typing import Final
 
 from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.turns import list_turn_starts
 from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat
 from engram.recall.prompt.outlines import Outline, Outliner
@@ -43,7 +44,7 @@ async def read_run(
     period = PAGE_MESSAGES * max(chat.room // ANCHOR_TOKENS_PER_PAGE, ANCHOR_PAGES_MIN)
     anchor = ordinals[-1] // period * period
     start, latest = await _read_latest(read_page, ordinals, anchor, chat.room)
-    all_requests = await reads.request_ordinals(session, ordinals.stop)
+    all_requests = await reads.find_ordinals(session, ordinals.stop, list_turn_starts)
     requests = [ordinal for ordinal in all_requests if ordinal in ordinals]
     earlier = await _read_exchanges(read_page, [ordinal for ordinal in requests if ordinal < start], start)
     outlines = [each for each in (*earlier, *latest) if each.ordinal in ordinals]

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
+from engram.chat_formats.tool_use import read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.budget_fill import split_fairly
-from engram.recall.context.packing.call_ids import read_call_and_result_ids
 from engram.recall.context.packing.tool_calls import drop_thinking
 from engram.recall.context.recent_messages import move_resumed_turns
 from engram.recall.prompt.compaction import Form
@@ -43,7 +43,7 @@ def build_run_window(
                 left_out_tokens[ordinal] = max(piece.message.tokens - outliner.count(shown), 1)
             if piece.form >= Form.SHORTENED:
                 call_ids.update(call.call_id for call in piece.message.line.calls)
-            if piece.message.kind == "result" and not read_call_and_result_ids(row)[1] <= call_ids:
+            if piece.message.kind == "result" and not read_tool_ids(row).results <= call_ids:
                 shown = shown._replace(role="tool", original=None)  # its call is a line by now
         messages[ordinal] = shown
         if piece.follows_gap:

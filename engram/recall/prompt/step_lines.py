@@ -7,11 +7,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import to_anthropic_blocks
-from engram.chat_formats.render import Message, restore_sanitized
-from engram.chat_formats.tool_use import ToolCall, list_calls
+from engram.chat_formats.decoding import ToolCall, decode
+from engram.chat_formats.render import Message
+from engram.chat_formats.tool_use import list_calls
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.packing.call_ids import read_item_ids
 from engram.recall.prompt.shortening import SMALL_RESULT_CHARACTERS, extract_end, has_media, list_ids, read_result_text
 
 HEADING: Final = "[your earlier steps, shortened]"
@@ -62,13 +61,13 @@ class LineParts(NamedTuple):
 
 def read_line_parts(message: MessageRow) -> LineParts:
     """Return the calls and results of a message in short, and the start of an assistant's words."""
-    sent = restore_sanitized(message)
+    sent = decode(message).sent
     if "role" not in sent:
         return _read_item(message, sent)
     words: list[str] = []
     calls: list[Phrase] = []
     results: list[Phrase] = []
-    for block in to_anthropic_blocks(sent):
+    for block in decode(message).blocks:
         if block["type"].endswith("tool_use"):
             calls.append(Phrase(str(block.get("id") or ""), _format_call(block.get("name"), block.get("input"))))
         elif block["type"].endswith("tool_result"):
@@ -100,7 +99,7 @@ def _join_pair(call: Phrase | None, result: Phrase | None, detail: Detail) -> st
 
 
 def _read_item(message: MessageRow, item: Message) -> LineParts:
-    call_ids, result_ids = read_item_ids(message, item)
+    call_ids, result_ids = decode(message).ids
     call_id = min(call_ids | result_ids, default=message.message_id)
     result = _describe_result(call_id, item.get("output", item), message.ordinal)
     if message.role != "assistant":

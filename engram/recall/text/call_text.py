@@ -19,9 +19,10 @@ import msgspec
 
 from engram.chat_formats.anthropic_blocks import list_parts
 from engram.chat_formats.block_copies import strip_block_copies
+from engram.chat_formats.decoding import ToolCall
 from engram.chat_formats.parse import join_texts
 from engram.chat_formats.render import restore_sanitized
-from engram.chat_formats.tool_use import ToolCall, list_calls, list_result_blocks, list_result_ids
+from engram.chat_formats.tool_use import list_calls, list_result_blocks, list_result_ids
 from engram.errors import InvalidError
 from engram.limits import TEXT_BYTES_MAX
 from engram.projections.primary.rows import MessageRow

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from engram.chat_formats.tool_use import ToolCall
+from engram.chat_formats.decoding import ToolCall
 from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import CHARACTERS_MAX, LEFT_OUT, describe_calls, describe_message
 from engram.recall.text.masking import mask_secrets

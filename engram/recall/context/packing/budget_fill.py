@@ -305,11 +305,10 @@ def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCand
     for section in candidates.sections:
         if section.token_budget is not None:
             _fill_section(allocation, section.name, section.token_budget(max_tokens), reserved_tokens)
-    window = candidates.conversation[len(candidates.opening) :]
-    if candidates.is_window:
-        _add_turns(allocation, window, None)
-    elif candidates.has_block:
-        _add_turns(allocation, window, None, whole_max=int(allocation.remaining_tokens * WHOLE_WINDOW_SHARE))
+    if candidates.has_block:
+        window = candidates.conversation[len(candidates.opening) :]
+        share = WHOLE_WINDOW_SHARE if candidates.sections or candidates.hits else 1
+        _add_turns(allocation, window, None, whole_max=int(allocation.remaining_tokens * share))
 
 
 def _add_pleas(allocation: BudgetAllocation, spent_max: int, conversation: Collection[MessageKey] = ()) -> None:

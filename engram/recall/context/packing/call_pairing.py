@@ -12,12 +12,13 @@ from typing import Final, NamedTuple
 import msgspec
 
 from engram.chat_formats.anthropic_blocks import Block
-from engram.chat_formats.attachments import extract_attachments
+from engram.chat_formats.decoding import decode
 from engram.chat_formats.provider_tools import find_paused_dialect
-from engram.chat_formats.render import Dialect, Message, restore_sanitized
+from engram.chat_formats.render import Dialect, Message
+from engram.chat_formats.tool_use import NO_IDS
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.packing.call_ids import add_missing_call_ids, read_block_ids, read_item_ids
+from engram.recall.context.packing.call_ids import add_missing_call_ids
 from engram.recall.context.packing.originals import read_blocks, read_item, replace_original
 
 NO_RESULT: Final = "[no result: this call was interrupted, and may or may not have run]"
@@ -98,11 +99,10 @@ def _match_results_to_calls(
     for each in messages:
         item = items[each.ordinal]
         blocks = [] if item else read_blocks(each)
-        calls, results = read_item_ids(each, item) if item else read_block_ids(blocks)
+        calls, results = decode(each).ids if item else decode(each).block_ids
         is_item = bool(item) and each.role == "assistant"
         if item.get("call_id") in background_ids or (item.get("type") == "tool_search_output" and not results):
-            calls.clear()  # these stay where they are
-            results.clear()
+            calls, results = NO_IDS  # these stay where they are
             is_item = True
         caller = callers_by_id.get(min(results)) if results else None
         # An API rejects a tool result without a call id: it is sent as text.
@@ -218,7 +218,7 @@ def _is_valid_without_id(message: MessageRow, item: Message) -> bool:
 def strip_tool_results(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
     """Return a user message without the tool results in it, whose calls are not shown."""
     blocks = read_blocks(message)
-    if not read_block_ids(blocks)[1]:
+    if not (blocks and decode(message).block_ids.results):
         return message
     text = "\n".join(block["text"] for block in blocks if block["type"] == "text")
     return message._replace(text=text, original=None, tokens=count_tokens(text))
@@ -231,4 +231,4 @@ def _is_empty_message(message: MessageRow, blocks: Sequence[Block]) -> bool:
     is_blank = all(block["type"] == "text" and not block["text"].strip() for block in blocks)
     if not is_blank or find_paused_dialect(message) == "openai":
         return False
-    return not extract_attachments([restore_sanitized(message)], "").media
+    return not decode(message).has_media

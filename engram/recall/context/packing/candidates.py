@@ -1,6 +1,6 @@
 """The candidates that a context is packed from, and helpers for messages and exchanges."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from itertools import accumulate, chain, pairwise
 from typing import Final, NamedTuple
@@ -103,12 +103,6 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     # A prompt packs its window and its memory one after the other.
     reserved_tokens: int = 0
     """What its other parts have of the budget. Shares are still those of the whole budget."""
-    is_window: bool = False
-    """Whether the conversation is whole if it fits, and has a mark if its beginning is cut."""
-    is_cut: bool = False
-    """Whether it has earlier messages than `recent`."""
-    gaps: Collection[int] = ()
-    """Ordinals of the messages of `recent` before which others are missing."""
     shown: Sequence[MessageRow] = ()
     """The messages of its window, which the memory does not repeat."""
     carried: CarriedMemories = CarriedMemories()

@@ -4,21 +4,24 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block, is_responses_item, to_anthropic_blocks
+from engram.chat_formats.anthropic_blocks import Block
+from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import replace_text_with_placeholder
-from engram.chat_formats.render import Dialect, Message, restore_sanitized
+from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
 
 
 def read_blocks(message: MessageRow) -> Sequence[Block]:
     """Return the content blocks of a message; none for a plain text."""
-    return [] if message.original is None else to_anthropic_blocks(restore_sanitized(message))
+    return [] if message.original is None else decode(message).blocks
 
 
 def read_item(message: MessageRow, dialect: Dialect) -> Message:
     """Return a message that was sent as an item of the Responses API, if it goes back to that API; else nothing."""
-    sent = restore_sanitized(message) if dialect == "responses" and message.original is not None else {}
-    return sent if is_responses_item(sent) else {}
+    if dialect != "responses" or message.original is None:
+        return {}
+    decoded = decode(message)
+    return decoded.sent if decoded.is_item else {}
 
 
 def replace_original(message: MessageRow, api_message: Message) -> MessageRow:

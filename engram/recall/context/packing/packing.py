@@ -160,22 +160,6 @@ def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCo
             budget = min(budget, allocation.spent) - min(excess, allocation.spent // 2 + 1)
 
 
-def extend_conversation(packed: PackedContext, later: ContextCandidates, tokens: TokenCounter) -> PackedContext:
-    """Return a context with the `recent` messages of `later` at its end, whole. The caller has left room for them."""
-    conversation, costs = [*packed.conversation, *later.recent], TokenCosts(tokens)
-    old, new = (build_conversation_section(c, packed.gaps, packed.days) for c in (packed.conversation, conversation))
-    added = costs.count_sections([new])[0] - costs.count_sections([old])[0]
-    added += sum(later.structure_tokens.get(message.ordinal, 0) for message in later.recent)
-    return replace(
-        packed,
-        text=join_sections((packed.background, new.text)),
-        tokens=packed.tokens + added,
-        conversation=conversation,
-        section_tokens=[*packed.section_tokens[:-1], packed.section_tokens[-1] + added],
-        omitted=[*packed.omitted, *(OmittedPiece("conversation", message, "unpaired") for message in later.unpaired)],
-    )
-
-
 class _IncludedConversation(NamedTuple):
     """The conversation as it is shown."""
 
@@ -312,9 +296,6 @@ def _build_conversation(
             follows = False
             continue
         if messages and (message is first_after_gap or not follows) and not candidates.is_opening(messages[-1]):
-            gaps.add(message.ordinal)
-        starts_late = candidates.is_cut and message in candidates.recent[:1]
-        if candidates.is_window and (starts_late or message.ordinal in candidates.gaps or not follows):
             gaps.add(message.ordinal)
         follows = True
         allowance = allocation.shortened.get(key)

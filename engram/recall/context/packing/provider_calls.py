@@ -7,8 +7,9 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from engram.chat_formats.anthropic_blocks import Block, list_parts
+from engram.chat_formats.decoding import decode
 from engram.chat_formats.provider_tools import find_paused_dialect, is_provider_call, is_provider_result
-from engram.chat_formats.render import Dialect, restore_sanitized
+from engram.chat_formats.render import Dialect
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.packing.call_pairing import PairedMessages, runs_in_background
@@ -34,7 +35,7 @@ def _list_pieces(message: MessageRow, dialect: Dialect) -> list[Block]:
     """Return what can be a call or a result in a message: its blocks, or the item that it is."""
     if dialect == "responses":
         return [read_item(message, dialect)]
-    return list_parts(restore_sanitized(message)) if message.role == "assistant" else []
+    return list_parts(decode(message).sent) if message.role == "assistant" else []
 
 
 def _get_call_id(piece: Block) -> str:
@@ -82,7 +83,7 @@ def _drop_halves(message: MessageRow, call_ids: Collection[str], dialect: Dialec
         return None
     if dialect == "responses":
         return replace_original(message, kept[0])
-    return replace_original(message, {**restore_sanitized(message), "content": kept})
+    return replace_original(message, {**decode(message).sent, "content": kept})
 
 
 def _needs_other_half(piece: Block) -> bool:

@@ -10,15 +10,14 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from engram.chat_formats.anthropic_blocks import has_unbound_thinking, strip_thinking, to_anthropic_blocks
-from engram.chat_formats.attachments import extract_attachments
+from engram.chat_formats.anthropic_blocks import has_unbound_thinking, strip_thinking
+from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
-from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
-from engram.chat_formats.tool_use import list_argument_fields
+from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, restore_sanitized
+from engram.chat_formats.tool_use import list_argument_fields, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
-from engram.recall.context.packing.call_ids import read_call_and_result_ids
 from engram.recall.context.packing.call_pairing import pair_calls_with_results, strip_tool_results
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.originals import read_item, replace_original
@@ -106,7 +105,7 @@ def prepare_for_chat_api(
 
 def _strip_reasoning(message: MessageRow) -> MessageRow:
     """Return a message without the model's reasoning, which APIs want back only with a tool call."""
-    api_message = restore_sanitized(message)
+    api_message = decode(message).sent
     stripped = {key: value for key, value in strip_thinking(api_message).items() if key not in REASONING_FIELDS}
     return message if stripped == api_message else replace_original(message, stripped)
 
@@ -123,7 +122,7 @@ def drop_thinking(message: MessageRow) -> MessageRow:
     """
     if not has_thinking(message):
         return message
-    sent = restore_sanitized(message)
+    sent = decode(message).sent
     if sent.get("tool_calls") and has_unbound_thinking(sent):
         return message
     return replace_original(message, strip_thinking(sent))
@@ -137,19 +136,19 @@ def _drop_finished_thinking(candidates: ContextCandidates) -> list[MessageRow]:
 
 
 def _drop_all_thinking(message: MessageRow) -> MessageRow:
-    return replace_original(message, strip_thinking(restore_sanitized(message))) if has_thinking(message) else message
+    return replace_original(message, strip_thinking(decode(message).sent)) if has_thinking(message) else message
 
 
 def _loses_attachments(message: MessageRow, dialect: Dialect) -> bool:
     """Return whether an API can take none of a message's images and files, such as those that another one knows by an id."""
-    if message.original is None or not extract_attachments([restore_sanitized(message)], message.text).media:
+    if message.original is None or not decode(message).has_media:
         return False
-    return not extract_attachments(render_for_dialect(message, dialect), message.text).media
+    return not decode(message).extract_attachments(dialect).media
 
 
 def _strip_attachments(message: MessageRow) -> MessageRow:
     """Return a message with its text alone, and a note if images or files were left out."""
-    if not extract_attachments([restore_sanitized(message)], message.text).media:
+    if not decode(message).has_media:
         return message._replace(original=None)
     text = f"{message.text}\n{PARTS_LEFT_OUT}".lstrip()
     return message._replace(text=text, original=None, tokens=message.tokens + PARTS_LEFT_OUT_TOKENS)
@@ -172,7 +171,7 @@ def count_structure_tokens(message: MessageRow, dialect: Dialect, count_tokens: 
     """Return the tokens that a message costs besides its text: JSON of tool calls and results, reasoning, images and files."""
     if message.original is None:
         return 0
-    attachments = extract_attachments(render_for_dialect(message, dialect), message.text)
+    attachments = decode(message).extract_attachments(dialect)
     signed, pictures = _DATA_URL.subn('""', _SIGNATURE_IN_ID.sub(r"\1", attachments.json))
     signatures = set(_SIGNATURE.findall(signed))  # a gateway may have one in several fields
     signature_tokens = sum(map(len, signatures)) // SIGNATURE_CHARACTERS_PER_TOKEN
@@ -182,7 +181,7 @@ def count_structure_tokens(message: MessageRow, dialect: Dialect, count_tokens: 
 
 def to_api_messages(message: MessageRow, dialect: Dialect, left_out_tokens: int) -> Iterator[Message]:
     """Yield a message in the API's format; if its text was shortened, long texts within it, such as tool results, are shortened alike."""
-    for api_message in render_for_dialect(message, dialect):
+    for api_message in decode(message).render(dialect):
         if left_out_tokens and message.original is not None and not _has_text_placeholder(message.original):
             share = message.tokens / (message.tokens + left_out_tokens)
             yield _shorten_content(api_message, share)
@@ -231,7 +230,7 @@ def flatten_tool_calls(candidates: ContextCandidates, count_tokens: Callable[[st
     """Return the candidates with tool calls and results as plain messages, which an API accepts one by one."""
 
     def flatten(message: MessageRow) -> MessageRow:
-        if has_user_text(message) or not any(read_call_and_result_ids(message)):
+        if has_user_text(message) or not any(read_tool_ids(message)):
             return message
         return _describe_calls_in_text(message, count_tokens)._replace(role=speaker_role(message), original=None)
 
@@ -241,7 +240,7 @@ def flatten_tool_calls(candidates: ContextCandidates, count_tokens: Callable[[st
 def _describe_calls_in_text(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
     if message.original is None or (message.text and message.role != "assistant"):
         return message
-    blocks = to_anthropic_blocks(restore_sanitized(message))
+    blocks = decode(message).blocks
     descriptions = [call for block in blocks for call in _format_tool_call(block)]
     if not (descriptions or message.text):
         descriptions = [

@@ -1,0 +1,80 @@
+"""Where the turns of a chat begin: at a user's request, and at a system message after an answer."""
+
+# ruff: noqa: S608 - queries are put together from constants; values are always bound
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from engram.chat_formats.decoding import decode
+from engram.chat_formats.provider_tools import find_paused_dialect
+from engram.chat_formats.tool_use import read_tool_ids
+from engram.disk.database import Connection
+from engram.projections.primary.queries import messages_between, snapshot
+from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, TOOL_RESULT_MARKER, has_user_text
+
+OrdinalQuery = Callable[[Connection, int, range], Sequence[int]]
+"""Lists some of a range of ordinals in the session of a key. Later messages must not change its result."""
+
+IS_REQUEST_SQL: Final = f"""
+CASE WHEN role = 'user' AND tokens = 0 THEN EXISTS (
+  SELECT 1 FROM contents c
+  WHERE c.slot = messages.slot AND instr(c.original, '"role"') AND NOT instr(c.original, '"tool_result"')
+) ELSE {HAS_USER_TEXT_SQL} END
+"""
+"""`is_request` as an SQL condition on a row of `messages`."""
+
+_ORDINALS: Final = (
+    "SELECT ordinal FROM messages WHERE session_key = ? AND ordinal >= ? AND ordinal < ? AND {} ORDER BY ordinal"
+)
+
+
+def is_request(message: MessageRow) -> bool:
+    """Return whether a message has words, pictures or files of the user, not only what tools returned."""
+    if message.role != "user" or message.text:
+        return has_user_text(message)
+    original = message.original or ""
+    return '"role"' in original and TOOL_RESULT_MARKER not in original
+
+
+def is_answer(message: MessageRow) -> bool:
+    """Return whether a message is an assistant's text that ends its turn: it has no calls, and is not paused."""
+    if message.role != "assistant" or not message.text:
+        return False
+    if "role" not in decode(message).sent:  # the text is the output of a tool that the provider has run
+        return False
+    return not (read_tool_ids(message).calls or find_paused_dialect(message))
+
+
+def find_turn_starts(messages: Sequence[MessageRow]) -> list[int]:
+    """Return the positions at which turns begin."""
+    return [
+        position
+        for position, message in enumerate(messages)
+        if is_request(message) or (message.role == "system" and position and is_answer(messages[position - 1]))
+    ]
+
+
+def list_requests(connection: Connection, session_key: int, ordinals: range) -> list[int]:
+    """Return the ordinals of the user's requests."""
+    return _list_ordinals(connection, session_key, ordinals, IS_REQUEST_SQL)
+
+
+def list_system_messages(connection: Connection, session_key: int, ordinals: range) -> list[int]:
+    """Return the ordinals of the app's messages."""
+    return _list_ordinals(connection, session_key, ordinals, "role = 'system'")
+
+
+def list_turn_starts(connection: Connection, session_key: int, ordinals: range) -> list[int]:
+    """Return the ordinals at which turns begin."""
+    with snapshot(connection):
+        starts = list_requests(connection, session_key, ordinals)
+        for ordinal in list_system_messages(connection, session_key, ordinals):
+            if any(map(is_answer, messages_between(connection, session_key, 0, ordinal, 1, descending=True))):
+                starts.append(ordinal)
+    return sorted(starts)
+
+
+def _list_ordinals(connection: Connection, session_key: int, ordinals: range, condition: str) -> list[int]:
+    rows = connection.execute(_ORDINALS.format(condition), (session_key, ordinals.start, ordinals.stop))
+    return [ordinal for (ordinal,) in rows]
