@@ -12,7 +12,8 @@ from typing import Final
 from engram.disk.database import Connection
 from engram.projections.primary.queries import NO_LIMIT, messages_between, snapshot
 from engram.projections.primary.rows import MessageRow, message_key
-from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, has_user_text
+from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import STARTS_EXCHANGE_SQL
 
 _SESSION_EXISTS: Final = "SELECT 1 FROM sessions WHERE session_key = ?"
 _LATEST_MARK: Final = """
@@ -24,8 +25,8 @@ SELECT max(ordinal) FROM (
   WHERE session_key = ?1 AND private_ordinal < ?2
 )
 """
-_USER_TEXT_BETWEEN: Final = f"""
-SELECT 1 FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal < ? AND {HAS_USER_TEXT_SQL} LIMIT 1
+_EXCHANGE_SINCE: Final = f"""
+SELECT 1 FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal <= ? AND {STARTS_EXCHANGE_SQL} LIMIT 1
 """
 
 _PRIVATE_ORDINALS: Final = """
@@ -51,7 +52,7 @@ def is_in_private_exchange(connection: Connection, message: MessageRow) -> bool:
     if marked_ordinal is None:
         return False
     since_mark = (message.session_key, marked_ordinal, message.ordinal)
-    return connection.execute(_USER_TEXT_BETWEEN, since_mark).fetchone() is None
+    return connection.execute(_EXCHANGE_SINCE, since_mark).fetchone() is None
 
 
 def mark_private_replies(connection: Connection, session_key: int, messages: list[MessageRow]) -> list[MessageRow]:

@@ -1,6 +1,5 @@
 """The chat of a prompt: the app's words, the messages up to the question, and what each of them costs. Pure."""
 
-from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate, pairwise
@@ -9,7 +8,10 @@ from typing import Final, NamedTuple
 from engram.errors import InvalidError
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import (
+    find_turn_starts,
+    is_request,
+)
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.layout.render import format_turn_prefix, label_day_changes
 from engram.recall.context.layout.token_costs import TokenCosts
@@ -18,6 +20,7 @@ from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.tool_calls import drop_thinking, prepare_for_chat_api
 from engram.recall.context.recent_messages import find_current_task, move_resumed_turns
 from engram.recall.context.request import PromptRequest
+from engram.recall.prompt.hidden_turns import HiddenTurns
 
 FRAME_TOKENS: Final = 24
 """What a conversation costs besides its messages: its heading, the mark of a cut, and turns that are filled in."""
@@ -55,10 +58,7 @@ class History(NamedTuple):
     earlier_tokens: int = 0
     """Of the texts before them."""
     is_complete: bool = True
-    private_marks: Sequence[int] = ()
-    """Ordinals from which on a turn is private or sensitive, and too old to be shown; also those of erased messages."""
-    running_start: int = 0
-    """The ordinal from which on all is shown as it was said."""
+    hidden: HiddenTurns = HiddenTurns()
 
 
 class Chat(NamedTuple):
@@ -68,14 +68,15 @@ class Chat(NamedTuple):
     """The app's words."""
     messages: Sequence[MessageRow]
     """They end with the question."""
+    turn_starts: Sequence[int]
+    """The positions at which a window can begin; the first is 0."""
     tokens_from: Sequence[int]
     """What the messages from each position on cost; the last is 0."""
     offsets: Sequence[int]
     """About how many tokens the session has before each message. Later turns do not change them."""
     is_complete: bool
     """Whether the session has no earlier messages."""
-    private_marks: Sequence[int]
-    running_start: int
+    hidden: HiddenTurns
     private: Sequence[MessageRow]
     """Those that are left out for their mark."""
     gaps: Collection[int]
@@ -109,7 +110,7 @@ def prepare_chat(
     opening_tokens = sum(count_messages(opening, {}, max_tokens, tokens))
 
     ordered, _ = move_resumed_turns(stored)
-    private = _find_private_turns(ordered, history) if history.private_marks else {}
+    private = _select_hidden(ordered, history.hidden) if history.hidden.marks else {}
     gaps = {later.ordinal for earlier, later in pairwise(ordered) if earlier.ordinal in private}
     messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
 
@@ -123,11 +124,11 @@ def prepare_chat(
     return Chat(
         opening=opening,
         messages=messages,
+        turn_starts=sorted({0, *find_turn_starts(messages)}),
         tokens_from=[*accumulate(reversed(costs), initial=0)][::-1],
         offsets=[offsets[message.ordinal] for message in messages],
         is_complete=history.is_complete,
-        private_marks=history.private_marks,
-        running_start=history.running_start,
+        hidden=history.hidden,
         private=list(private.values()),
         gaps=gaps,
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
@@ -173,22 +174,15 @@ def _build_system_message(text: str, sources: ContextSources, max_tokens: int, t
     return message
 
 
-def _find_private_turns(messages: Sequence[MessageRow], history: History) -> dict[int, MessageRow]:
-    """Return the marked messages, each with the rest of its turn, by their ordinals."""
-    marks = set(history.private_marks)
-    stored = [message.ordinal for message in history.messages]
-    first = 0 if history.is_complete else stored[0]
-    after_marks = {stored[bisect_right(stored, mark)] for mark in marks if mark >= first}
-    private: dict[int, MessageRow] = {}
-    is_private = False
+def _select_hidden(messages: Sequence[MessageRow], hidden: HiddenTurns) -> dict[int, MessageRow]:
+    """Return them by their ordinals, with the late results that have resumed their turns."""
+    selected: dict[int, MessageRow] = {}
+    is_hidden = False
     for message in messages[:-1]:
-        if message.ordinal in marks or (message.ordinal in after_marks and not has_user_text(message)):
-            is_private = True
-        elif has_user_text(message):
-            is_private = False
-        if is_private:
-            private[message.ordinal] = message
-    return private
+        is_hidden = message.ordinal in hidden or (is_hidden and not is_request(message))
+        if is_hidden:
+            selected[message.ordinal] = message
+    return selected
 
 
 def _measure_offsets(history: History) -> dict[int, int]:

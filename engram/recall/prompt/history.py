@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from engram.projections.primary.rows import MessageRow, SessionRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import list_exchange_starts
 from engram.recall.context.conversation_reader import (
     PAGE_MESSAGES_MAX,
     PREFIX_TOKENS_MIN,
@@ -17,7 +17,8 @@ from engram.recall.context.inputs import ContextSources
 from engram.recall.context.request import PrivateMode
 from engram.recall.context.steps import ContextSteps, run_packing
 from engram.recall.prompt.chat import History
-from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder, find_old_turns
+from engram.recall.prompt.hidden_turns import HiddenTurns
+from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
 from engram.session_ids import is_default_session
 
 COUNTED_SHARE: Final = 1 / 4
@@ -35,14 +36,14 @@ async def mark_old_turns(
     if not latest or session is None or not is_default_session(session.session_id):
         return history
     end = latest[0].ordinal - (RUNNING_MESSAGES - len(latest))
+    if end <= 0:
+        return history
     marks = () if private == "always" else await steps.loader.reads.private_ordinals(session.session_key, end)
     old = history.messages[:-RUNNING_MESSAGES]
     find_sensitive = partial(SensitiveMessageFinder(steps.mask_codes), old)
     sensitive = await run_packing(find_sensitive, sum(message.tokens for message in old), len(old))
-    first, *others = history.messages
-    starts = [first.ordinal, *(message.ordinal for message in others if has_user_text(message))]
-    marks = sorted({*marks, *find_old_turns(sensitive, starts, end)})
-    return history._replace(private_marks=marks, running_start=end)
+    starts = await steps.loader.reads.find_ordinals(session, latest[-1].ordinal + 1, list_exchange_starts)
+    return history._replace(hidden=HiddenTurns(marks, starts, end).add_exchanges(sensitive))
 
 
 async def read_history(

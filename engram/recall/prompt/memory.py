@@ -20,31 +20,20 @@ from engram.recall.context.packing.packing import (
     render_memories,
 )
 from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.context.steps import Recalled
 from engram.recall.index.session import EPISODE_GAP_MS
-from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.budget import (
+    MEMORY_SHARE_MAX,
+    MemorySize,
+)
 from engram.recall.prompt.chat_turns import PROMPT_DELAY_MS_MAX
-from engram.recall.prompt.run import Run, subtract_task
 from engram.recall.prompt.time_note import find_messages_before_pauses, format_start_notice, format_time_note
-from engram.recall.prompt.window import Reservation, list_window_starts
 from engram.recall.search_types import SearchHit
-
-MEMORY_SHARE_MAX: Final = 2 / 5
-"""Of the room: what facts, files and matches can take from the chat, all together. A chat of half the budget must fit."""
-
-MATCHES_SHARE: Final = 1 / 4
-MATCHES_TOKENS_MAX: Final = 2 * BROAD_TOKENS
-"""What matches can take from it."""
-
-CUT_SHARE: Final = 3 / 8
-CUT_TOKENS_MAX: Final = BROAD_TOKENS * 6 // 5
-"""What a chat that must be cut anyway leaves for recalled messages, of which its own beginning is then a part."""
-
-RUN_SHARE: Final = 1 / 6
-RUN_TOKENS_PER_MESSAGE: Final = 64
-"""What a compacted run leaves for recalled messages; less if there are only a few."""
 
 SLACK_TOKENS: Final = 2 * LINE_OVERHEAD_TOKENS
 """Packing estimates its costs, and may not find the same pieces again in a budget of exactly their size."""
+
+BLOCK_FRAME_TOKENS: Final = 100
 
 TIME_SHARE_MAX: Final = 1 / 4
 """Of the memory's budget, for the time of day."""
@@ -74,13 +63,14 @@ class PackedMemory(NamedTuple):
         return bool(self.context.block.text) and (has_passages or bool(self.context.memories))
 
 
-def estimate_reservation(chat: Chat) -> Reservation:
-    """Return the reservation to expect before anything is recalled."""
-    return Reservation(0, max(_limit_matches(chat), min(int(chat.room * CUT_SHARE), CUT_TOKENS_MAX)))
-
-
-def _limit_matches(chat: Chat) -> int:
-    return min(int(chat.room * MATCHES_SHARE), MATCHES_TOKENS_MAX)
+def count_stored_tokens(recalled: Recalled) -> int:
+    """Return what a block with all messages outside the conversation would cost at most."""
+    if not recalled.outside_count:
+        return 0
+    sources = recalled.inputs.sources
+    shown_tokens = sum(message.tokens for message in (*sources.opening, *sources.recent) if message.ordinal >= 0)
+    text_tokens = max(sum(session.token_count for session in sources.scope) - shown_tokens, 0)
+    return BLOCK_FRAME_TOKENS + text_tokens + SLACK_TOKENS * recalled.outside_count
 
 
 class MemoryPacker(NamedTuple):
@@ -91,29 +81,17 @@ class MemoryPacker(NamedTuple):
     tokens: TokenCounter
     small_memory: Sequence[SearchHit] | None = None
     """All other messages of the user, if they are few."""
+    stored_tokens: int = 0
+    """`MemorySize.stored`."""
 
-    def reserve(self, chat: Chat) -> Reservation:
-        """Return the room that the chat has to leave. Guesses claim none."""
-        tokens_max = int(chat.room * MEMORY_SHARE_MAX)
+    def measure(self, room: int) -> MemorySize:
+        """Return the sizes of its parts, up to the memory's share of a room."""
+        tokens_max = int(room * MEMORY_SHARE_MAX)
         certain = self._select_certain(tokens_max)
-        section_tokens = self._measure_sections(certain, tokens_max)
-        answer_tokens = _count_answers(certain)
-        steady = min(section_tokens + max(estimate_reservation(chat).steady, answer_tokens), tokens_max)
-        needed = self._measure(certain, min(section_tokens + max(_limit_matches(chat), answer_tokens), tokens_max))
-        # Matches give way to the last two turns, or to the question: a pasted text resembles many messages.
-        for start in list_window_starts(chat)[-2:]:
-            if (free_tokens := chat.room - chat.tokens_from[start]) >= section_tokens:
-                return Reservation(min(needed, free_tokens), steady)
-        return Reservation(needed, steady)
-
-    def reserve_beside_run(self, chat: Chat, run: Run, outside_count: int) -> int:
-        """Return the room that a compacted run has to leave. Only files and a long answer make it depend on the question."""
-        tokens_max = int(chat.room * MEMORY_SHARE_MAX)
-        certain = self._select_certain(tokens_max)
-        share_tokens = int(subtract_task(run, chat.room) * RUN_SHARE)
-        recall_tokens = min(share_tokens, CUT_TOKENS_MAX, RUN_TOKENS_PER_MESSAGE * outside_count)
-        section_tokens = self._measure_sections(certain, tokens_max)
-        return min(section_tokens + max(recall_tokens, _count_answers(certain)), tokens_max)
+        sections = replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories())
+        section_tokens = self._measure(sections, tokens_max)
+        match_tokens = self._measure(certain, tokens_max) - section_tokens
+        return MemorySize(section_tokens, match_tokens, _count_answers(certain), self.stored_tokens)
 
     def pack(self, window: PackedContext, budget: int) -> PackedMemory:
         """Return the memory beside a window, in at most `budget` tokens. It has the time where that matters."""
@@ -161,9 +139,6 @@ class MemoryPacker(NamedTuple):
             has_further_matches=False,
             guesses=(),
         )
-
-    def _measure_sections(self, certain: ContextCandidates, budget: int) -> int:
-        return self._measure(replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories()), budget)
 
     def _measure(self, candidates: ContextCandidates, budget: int) -> int:
         tokens = self._pack(candidates, candidates.conversation, budget).tokens

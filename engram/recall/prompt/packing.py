@@ -1,15 +1,14 @@
-"""Divides the budget of a prompt between its window, its memory, and the replies of the turn under way. Pure.
+"""Packs the window of a prompt, its memory, and the replies of the turn under way, in the room that `budget` gives them. Pure.
 
-What comes before the replies must not change with each of them. So there is a fixed series of layouts, each with more
-free room than the one before, and a prompt takes the first that its replies fit into. When they outgrow the
-last, the window is compacted.
+What comes before the replies must not change with each of them. So guesses give way only a few times in a turn. When
+the replies need more than that, the window is compacted.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
-from itertools import accumulate
-from typing import Final, NamedTuple
+from itertools import accumulate, pairwise
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -24,19 +23,19 @@ from engram.recall.context.packing.packing import (
     ESTIMATE_ERROR_TOKENS,
     PackedContext,
 )
+from engram.recall.prompt.budget import (
+    MEMORY_SHARE_MAX,
+    NO_RESERVATION,
+    MemorySize,
+    Reservation,
+    divide_budget,
+    leave_for_replies,
+    shrink_guesses,
+)
 from engram.recall.prompt.chat import Chat, OpenTurn, build_conversation, count_messages
-from engram.recall.prompt.memory import MEMORY_SHARE_MAX, MemoryPacker, PackedMemory
-from engram.recall.prompt.window import Reservation, Window, cut_window, find_window_start
+from engram.recall.prompt.memory import MemoryPacker, PackedMemory
+from engram.recall.prompt.window import Window, cut_window, find_window_start
 from engram.recall.prompt.window_packing import WindowPacker
-
-FIRST_REPLY_SHARE: Final = 1 / 8
-"""Of the room: what guesses leave free for calls and results, ..."""
-
-UNUSED_SHARE_MAX: Final = 1 / 6
-"""... but in a chat that has had none, only so much of what the window leaves."""
-
-REPLY_SHARES: Final = (3 / 8, 5 / 8)
-"""Of the room, for replies that outgrow that. Guesses give way to them."""
 
 
 class PackedPrompt(NamedTuple):
@@ -99,23 +98,32 @@ class PromptPacker:
         """Return the prompt whose window begins at `start`; None if the replies outgrow it."""
         if not self._turn.is_complete or sum(reply.tokens for reply in self._replies) > self._max_tokens:
             return None
-        layouts = self._list_layouts(start)
+        first = self._pack_first(start)
         if not self._replies:
-            return next(layouts)
+            return first
         replies = self._prepare_replies({reply.ordinal for reply in self._replies})
         costs = count_messages(replies.recent, replies.structure_tokens, self._max_tokens, self._tokens)
-        outgrown_tokens = -1
-        for layout in layouts if sum(costs) <= self._chat.room else ():
-            free_tokens = self._count_free_tokens(layout)
-            if sum(costs) <= free_tokens:
-                replies = self._drop_stale_thinking(replies, costs, outgrown_tokens)
-                return layout._replace(window=self._windows.extend(layout.window, replies))
-            outgrown_tokens = max(outgrown_tokens, free_tokens)
-        return None
+        first_tokens = first.memory.context.tokens
+        unused_tokens = self._count_unused_tokens(first)
+        memory, since_tokens = first.memory, 0
+        if first_tokens + sum(costs) > unused_tokens:
+            if sum(costs) > unused_tokens - self._reservation.needed:
+                return None
+            totals = _total_by_step(replies.recent, costs)
+            tokens, since_tokens = shrink_guesses(first_tokens, self._reservation.needed, unused_tokens, totals)
+            memory = self.memory.pack(first.window, tokens)
+        replies = self._drop_stale_thinking(replies, costs, since_tokens)
+        return PackedPrompt(self._windows.extend(first.window, replies), memory)
 
     def measure_reply_room(self, start: int) -> int:
         """Return the tokens of replies beyond which `pack` returns None."""
-        return max(map(self._count_free_tokens, self._list_layouts(start)))
+        first = self._pack_first(start)
+        return self._count_unused_tokens(first) - min(self._reservation.needed, first.memory.context.tokens)
+
+    def reserve_beside_run(self, task_tokens: int, *, had_window: bool) -> int:
+        """Return the room of the memory after compaction. A turn that has outgrown its window keeps its matches."""
+        reservation = divide_budget(self._chat, self._memory_size, task_tokens)
+        return max(reservation.beside_run, reservation.needed if had_window else 0)
 
     def pack_compacted(self, window: Window, memory_tokens: int) -> PackedPrompt:
         """Return the prompt of a window that was compacted to leave `memory_tokens`."""
@@ -133,34 +141,30 @@ class PromptPacker:
         memory = self.memory._replace(small_memory=None).pack(replace(packed, conversation=whole), budget)
         return PackedPrompt(packed, memory, window.left_out_tokens)
 
-    def _count_free_tokens(self, layout: PackedPrompt) -> int:
-        return max(self._max_tokens - layout.tokens - 2 * ESTIMATE_ERROR_TOKENS, 0)
+    def _count_unused_tokens(self, first: PackedPrompt) -> int:
+        """Return the room for the memory and the replies together."""
+        return max(self._max_tokens - first.window.tokens - 2 * ESTIMATE_ERROR_TOKENS, first.memory.context.tokens)
 
     @property
     def window_reservation(self) -> Reservation:
         """A short chat fits beside any memory, which then need not be measured."""
         is_short = self._chat.tokens_from[0] <= self._chat.room * (1 - MEMORY_SHARE_MAX)
-        return Reservation(0, 0) if is_short and not self._late_results else self._reservation
+        return NO_RESERVATION if is_short and not self._late_results else self._reservation
 
     @cached_property
     def _reservation(self) -> Reservation:
-        return self.memory.reserve(self._chat)
+        return divide_budget(self._chat, self._memory_size)
 
-    def _list_layouts(self, start: int) -> Iterator[PackedPrompt]:
-        """Yield the prompts without the replies."""
-        room = self._chat.room
+    @cached_property
+    def _memory_size(self) -> MemorySize:
+        return self.memory.measure(self._chat.room)
+
+    def _pack_first(self, start: int) -> PackedPrompt:
+        """Return the prompt without the replies."""
         window = self._windows.pack(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
-        free_tokens = room * FIRST_REPLY_SHARE
-        if all(speaker_role(message) != "tool" for message in window.conversation):
-            free_tokens = min(free_tokens, (self._max_tokens - window.tokens) * UNUSED_SHARE_MAX)
-        yield self._add_memory(window, int(free_tokens))
-        for share in (*REPLY_SHARES, 1):
-            yield self._add_memory(window, int(room * share))
-
-    def _add_memory(self, window: PackedContext, free_tokens: int) -> PackedPrompt:
-        """Return a window with its memory, which leaves `free_tokens` unless it needs them."""
         unused_tokens = self._max_tokens - window.tokens
-        budget = unused_tokens - free_tokens
+        has_results = any(speaker_role(message) == "tool" for message in window.conversation)
+        budget = unused_tokens - leave_for_replies(self._chat.room, unused_tokens, has_results=has_results)
         if budget < self._chat.room * MEMORY_SHARE_MAX:
             budget = min(max(budget, self._reservation.needed), unused_tokens)
         return PackedPrompt(window, self.memory.pack(window, budget))
@@ -177,15 +181,24 @@ class PromptPacker:
         return replace(turn, recent=[message for message in turn.recent if message.ordinal in ordinals])
 
     def _drop_stale_thinking(
-        self, replies: ContextCandidates, costs: Sequence[int], outgrown_tokens: int
+        self, replies: ContextCandidates, costs: Sequence[int], since_tokens: int
     ) -> ContextCandidates:
-        """Drop the thinking of the steps that were made in an earlier layout, which had `outgrown_tokens` for replies."""
+        """Drop the thinking of the steps that were made with another memory, before the replies had `since_tokens`."""
         steps = zip(replies.recent, accumulate(costs, initial=0), strict=False)
-        in_this_layout = (reply.ordinal for reply, tokens_before in steps if tokens_before > outgrown_tokens)
-        valid = set(filter(self._turn.keeps_thinking, in_this_layout))
+        with_this_memory = (reply.ordinal for reply, tokens_before in steps if tokens_before >= since_tokens)
+        valid = set(filter(self._turn.keeps_thinking, with_this_memory))
         if any(tool_calls.has_thinking(reply) for reply in self._replies if reply.ordinal not in valid):
             return self._prepare_replies(valid)
         return replies
+
+
+def _total_by_step(replies: Sequence[MessageRow], costs: Sequence[int]) -> list[int]:
+    """Return what the replies cost each time that the model was called."""
+    pairs = zip(pairwise(replies), accumulate(costs), strict=False)
+    return [
+        *(total for (reply, later), total in pairs if later.role == "assistant" and reply.role != "assistant"),
+        sum(costs),
+    ]
 
 
 def _separate_late_results(replies: Sequence[MessageRow]) -> tuple[list[MessageRow], list[MessageRow]]:

@@ -15,14 +15,15 @@ from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled, run_packing
 from engram.recall.prompt.arguments import build_arguments
+from engram.recall.prompt.budget import MemorySize, divide_budget
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.prompt.follow_ups import carry_memories
 from engram.recall.prompt.history import mark_old_turns, read_history
-from engram.recall.prompt.memory import MemoryPacker, estimate_reservation
+from engram.recall.prompt.memory import MemoryPacker, count_stored_tokens
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker
-from engram.recall.prompt.run import Run, find_valid_thinking
+from engram.recall.prompt.run import Run, count_task_tokens, find_valid_thinking
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_reader import read_run
 from engram.recall.prompt.run_window import build_run_window
@@ -59,7 +60,7 @@ async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
 
     # 3. Recall, and fill the budget. A long chat is cut, and a long run is compacted.
-    is_run = needs_compaction(chat, estimate_reservation(chat))
+    is_run = needs_compaction(chat, divide_budget(chat, MemorySize()))
     recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat())
 
     # 4. Put all into the provider's format.
@@ -88,7 +89,7 @@ class _PromptReader(NamedTuple):
         """Return the prompt of a chat that is whole or cut, unless the memory or the replies call for compaction."""
         chat = self.chat
         # Recall what lies outside the likely window.
-        likely_start = find_window_start(chat, estimate_reservation(chat))
+        likely_start = find_window_start(chat, divide_budget(chat, MemorySize()))
         recalled, packer = await self._recall(chat.messages[likely_start:], is_whole=likely_start == 0)
 
         # Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
@@ -102,7 +103,7 @@ class _PromptReader(NamedTuple):
         packed = await self._run(partial(packer.pack, start))
         if packed is None:
             run = await self._read_run()
-            packed = await self._compact(run, recalled, packer, start)
+            packed = await self._compact(run, packer, start)
         return recalled, packed
 
     async def pack_run(self) -> tuple[Recalled, PackedPrompt]:
@@ -113,7 +114,7 @@ class _PromptReader(NamedTuple):
         first = min(message.ordinal for message in latest)
         requests = await self._read_messages(each.ordinal for each in run.list_requests() if each.ordinal < first)
         recalled, packer = await self._recall([*requests, *latest], is_whole=False)
-        return recalled, await self._compact(run, recalled, packer, None)
+        return recalled, await self._compact(run, packer, None)
 
     async def _recall(self, window: Sequence[MessageRow], *, is_whole: bool) -> tuple[Recalled, PromptPacker]:
         """Recall for the question, and for what it follows up on. Beside a whole chat, a small memory is whole, too."""
@@ -124,14 +125,16 @@ class _PromptReader(NamedTuple):
         )
         recalled = await carry_memories(steps, recalled)
         small_memory = await recall_small_memory(steps, recalled) if is_whole and chat.is_complete and window else None
-        memory = MemoryPacker(recalled.candidates, self.request.max_tokens, steps.tokens, small_memory)
+        memory = MemoryPacker(
+            recalled.candidates, self.request.max_tokens, steps.tokens, small_memory, count_stored_tokens(recalled)
+        )
         return recalled, PromptPacker(chat, self.turn, memory, self.prompt.format)
 
-    async def _compact(self, run: Run, recalled: Recalled, packer: PromptPacker, start: int | None) -> PackedPrompt:
+    async def _compact(self, run: Run, packer: PromptPacker, start: int | None) -> PackedPrompt:
         """`start` is that of the window which the turn has outgrown, if it had one."""
         utc_offset_min = self.sources.utc_offset_min
         memory_tokens = await self._run(
-            partial(packer.memory.reserve_beside_run, self.chat, run, recalled.outside_count)
+            partial(packer.reserve_beside_run, count_task_tokens(run, self.chat.room), had_window=start is not None)
         )
         layout = await self._run(partial(lay_out_run, run, self.chat.room, memory_tokens, utc_offset_min))
         rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}

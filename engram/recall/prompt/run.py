@@ -98,11 +98,11 @@ def _continues(step: Step, outline: Outline) -> bool:
     return bool(outline.line.results) and step.messages[0].kind == "reply"
 
 
-def subtract_task(run: Run, room: int) -> int:
-    """Return what the longest task leaves of the room. It is rounded, so that a short request moves no batch."""
+def count_task_tokens(run: Run, room: int) -> int:
+    """Return the size of the longest task. It is rounded, so that a short request moves no batch."""
     sizes = [each.spoken_tokens for each in run.list_requests() if each.spoken_tokens <= room * TASK_SHARE_MAX]
     unit = max(room // TASK_SIZES, TASK_UNIT_MIN)
-    return max(room - unit * round(max(sizes, default=0) / unit), 0)
+    return min(unit * round(max(sizes, default=0) / unit), room)
 
 
 def find_last_batch(steps: Sequence[Step], anchor: int, batch_tokens: int) -> int:

@@ -14,7 +14,7 @@ from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
 from engram.recall.prompt.chat import LABEL_TOKENS
 from engram.recall.prompt.compaction import Compaction, Form
 from engram.recall.prompt.outlines import Outline
-from engram.recall.prompt.run import BATCH_SHARE, Run, Step, find_last_batch, subtract_task
+from engram.recall.prompt.run import BATCH_SHARE, Run, Step, count_task_tokens, find_last_batch
 from engram.recall.prompt.step_lines import LineParts
 
 CUT_STEP_SHARE: Final = 1 / 2
@@ -54,7 +54,7 @@ class RunLayout(NamedTuple):
 
 def lay_out_run(run: Run, room: int, reserved_tokens: int, utc_offset_min: int) -> RunLayout:
     """Return the layout that leaves `reserved_tokens` of the room."""
-    batch_tokens = int(subtract_task(run, room) * BATCH_SHARE)
+    batch_tokens = int((room - count_task_tokens(run, room)) * BATCH_SHARE)
     start = find_last_batch(run.steps, run.anchor, batch_tokens)
     earlier, batch = run.steps[:start], run.steps[start:]
     days = {step.format_day(utc_offset_min) for step in run.steps}

@@ -1,6 +1,5 @@
 """Reads the outlines of a long run: of as many steps as could be lines, and of the user's earlier messages."""
 
-from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import chain, pairwise
@@ -12,7 +11,7 @@ from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat
 from engram.recall.prompt.outlines import Outline, Outliner
 from engram.recall.prompt.run import BATCH_SHARE, Run, split_into_steps
-from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder, find_old_turns
+from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
 from engram.session_ids import is_default_session
 
 PAGE_MESSAGES: Final = 16
@@ -51,10 +50,10 @@ async def read_run(
 
     read_ordinals = [each.ordinal for each in outlines]
     sensitive: list[int] = []
-    for page in _list_pages(read_ordinals, chat.running_start):  # a run goes further back than its chat
+    for page in _list_pages(read_ordinals, chat.hidden.running_start):  # a run goes further back than its chat
         sensitive += await reads.derive_from_messages(session, page, finder)
-    marks = sorted({*chat.private_marks, *find_old_turns(sensitive, all_requests, chat.running_start)})
-    private = {each for each in read_ordinals[:-1] if marks and _is_in_private_turn(each, marks, all_requests)}
+    hidden = chat.hidden.add_exchanges(sensitive)
+    private = {each for each in read_ordinals[:-1] if each in hidden}
 
     pairs = pairwise([ordinals.start - 1, *read_ordinals])
     gaps = {later for before, later in pairs if before in private or before + 1 < min(later, start)}
@@ -92,9 +91,3 @@ async def _read_exchanges(read_page: _PageReader, requests: Sequence[int], end: 
         page = await read_page(range(ordinal - 1, min(ordinal + 1 + PLAN_MESSAGES, end)))
         outlines |= {each.ordinal: each for each in page if each.ordinal == ordinal or each.kind == "reply"}
     return [outlines[ordinal] for ordinal in sorted(outlines)]
-
-
-def _is_in_private_turn(ordinal: int, marks: Sequence[int], requests: Sequence[int]) -> bool:
-    """Return whether a message is marked, or no request lies between a marked one and it."""
-    mark_count = bisect_right(marks, ordinal)
-    return mark_count > 0 and bisect_right(requests, marks[mark_count - 1]) == bisect_right(requests, ordinal)

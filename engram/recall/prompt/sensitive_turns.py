@@ -4,10 +4,8 @@ A window is shown as it was said, and that of a default session goes back for mo
 It is then recalled like one of another chat, and passes admission.
 """
 
-from bisect import bisect_right
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 
 from engram.chat_formats.tool_use import list_calls
 from engram.observability.analysis_failures import log_analysis_failure
@@ -54,12 +52,6 @@ class SensitiveMessageFinder:
             return False
         has_code = len(text) <= CODES_CHARACTERS_MAX and mask_codes(text, previous, by_shape=self.by_shape) != text
         return has_code or is_off_the_record(text)
-
-
-def find_old_turns(ordinals: Collection[int], requests: Sequence[int], end: int) -> list[int]:
-    """Return the `requests` whose turns have one of the `ordinals`, and are over before `end`."""
-    numbers = {bisect_right(requests, ordinal) for ordinal in ordinals}
-    return [start for number, (start, stop) in enumerate(pairwise(requests), 1) if number in numbers and stop <= end]
 
 
 def _list_own_secrets(message: MessageRow) -> Sequence[str]:

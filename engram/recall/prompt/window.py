@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 from engram.chat_formats.tool_use import list_calls
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
-from engram.projections.primary.turns import find_turn_starts
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
 from engram.recall.context.recent_messages import select_recent_messages
+from engram.recall.prompt.budget import Reservation
 from engram.recall.prompt.chat import Chat
 
 STEP_SHARE: Final = 1 / 3
@@ -50,18 +50,9 @@ class Window(NamedTuple):
     """What compaction took from a message, or from the steps that it stands for, by its ordinal."""
 
 
-class Reservation(NamedTuple):
-    """The tokens that a window leaves to the other parts of its prompt."""
-
-    needed: int
-    """Beside any window."""
-    steady: int
-    """Beside one that is cut. It is at least as much, and hardly depends on the question, which must not move the cut."""
-
-
 def find_window_start(chat: Chat, reservation: Reservation) -> int:
     """Return the position of the window's first message. Packing shortens a window that is still too long."""
-    starts = list_window_starts(chat)
+    starts = chat.turn_starts
     first = _apply_message_limit(chat, starts)
     if not chat.messages or chat.tokens_from[first] <= chat.room - reservation.needed:
         return first
@@ -87,7 +78,7 @@ def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
 
 def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     """Return whether a chat is a run that does not fit. A cut would take its task, and what the agent has done."""
-    first = _apply_message_limit(chat, list_window_starts(chat))
+    first = _apply_message_limit(chat, chat.turn_starts)
     if chat.tokens_from[first] <= chat.room - reservation.needed and (first or chat.is_complete):
         return False
     action_costs = [
@@ -101,7 +92,7 @@ def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
 
 def find_first_ordinal(chat: Chat) -> int:
     """Return where a compacted window can begin: after the app's words, and within the operator's limit of messages."""
-    if first := _apply_message_limit(chat, list_window_starts(chat)):
+    if first := _apply_message_limit(chat, chat.turn_starts):
         return chat.messages[first].ordinal
     return max((message.ordinal + 1 for message in chat.opening), default=0)
 
@@ -110,11 +101,6 @@ def take_latest_messages(chat: Chat) -> Sequence[MessageRow]:
     """Return those that are likely whole after compaction: at least the question, and the message before it."""
     start = next(position for position, tokens in enumerate(chat.tokens_from) if tokens <= chat.room * LATEST_SHARE)
     return chat.messages[max(min(start, len(chat.messages) - 2), 0) :]
-
-
-def list_window_starts(chat: Chat) -> list[int]:
-    """Return the positions at which a window can begin."""
-    return sorted({0, *find_turn_starts(chat.messages)})
 
 
 def _choose_step(chat: Chat) -> int:

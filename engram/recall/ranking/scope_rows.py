@@ -150,7 +150,12 @@ class ScopeFrame:
         """For each row, the last one of a user up to it in its session, or `NO_ROW`."""
         marked = np.where(self.flags & BY_USER, np.arange(len(self.flags), dtype=np.int32), NO_ROW)
         last = np.maximum.accumulate(marked)
-        return np.where(last >= np.repeat(self.starts[:-1], self.sizes), last, NO_ROW)
+        has_request = last >= np.repeat(self.starts[:-1], self.sizes)
+        if len(self.private_rows):  # a reply without the mark answers a later picture, which has no row
+            has_request &= ~(
+                _has_flag(self.flags[last] & ~self.flags, IS_PRIVATE) & (self.by_assistant | self.is_action)
+            )
+        return np.where(has_request, last, NO_ROW)
 
     @cached_property
     def follow_ups(self) -> Numbers:
