@@ -15,6 +15,9 @@ from engram_client.wire import MessageView, Role
 ORIGINAL_BYTES_MAX: Final = 2 * 1024 * 1024 - 4096
 """Size of the JSON that a node keeps of a message, less some room for the other fields."""
 
+WITHHELD_TEXT: Final = "[a message that the app did not pass on]"
+"""What a prompt has in place of input that a guardrail has stopped."""
+
 
 def wrap_framework_message(framework: str, value: Mapping[str, Any], *, role: Role, text: str) -> Mapping[str, Any]:
     """Wrap a message of `framework` in an engram message. One without text is stored too, but is not searchable."""

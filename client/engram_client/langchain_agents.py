@@ -8,13 +8,19 @@
 * If a session or its user is deleted during a run, that run's messages are stored again when it goes on.
 * Messages that later middleware adds to a request are outside the budget.
 * Thinking and a provider's own blocks are sent back only with tool calls, while the agent's state has them.
-  `cache_markers` is for OpenAI.
+* A question that never reaches this middleware's call of the model counts as rejected, also if a cache that is listed
+  earlier answers it. `EngramChatMessageHistory` still has it, but prompts and searches do not.
+* A guardrail that raises an error looks like a crash: what a checkpointer then keeps is stored in the next run.
 """
 
 import asyncio
+import inspect
 import logging
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from itertools import takewhile
 from operator import itemgetter
+from threading import Lock
 from typing import Annotated, Any, Final, Unpack
 
 from langchain.agents.middleware import AgentMiddleware, AgentState, ModelRequest, ModelResponse
@@ -22,14 +28,28 @@ from langchain.agents.middleware.types import PrivateStateAttr
 from langchain_core.messages import BaseMessage, SystemMessage
 from langgraph.runtime import Runtime
 
-from engram_client.chat_history import ChatHistory
+from engram_client import run_system
+from engram_client.chat_history import ChatHistory, Json
 from engram_client.client_types import check_client_type
-from engram_client.errors import ConflictError
-from engram_client.langchain_messages import FRAMEWORK, decode_entry, decode_turns, encode_for_prompt
+from engram_client.errors import ConflictError, NotFoundError
+from engram_client.framework_messages import WITHHELD_TEXT
+from engram_client.langchain_cache import convert_markers, is_claude, keep_markers_valid, mark_end
+from engram_client.langchain_messages import (
+    FRAMEWORK,
+    decode_entry,
+    decode_turns,
+    encode_for_prompt,
+    encode_run_system,
+    encode_withheld,
+)
 from engram_client.prompt_options import PromptOptions, check_prompt_options
 from engram_client.synchronous.session import Session
+from engram_client.wire import MessageView
 
 _COMPARED_MESSAGES_MAX: Final = 50
+
+_OPEN_RUNS_MAX: Final = 10_000
+"""A run that fails never says that it has ended."""
 
 _logger = logging.getLogger("engram_client")
 
@@ -44,7 +64,7 @@ class EngramState(AgentState[Any]):
 class EngramMiddleware(AgentMiddleware[EngramState, Any]):
     """Stores an agent's messages, and gives its model the session's `prompt` in their place. The agent's state stays whole.
 
-    It keeps nothing between calls, so one agent can serve many users. An asynchronous run calls the node in a thread.
+    It keeps no messages between calls, so one agent can serve many users. An asynchronous run calls the node in a thread.
     """
 
     def __init__(self, session: Session | Callable[[Runtime[Any]], Session], **options: Unpack[PromptOptions]) -> None:
@@ -56,6 +76,15 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
             _check_session(session)
         self._session = session
         self._options = options
+        self._open_runs: dict[int, Sequence[str] | None] = {}
+        """For each question that has passed the guardrails, the ids of the stored system messages that its run needs."""
+        self._lock = Lock()
+
+    @property
+    def name(self) -> str:
+        """The class's name. `create_agent` reads it before it connects the hooks, and offers no other moment to order them."""
+        _run_after_other_hooks(self)
+        return type(self).__name__
 
     def wrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
@@ -73,7 +102,17 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         """Store the final answer."""
         session = self._find_session(runtime)
         messages = state["messages"]
-        _store_messages(session, _find_new_messages(session, messages, state.get("engram_stored_until")))
+        stored_until = state.get("engram_stored_until")
+        new = _find_new_messages(session, messages, stored_until)
+        key = _derive_run_key(session, messages)
+        encoded = _encode_new_messages(session, messages, new, stored_until)
+        if key not in self._open_runs:
+            for position in _find_last_question(new):
+                _logger.info("message %r did not reach the model, and is kept out of prompts", new[position].id)
+                encoded[position] = encode_withheld(new[position])
+        _store_messages(session, encoded)
+        with self._lock:
+            self._open_runs.pop(key, None)
         return {"engram_stored_until": messages[-1].id if messages else None}
 
     async def aafter_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
@@ -86,17 +125,60 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
     def _build_request(self, request: ModelRequest[Any]) -> ModelRequest[Any]:
         _refuse_added_messages(request)
         session = self._find_session(request.runtime)
-        _store_messages(
-            session, _find_new_messages(session, request.messages, request.state.get("engram_stored_until"))
-        )
-        prompt = session.prompt(system=request.system_prompt, **self._options)
-        messages: list[Any] = decode_turns(prompt.pop("messages"), request.messages)
+        messages = request.messages
+        stored_until = request.state.get("engram_stored_until")
+        key = _derive_run_key(session, messages)
+        system_ids = self._open_runs.get(key)
+        self._note_open_run(key, system_ids)  # first, since a node's error is no rejection
+        new = _find_new_messages(session, messages, stored_until)
+        _store_messages(session, _encode_new_messages(session, messages, new, stored_until))
+        sent = _list_sent_opening(messages, stored_until)
+        if system_ids is None or not messages or messages[-1].type != "tool":
+            stored = _read_system_messages(session, sent)
+            self._note_open_run(key, [message.id for message in stored])
+        else:
+            stored = _read_by_ids(session, system_ids)
+        return self._apply_prompt(request, session, _choose_run_system(stored, sent, messages))
+
+    def _note_open_run(self, key: int, system_ids: Sequence[str] | None) -> None:
+        with self._lock:
+            self._open_runs[key] = system_ids
+            if len(self._open_runs) > _OPEN_RUNS_MAX:
+                del self._open_runs[next(iter(self._open_runs))]
+
+    def _apply_prompt(
+        self, request: ModelRequest[Any], session: Session, of_run: Sequence[BaseMessage]
+    ) -> ModelRequest[Any]:
+        own_system: list[Any] = [each for each in (request.system_message, *of_run) if each and each.text]
+        options = self._options.copy()
+        marks_for_claude = is_claude(request.model) and options.get("cache_markers") is not False
+        if marks_for_claude:
+            options["cache_markers"] = True
+        prompt = session.prompt(system="\n\n".join(each.text for each in own_system) or None, **options)
+        turns = prompt.pop("messages")
+        messages: list[Any] = decode_turns(convert_markers(turns) if marks_for_claude else turns, request.messages)
         system = messages.pop(0) if isinstance(messages[0], SystemMessage) else None
-        if system and system.content == request.system_prompt:
-            system = request.system_message  # it may have the app's cache marker
-        return request.override(
-            system_message=system, messages=messages, model_settings={**prompt, **request.model_settings}
-        )
+        if system and own_system and system.text == own_system[0].text:  # it may have the app's cache marker
+            if marks_for_claude:
+                system = SystemMessage(mark_end(own_system[0].content))
+            elif not options.get("cache_markers"):
+                system = own_system[0]
+        request = request.override(system_message=system, messages=messages)
+        if marks_for_claude:
+            return keep_markers_valid(request)
+        return request.override(model_settings={**prompt, **request.model_settings})
+
+
+def _run_after_other_hooks(middleware: EngramMiddleware) -> None:
+    """Have the `create_agent` that is calling run this `after_agent` last, after those that may replace or reject the answer.
+
+    It runs them in reverse order. Listing the middleware first is no remedy: it must follow those that change the prompt.
+    """
+    frame = inspect.currentframe()
+    while frame := frame and frame.f_back:
+        if frame.f_code.co_name == "create_agent":
+            frame.f_locals.get("middleware_w_after_agent", []).sort(key=lambda each: each is not middleware)
+            return
 
 
 def _check_session(session: object) -> Session:
@@ -116,34 +198,120 @@ def _refuse_added_messages(request: ModelRequest[Any]) -> None:
         )
 
 
-def _store_messages(session: Session, messages: Sequence[BaseMessage]) -> None:
+def _derive_run_key(session: Session, messages: Sequence[BaseMessage]) -> int:
+    question = [(messages[position].id, messages[position].text) for position in _find_last_question(messages)]
+    return hash((session.session_id, *question))
+
+
+def _find_last_question(messages: Sequence[BaseMessage]) -> list[int]:
+    """Return the positions of the user's last messages that no reply separates."""
+    end = _find_end_of_last("human", messages)
+    start = _find_end_of_last("ai", messages[:end])
+    return [position for position in range(start, end) if messages[position].type == "human"]
+
+
+def _list_opening(messages: Sequence[BaseMessage]) -> list[BaseMessage]:
+    return list(takewhile(lambda message: message.type == "system", messages))
+
+
+def _list_sent_opening(messages: Sequence[BaseMessage], stored_until: object) -> list[BaseMessage]:
+    """Return the system messages that the state begins with, unless they are an earlier run's, from a checkpoint."""
+    if stored_until and any(message.id == stored_until for message in messages):
+        return []
+    return _list_opening(messages)
+
+
+def _encode_new_messages(
+    session: Session, messages: Sequence[BaseMessage], new: Sequence[BaseMessage], stored_until: object
+) -> list[list[Json]]:
+    """Return the engram messages for each of `new`, which is the end of `messages`."""
+    opening = _list_opening(new)
+    if len(messages) - len(new) > len(_list_sent_opening(messages, stored_until)) > 0:
+        opening = []  # a remark within a chat that was sent whole
+    question_end = _find_end_of_last("human", new)
+    has_history = any(message.type == "ai" for message in new[:question_end])
+    encode_opening = encode_run_system
+    if opening and not has_history:
+        stored = _read_both_ends(session, needs_current=True)
+        if not run_system.can_replace_system(stored, has_question=question_end > 0):
+            encode_opening = encode_for_prompt
+    # An app may use one id for the system messages of all its runs.
+    unnamed: list[list[Json]] = [[{**piece, "id": None} for piece in encode_opening(message)] for message in opening]
+    return [*unnamed, *map(encode_for_prompt, new[len(opening) :])]
+
+
+def _read_both_ends(session: Session, *, needs_current: bool) -> list[MessageView]:
+    """Return a session's first and latest messages; with `needs_current`, also those with the current system messages."""
+    latest = session.latest(run_system.LATEST_MESSAGES)
+    if len(latest) < run_system.LATEST_MESSAGES:
+        return latest
+    opening = session.messages().page(None, limit=run_system.OPENING_MESSAGES).items
+    if needs_current and run_system.needs_whole_chat(opening, latest):
+        return session.messages().all()
+    return [*opening, *latest]
+
+
+def _read_system_messages(session: Session, sent: Sequence[BaseMessage]) -> list[MessageView]:
+    """Return the current system messages of runs, and those of `sent` that the node shows by itself."""
+    stored = _read_both_ends(session, needs_current=not sent)
+    texts = {message.text for message in sent}
+    shown = {each.content: each for each in stored if each.role == "system" and each.content in texts}
+    if shown:
+        stored = _read_both_ends(session, needs_current=True)
+    on_top = run_system.list_opening_texts(stored)
+    current = ChatHistory(FRAMEWORK, run_system.find_current_system(stored)).entries
+    return [*(entry.message for entry in current if decode_entry(entry).text not in on_top), *shown.values()]
+
+
+def _read_by_ids(session: Session, ids: Sequence[str]) -> list[MessageView]:
+    messages = []
+    for message_id in ids:
+        with suppress(NotFoundError):  # forgotten in mid-run
+            messages.append(session.message(message_id))
+    return messages
+
+
+def _choose_run_system(
+    stored: Sequence[MessageView], sent: Sequence[BaseMessage], messages: Sequence[BaseMessage]
+) -> list[BaseMessage]:
+    """Return the system messages that the run was opened with, or else those of an earlier run."""
+    shown = {message.content for message in stored}
+    if missing := [message for message in sent if message.text not in shown]:
+        return missing
+    in_state = {each.id: each for each in messages if each.type == "system"}  # an app may rewrite one under its id
+    entries = ChatHistory(FRAMEWORK, filter(run_system.is_run_system, stored)).entries
+    return [in_state.get(message.id, message) for message in map(decode_entry, entries)]
+
+
+def _store_messages(session: Session, encoded: Sequence[Sequence[Json]]) -> None:
     """Add messages under their ids, so that none is stored twice, or again after it was forgotten."""
     try:
-        session.add_all(each for message in messages for each in encode_for_prompt(message))
+        session.add_all(each for pieces in encoded for each in pieces)
     except ConflictError as error:
         if error.code != "message_deleted":
             raise
-        if len(messages) == 1:
-            _logger.info("message %r was forgotten, and is not stored again", messages[0].id)
+        if len(encoded) == 1:
+            _logger.info("message %r was forgotten, and is not stored again", encoded[0][0]["id"])
             return
-        for message in messages:
-            _store_messages(session, [message])
+        for pieces in encoded:
+            _store_messages(session, [pieces])
 
 
 def _find_new_messages(
     session: Session, messages: Sequence[BaseMessage], stored_until: object
 ) -> Sequence[BaseMessage]:
     """Return what follows the part of `messages` that the session has. Within a run, its newest message tells."""
-    stored = _read_latest(session, 1)
+    stored = _read_latest(session, 1, messages)
     overlap = _find_same_id(stored, messages)
     if overlap is None:
-        stored = _read_latest(session, _COMPARED_MESSAGES_MAX)
+        stored = _read_latest(session, _COMPARED_MESSAGES_MAX, messages)
         overlap = _find_same_answer(stored, messages)
         if same_id := _find_same_id(stored, messages):
             overlap = max(same_id, overlap, key=itemgetter(1))
     stored_end, end = overlap
     for old, new in zip(stored[stored_end:], messages[end:], strict=False):
-        if not _say_the_same(old, new):
+        is_rewritten = old.type == "system" and end < len(_list_opening(messages))
+        if not (is_rewritten or _say_the_same(old, new)):
             break
         end += 1
     ids = [message.id for message in messages[end:]]
@@ -152,19 +320,21 @@ def _find_new_messages(
     return messages[end:]
 
 
-def _read_latest(session: Session, count: int) -> list[BaseMessage]:
+def _read_latest(session: Session, count: int, state: Sequence[BaseMessage]) -> list[BaseMessage]:
+    """Return the latest messages, without a rejected question that `state` asks again."""
     messages = []
     for entry in ChatHistory(FRAMEWORK, session.latest(count)).all_entries:
         message = decode_entry(entry)
         message.id = message.id or entry.message.id
-        messages.append(message)
+        if entry.message.content != WITHHELD_TEXT or not any(_say_the_same(message, each) for each in state[-1:]):
+            messages.append(message)
     return messages
 
 
 def _find_same_id(stored: Sequence[BaseMessage], messages: Sequence[BaseMessage]) -> tuple[int, int] | None:
-    """Return the positions after the last message that both have."""
+    """Return the positions after the last message that both have. Every run may open with the same system message."""
     positions = {message.id: position for position, message in enumerate(stored)}
-    for end in range(len(messages), 0, -1):
+    for end in range(len(messages), len(_list_opening(messages)), -1):
         message = messages[end - 1]
         position = positions.get(message.id)
         # Another question under a stored id must reach the node, which refuses it.

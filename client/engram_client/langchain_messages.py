@@ -13,16 +13,16 @@ from langchain_core.messages import (
     BaseMessage,
     ToolMessage,
     convert_to_messages,
-    convert_to_openai_data_block,
-    is_data_content_block,
     message_to_dict,
     messages_from_dict,
 )
 from langchain_core.messages.tool import default_tool_parser
 
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
-from engram_client.framework_messages import ORIGINAL_BYTES_MAX
+from engram_client.framework_messages import ORIGINAL_BYTES_MAX, WITHHELD_TEXT, wrap_framework_message
 from engram_client.http.call import encode_json
+from engram_client.langchain_blocks import decode_block, encode_block
+from engram_client.run_system import mark_run_system
 from engram_client.wire import Role
 
 FRAMEWORK: Final = "langchain"
@@ -73,7 +73,7 @@ def encode_for_prompt(message: BaseMessage) -> list[Json]:
     if first.get("tool_calls"):
         fields |= _build_thinking_fields(message)
     elif first["role"] != "assistant" and _list_other_blocks(message):
-        fields["content"] = list(map(_to_chat_part, message.content))
+        fields["content"] = list(map(encode_block, message.content))
         if pieces or len(encode_json({**first, **fields})) > ORIGINAL_BYTES_MAX:
             return [{"role": first["role"], **fields}]  # a large picture fits only once
     if fields["id"]:
@@ -81,20 +81,25 @@ def encode_for_prompt(message: BaseMessage) -> list[Json]:
     return [{**first, **fields}, *pieces]
 
 
+def encode_run_system(message: BaseMessage) -> list[Json]:
+    """Return the engram message for a system message that opens a run."""
+    wrapped = wrap_framework_message(FRAMEWORK, message_to_dict(message), role="system", text="")
+    return [mark_run_system(wrapped, "system")]
+
+
+def encode_withheld(message: BaseMessage) -> list[Json]:
+    """Return the engram messages for a question that only LangChain's history shows. Its own id stays free for a retry."""
+    pieces = to_engram_messages(FRAMEWORK, message_to_dict(message), role="user", text=WITHHELD_TEXT)
+    return [
+        {**piece, "id": f"{derive_message_id(message)}#held{number}", "private": True}
+        for number, piece in enumerate(pieces)
+    ]
+
+
 def _list_other_blocks(message: BaseMessage) -> list[Json]:
     if isinstance(message.content, str):
         return []
     return [each for each in message.content if isinstance(each, dict) and each.get("type") not in _TEXT_AND_CALL_TYPES]
-
-
-def _to_chat_part(block: str | dict[str, Any]) -> Json:
-    if isinstance(block, str):
-        return {"type": "text", "text": block}
-    if "type" not in block:
-        return {"type": "text", "text": encode_json(block).decode()}
-    if block["type"] in {"image", "audio"} and is_data_content_block(block):
-        return dict(convert_to_openai_data_block(block))
-    return block
 
 
 def _build_thinking_fields(reply: BaseMessage) -> Json:
@@ -129,7 +134,7 @@ def decode_turns(turns: Sequence[Json], messages: Sequence[BaseMessage]) -> list
     replies = {each.tool_calls[0]["id"]: each for each in recent if isinstance(each, AIMessage) and each.tool_calls}
     results = {each.tool_call_id: each for each in recent if isinstance(each, ToolMessage)}
     decoded: list[BaseMessage] = []
-    for turn in turns:
+    for turn in map(_decode_blocks, turns):
         if turn.get("tool_calls"):
             decoded.append(_decode_calls(turn, replies))
         elif result := results.get(turn.get("tool_call_id", "")):
@@ -137,6 +142,12 @@ def decode_turns(turns: Sequence[Json], messages: Sequence[BaseMessage]) -> list
         else:
             decoded += convert_to_messages([dict(turn)])
     return decoded
+
+
+def _decode_blocks(turn: Json) -> Json:
+    if isinstance(turn["content"], list):
+        return {**turn, "content": list(map(decode_block, turn["content"]))}
+    return turn
 
 
 def _decode_calls(turn: Json, replies: Mapping[str | None, AIMessage]) -> AIMessage:

@@ -7,6 +7,9 @@ A message with over 1 MiB of text is refused, whereas the other adapters split i
 
 Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. Of an agent that
 runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
+
+Input that a guardrail rejects under `with_prompt` is erased, so its ids cannot be used again. If that fails, as with a key
+that may not forget, a warning is logged, and the next run checks it again. A rejection at a handoff erases nothing.
 """
 
 import inspect
@@ -69,7 +72,8 @@ class EngramSession:
             ValueError: `run_config` has its own way to choose the model's input.
         """
         check_prompt_options(options)
-        return PromptedRun(self, self.memory, _item_to_message, options).build_arguments(run_config or RunConfig())
+        run = PromptedRun(self, self.memory, _item_to_message, _message_to_item, options)
+        return run.build_arguments(run_config or RunConfig())
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
         """Return the newest items, or all, oldest first."""

@@ -4,19 +4,27 @@ It takes a session and a filter of the model's input together: the filter never 
 calls it before the session has the question.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+import asyncio
+import logging
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import groupby, takewhile
 from secrets import token_hex
 from typing import Any, Final, TypedDict
 
-from agents import Handoff, ModelSettings, RunConfig
+from agents import Handoff, InputGuardrailResult, InputGuardrailTripwireTriggered, ModelSettings, RunConfig
 from agents.memory import Session, await_session_mutation
 from agents.memory.session_settings import SessionSettings
 from agents.models.fake_id import FAKE_RESPONSES_ID
 from agents.run import CallModelData, ModelInputData
 
+from engram_client import run_system
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.errors import EngramError
+from engram_client.framework_messages import WITHHELD_TEXT
+from engram_client.openai_agents_guardrails import Check, WatchedGuardrails, Watcher
 from engram_client.prompt_options import PromptOptions
+from engram_client.wire import MessageView
 
 Item = Mapping[str, Any]
 
@@ -37,6 +45,14 @@ _CALL_ID_FIELDS: Final = ("call_id", "approval_request_id")
 _COMPARED_FIELDS: Final = (*_CALL_ID_FIELDS, "type", "arguments", "output")
 _COMPARED_ITEMS_MAX: Final = 20
 
+_INPUT_FIELD: Final = "is_run_input"
+"""Marks a question in its `data`. What an app has added by itself is not for guardrails to erase."""
+
+_ERASURE_TIMEOUT_S: Final = 2
+"""The runner learns of a rejection only after the erasure, and beside a parallel guardrail its tools go on until then."""
+
+_logger = logging.getLogger("engram_client")
+
 
 class RunArguments(TypedDict):
     """Keyword arguments for `Runner.run`, `run_sync` and `run_streamed`: pass them with `**`."""
@@ -49,13 +65,19 @@ class PromptedRun:
     """The session that the runner writes to, and the hooks that go with it."""
 
     def __init__(
-        self, history: Session, memory: AsyncSession, to_message: Callable[[Item], Item], options: PromptOptions
+        self,
+        history: Session,
+        memory: AsyncSession,
+        to_message: Callable[[Item], Item],
+        to_item: Callable[[MessageView], Item | None],
+        options: PromptOptions,
     ) -> None:
         self.session_id = history.session_id
         self.session_settings: SessionSettings | None = None
         self._history = history
         self._memory = memory
         self._to_message = to_message
+        self._to_item = to_item
         self._options = options
         self._is_first_call = False
         self._agent: object = None
@@ -63,6 +85,14 @@ class PromptedRun:
         self._unstored_input: Sequence[Item] = ()
         self._is_input_stored_early = False
         self._last_added: Sequence[Item] = ()
+        self._opening_count = 0
+        self._system_texts: Sequence[str] | None = None
+        self._input: Sequence[Item] = ()
+        self._input_ids: Sequence[str] = ()
+        self._unanswered: Sequence[Sequence[MessageView]] = ()
+        self._is_awaiting_guardrails = False
+        self._rejection: InputGuardrailResult | None = None
+        self._writing = asyncio.Lock()
 
     def build_arguments(self, config: RunConfig) -> RunArguments:
         """Return the runner's arguments, with a copy of `config` that has the hooks."""
@@ -76,6 +106,7 @@ class PromptedRun:
             call_model_input_filter=self._build_model_input,
             session_input_callback=self._begin_run,
             session_settings=SessionSettings(limit=0),
+            input_guardrails=WatchedGuardrails(config.input_guardrails or (), self._find_watcher),
         )
         if self._options.get("cache_markers"):
             caching = ModelSettings(prompt_cache_options={"mode": "explicit"})
@@ -101,17 +132,123 @@ class PromptedRun:
         """Erase all items."""
         await self._history.clear_session()
 
-    def _begin_run(self, _history: list[Any], new_items: list[Any]) -> list[Any]:
+    async def _begin_run(self, _history: list[Any], new_items: list[Any]) -> list[Any]:
+        stored = await self._read_both_ends()
+        self._opening_count = len(list(takewhile(_read_system_text, new_items)))
+        if not run_system.can_replace_system(stored, has_question=len(new_items) > self._opening_count):
+            self._opening_count = 0
+        self._system_texts = self._list_system_texts(stored, new_items[: self._opening_count])
+        self._unanswered = _list_unanswered_inputs(stored)
         self._is_first_call = True
+        self._input = new_items
         self._unstored_input = new_items
         self._is_input_stored_early = False
+        self._input_ids = ()
+        self._is_awaiting_guardrails = True
+        self._rejection = None
+        self._writing = asyncio.Lock()  # the last run may have had another event loop
         return new_items
 
+    async def _read_both_ends(self) -> list[MessageView]:
+        """Return the messages among which the current system messages are."""
+        latest = await self._memory.latest(run_system.LATEST_MESSAGES)
+        if len(latest) < run_system.LATEST_MESSAGES:
+            return latest
+        opening = (await self._memory.messages().page(None, limit=run_system.OPENING_MESSAGES)).items
+        if run_system.needs_whole_chat(opening, latest):
+            return await self._memory.messages().all()
+        return [*opening, *latest]
+
+    def _list_system_texts(self, stored: Sequence[MessageView], opening: Sequence[Item]) -> list[str]:
+        replaced_roles = {item["role"] for item in opening}
+        earlier = filter(None, map(self._to_item, run_system.find_current_system(stored)))
+        kept = [item for item in earlier if item["role"] not in replaced_roles]
+        on_top = run_system.list_opening_texts(stored)
+        return [text for text in map(_read_system_text, [*kept, *opening]) if text not in on_top]
+
     async def _store(self, items: Sequence[Item]) -> None:
-        messages = [{**self._to_message(item), "id": _choose_message_id(item)} for item in items]
-        await await_session_mutation(self._memory.add_all(messages))
+        await await_session_mutation(self._write(items))
+
+    async def _write(self, items: Sequence[Item]) -> None:
+        async with self._writing:
+            if self._find_rejection(items) and not self._unstored_input:
+                return
+            messages = self._encode_input(items) if self._unstored_input else map(self._to_message, items)
+            written = await self._memory.add_all(
+                {**message, "id": _choose_message_id(item)} for message, item in zip(messages, items, strict=True)
+            )
+            if self._unstored_input:
+                self._input_ids = [each.id for each in written if each.status == "created"]
+            self._unstored_input = ()
+            self._last_added = items
+
+    def _encode_input(self, items: Sequence[Item]) -> Iterator[Item]:
+        for position, item in enumerate(items):
+            message = self._to_message(item)
+            if position < self._opening_count:
+                aside = {**message["data"]["aside"], "content": item["content"]}
+                yield run_system.mark_run_system({**message, "data": {"aside": aside}}, item["role"])
+            elif item.get("role") == "user":
+                yield {**message, "data": {**message["data"], _INPUT_FIELD: True}}
+            else:
+                yield message
+
+    def _find_rejection(self, items: Sequence[Item]) -> InputGuardrailResult | None:
+        """Return the verdict if these are the rejected run's input. The same arguments may also resume an older run."""
+        is_input = [item.get("content") for item in items[-1:]] == [item.get("content") for item in self._input[-1:]]
+        return self._rejection if is_input else None
+
+    async def _stop_if_rejected(self, items: Sequence[Item]) -> None:
+        if rejection := self._find_rejection(items):
+            async with self._writing:  # an earlier error would cancel the erasure
+                raise InputGuardrailTripwireTriggered(rejection)
+
+    def _find_watcher(self) -> Watcher | None:
+        """An agent that runs as a tool inherits the guardrails' list, but its input is not this session's."""
+        if not self._is_awaiting_guardrails:
+            return None
+        self._is_awaiting_guardrails = False
+        return self._check_input
+
+    async def _check_input(self, check: Check, run_input: Any) -> InputGuardrailResult:
+        """Check the run's input, and that of failed runs, which the model would answer with it."""
+        result = await check(run_input)
+        if result.output.tripwire_triggered:
+            return await self._reject(result, None)
+        for messages in self._unanswered:
+            if items := list(filter(None, map(self._to_item, messages))):
+                earlier = await check(items)
+                if earlier.output.tripwire_triggered:
+                    return await self._reject(earlier, [message.id for message in messages])
+        return result
+
+    async def _reject(self, result: InputGuardrailResult, earlier_ids: Sequence[str] | None) -> InputGuardrailResult:
+        """Erase the input of an earlier run, or else this one's."""
+        self._rejection = result
+        name = result.guardrail.get_name()
+        try:
+            async with asyncio.timeout(_ERASURE_TIMEOUT_S), self._writing:
+                await (self._erase(earlier_ids) if earlier_ids else self._withdraw_input())
+        except (EngramError, TimeoutError) as error:
+            _logger.warning("session %r may still have input that %r rejected: %r", self.session_id, name, error)
+        else:
+            _logger.info("erased the input that %r rejected from session %r", name, self.session_id)
+        return result
+
+    async def _erase(self, ids: Sequence[str]) -> None:
+        """All at once: a message is unreadable well before the node answers, which may be after the timeout."""
+        await asyncio.gather(*map(self._memory.forget, ids))
+
+    async def _withdraw_input(self) -> None:
+        """Leave a placeholder for each item: an app that pops its rejected input must not erase an answer instead."""
+        ids = self._input_ids[self._opening_count :]
+        opening = self._unstored_input[: self._opening_count]
+        count = len(ids) + len(self._unstored_input) - len(opening)
+        self._input_ids = ()
         self._unstored_input = ()
-        self._last_added = items
+        placeholder = {"role": "user", "content": WITHHELD_TEXT, "private": True}
+        await self._memory.add_all([*self._encode_input(opening), *[placeholder] * count])
+        await self._erase(ids)
 
     async def _build_model_input(self, call: CallModelData[Any]) -> ModelInputData:
         if not (self._is_first_call or await self._is_own_call(call)):
@@ -123,7 +260,14 @@ class PromptedRun:
         if self._unstored_input:
             await self._store(self._unstored_input)
             self._is_input_stored_early = True
-        prompt = await self._memory.prompt("responses", system=call.model_data.instructions, **self._options)
+        if self._is_awaiting_guardrails and call.agent.input_guardrails:
+            _logger.warning("with_prompt cannot see this run's guardrails, so input that they reject stays stored")
+        if self._system_texts is None:  # a resumed run
+            self._system_texts = self._list_system_texts(await self._read_both_ends(), ())
+        system = "\n\n".join(filter(None, [call.model_data.instructions, *self._system_texts]))
+        await self._stop_if_rejected(call.model_data.input)
+        prompt = await self._memory.prompt("responses", system=system or None, **self._options)
+        await self._stop_if_rejected(call.model_data.input)
         items = list(map(_restore_item_id, prompt["input"]))
         match items:
             case [{"role": "system", "content": str(instructions)}, *conversation]:
@@ -139,6 +283,24 @@ class PromptedRun:
         if _share_a_call(items, self._last_added):
             return True
         return _share_a_call(items, await self.get_items(_COMPARED_ITEMS_MAX))  # a resumed run may have added nothing
+
+
+def _read_system_text(item: Item) -> str:
+    """Return the text of a system or developer message that has nothing else; of any other item, none."""
+    match item:
+        case {"role": "system" | "developer", "content": str(text)}:
+            return text
+        case {"role": "system" | "developer", "content": list(parts)} if all("text" in part for part in parts):
+            return "\n".join(part["text"] for part in parts)
+        case _:
+            return ""
+
+
+def _list_unanswered_inputs(stored: Sequence[MessageView]) -> list[list[MessageView]]:
+    """Return the user's messages of each run since the last reply."""
+    unanswered = list(takewhile(lambda message: message.role in {"user", "system"}, reversed(stored)))
+    questions = [each for each in reversed(unanswered) if isinstance(each.data, dict) and _INPUT_FIELD in each.data]
+    return [list(group) for _, group in groupby(questions, lambda message: message.index)]
 
 
 def _share_a_call(items: Sequence[Item], stored: Sequence[Item]) -> bool:

@@ -6,7 +6,15 @@ import pytest
 pytest.importorskip("langchain", reason="langchain is not installed: make frameworks")
 
 from langchain.agents import create_agent
-from langchain.agents.middleware import HumanInTheLoopMiddleware, ModelRetryMiddleware, PIIMiddleware, wrap_model_call
+from langchain.agents.middleware import (
+    HumanInTheLoopMiddleware,
+    ModelRetryMiddleware,
+    PIIMiddleware,
+    after_agent,
+    before_agent,
+    before_model,
+    wrap_model_call,
+)
 from langchain_anthropic import ChatAnthropic
 from langchain_anthropic.middleware import AnthropicPromptCachingMiddleware
 from langchain_core.messages import AIMessage, HumanMessage, SystemMessage
@@ -21,12 +29,14 @@ from engram_client import AsyncEngram, Engram
 from engram_client.errors import ConflictError, UnavailableError
 from engram_client.langchain import EngramChatMessageHistory
 from engram_client.langchain_agents import EngramMiddleware
+from tests.chat_apis.rules import drop_cache_markers
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
     SYSTEM,
     TASK,
     count_tokens,
+    measure_cache_reads,
     plan_reads,
     read,
     serve_working_model,
@@ -93,7 +103,7 @@ def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(mod
     assert TASK in model.texts[-1]
     assert ANSWER in model.texts[-1]
     assert EngramChatMessageHistory(session).messages == first + second
-    assert len(sizes) == 3 * 152
+    assert len(sizes) == 3 * 152 + 1
     assert max(sizes) < 1.1 * max(sizes[:10])
 
 
@@ -125,7 +135,7 @@ def test_calls_errors_and_thinking_reach_the_model_as_without_engram(api, model,
     question = first.get("input", first.get("messages"))[-1]["content"]
     ask(create_agent(connect(model, api), [read], system_prompt=SYSTEM), question)
 
-    assert last == model.requests[-1]
+    assert drop_cache_markers(last) == drop_cache_markers(model.requests[-1])
 
 
 @pytest.mark.parametrize("api", list(APIS)[1:])
@@ -291,6 +301,211 @@ def test_cache_markers_come_with_their_option(model, session):
 
     assert model.requests[0]["prompt_cache_options"] == {"mode": "explicit"}
     assert model.texts[0].count(SYSTEM) == model.texts[0].count("prompt_cache_breakpoint") == 1
+
+
+@pytest.mark.parametrize("steps", [0, 2])
+@pytest.mark.parametrize(("place", "ttl"), [(None, None), ("before", "1h"), ("after", "5m"), ("after", "1h")])
+def test_claude_reads_the_earlier_turns_and_steps_from_its_cache(place, ttl, steps, model, session):
+    session.pin("Ann is the auditor.")
+    caching = {place: [AnthropicPromptCachingMiddleware(ttl=ttl)]} if place else {}
+    agent = build(model, session, api="claude", max_tokens=8000, **caching)
+
+    for turn in range(5):
+        model.plan = plan_reads(steps)
+        ask(agent, f"Check book {turn}.")
+
+    cached = measure_cache_reads(model.requests)
+    assert cached[-1 - steps].count(ANSWER) >= 3
+    assert cached[-1].count(read(0)) == (5 if steps else 0)
+    assert ('"1h"' in model.texts[-1]) == (ttl == "1h")
+
+
+def test_claudes_markers_leave_room_for_the_apps_own(model, session):
+    rules = [{"type": "text", "text": f"Rule {each}.", "cache_control": {"type": "ephemeral"}} for each in range(3)]
+    agent = create_agent(
+        connect(model, "claude"), system_prompt=SystemMessage(rules), middleware=[EngramMiddleware(session)]
+    )
+
+    for turn in range(4):
+        ask(agent, f"Check book {turn}.")
+
+    assert model.requests[-1]["system"] == rules
+    assert "book 1" in measure_cache_reads(model.requests)[-1]
+
+
+def test_claudes_markers_can_be_turned_off_and_reach_no_other_model(model, session):
+    switch = wrap_model_call(lambda request, handler: handler(request.override(model=connect(model, "completions"))))
+
+    ask(build(model, session, api="claude", cache_markers=False), TASK)
+    ask(build(model, session, api="claude", after=[switch]), TASK)
+
+    assert "cache" not in "".join(model.texts)
+
+
+CITED = {"title": "Lease", "citations": {"enabled": True}}
+PASSAGES = [{"type": "text", "text": "Cats\nare allowed."}, {"type": "text", "text": "Dogs are not."}]
+SEARCH_RESULT = {"type": "search_result", "source": "lease", "content": PASSAGES, **CITED}
+ATTACHMENTS = {
+    "claude": [
+        {"type": "image", "file_id": "file_1"},
+        {"type": "image", "source_type": "id", "id": "file_1"},
+        {"type": "image", "source": {"type": "file", "file_id": "file_1"}},
+        {"type": "image", "source": {"type": "base64", "media_type": "image/png", "data": "AAAA"}},
+        {"type": "file", "url": "https://example.com/lease.pdf", **CITED},
+        {"type": "text-plain", "text": "Cats are allowed.", "mime_type": "text/plain", **CITED},
+        {"type": "document", "source": {"type": "url", "url": "https://example.com/lease.pdf"}},
+        {"type": "document", "source": {"type": "base64", "media_type": "application/pdf", "data": "AAAA"}, **CITED},
+        {"type": "document", "source": {"type": "text", "media_type": "text/plain", "data": "No dogs."}, **CITED},
+        {"type": "document", "source": {"type": "content", "content": PASSAGES}, **CITED},
+        SEARCH_RESULT,
+    ],
+    "responses": [
+        {"type": "file", "file_id": "file_1"},
+        {"type": "input_image", "file_id": "file_2"},
+        {"type": "input_file", "file_url": "https://example.com/lease.pdf"},
+    ],
+}
+
+
+@pytest.mark.parametrize(("api", "block"), [(api, each) for api, blocks in ATTACHMENTS.items() for each in blocks])
+def test_an_attachment_reaches_the_model_as_without_engram_also_in_later_runs(api, block, model, session):
+    content = [{"type": "text", "text": TASK}, block]
+    ask(create_agent(connect(model, api)), HumanMessage(content))
+    agent = create_agent(connect(model, api), middleware=[EngramMiddleware(session, today=False)])
+
+    ask(agent, HumanMessage(content))
+    ask(agent, "continue")
+
+    plain, first, later = (drop_cache_markers(each.get("input", each.get("messages"))[0]) for each in model.requests)
+    assert first == later == plain
+
+
+def test_a_tools_search_result_keeps_its_citations(model, session):
+    def search() -> list:
+        """Search the lease."""
+        return [SEARCH_RESULT]
+
+    model.plan = [[("search", {})]]
+    agent = build(model, session, api="claude", tools=[search])
+
+    ask(agent, TASK)
+    ask(agent, "continue")
+
+    assert [each["messages"][2]["content"][0]["content"] for each in model.requests[1:]] == [[SEARCH_RESULT]] * 2
+
+
+def test_a_long_document_is_searchable_and_keeps_the_budget(model, session):
+    document = {"type": "text-plain", "text": "Otters are allowed. " + read(0) * 30, "mime_type": "text/plain"}
+
+    ask(build(model, session, api="claude"), HumanMessage([document, TASK]))
+
+    assert "Otters" in list_texts(session)[0]
+    assert "Otters" in model.texts[0]
+    assert count_tokens(model.requests[0]) <= BUDGET
+
+
+@pytest.mark.parametrize("message_id", [None, "rules"])
+@pytest.mark.parametrize("way", ["whole chat", "new messages", "checkpointer"])
+def test_each_run_has_its_own_system_message(way, message_id, model, session):
+    agent = build(model, session, InMemorySaver() if way == "checkpointer" else None)
+
+    for turn in range(3):
+        model.plan = plan_reads(1)
+        chat = [("user", "go on"), ("assistant", ANSWER)] * turn if way == "whole chat" else []
+        ask(agent, SystemMessage(f"Cart: {turn}", id=message_id), *chat, "go on")
+
+    assert [each["messages"][0]["content"] for each in model.requests] == [
+        f"{SYSTEM}\n\nCart: {at // 2}" for at in range(6)
+    ]
+    assert [model.texts[-1].count(text) for text in ("Cart", "go on", "system: ")] == [1, 3, 0]
+
+
+def test_the_last_system_message_outlasts_runs_without_one_and_a_remark(model, session, saver):
+    agent = build(model, session, saver)
+    for turn in range(4):
+        ask(agent, SystemMessage(f"Rules {turn}"), TASK)
+    model.plan = plan_reads(26)
+    ask(agent, "continue")
+
+    ask(agent, SystemMessage("Ann has paid."), "And now?")
+
+    assert {each["messages"][0]["content"] for each in model.requests[3:]} == {f"{SYSTEM}\n\nRules 3"}
+    assert model.texts[-1].count("Ann has paid.") == 1
+
+
+def test_a_retry_with_a_rewritten_system_message_stores_the_question_once(model, session):
+    model.plan = [None]
+    with pytest.raises(BadRequestError):
+        ask(build(model, session), SystemMessage("Cart: 0"), TASK)
+
+    ask(build(model, session), SystemMessage("Cart: 1"), TASK)
+
+    assert [model.texts[-1].count(text) for text in ("Cart: 0", "Cart: 1", TASK)] == [0, 1, 1]
+
+
+def test_a_stored_system_prompt_that_is_sent_again_comes_once(model, session):
+    session.add("Be brief.", role="system", id="rules")
+
+    for _ in range(2):
+        ask(build(model, session), SystemMessage("Be brief.", id="rules"), TASK)
+
+    assert [text.count("Be brief.") for text in model.texts] == [1, 1]
+
+
+def refuse_romans(state, _runtime):
+    if "Romans" in state["messages"][-1].text:
+        return {"messages": [AIMessage("Not here.")], "jump_to": "end"}
+    return None
+
+
+@pytest.mark.parametrize("hook", [before_agent, before_model])
+def test_a_rejected_question_is_neither_sent_nor_recalled(hook, model, engram, session_id, saver):
+    user = engram.user(session_id)
+    session = user.session(session_id)
+    agent = build(model, session, saver, before=[hook(can_jump_to=["end"])(refuse_romans)])
+    rejected = ask(agent, "Do my homework on the Romans.")
+
+    ask(agent, "Please answer.")
+    ask(build(model, user.session(f"{session_id} 2")), "What was my homework on?")
+
+    assert "Romans" not in "".join(model.texts)
+    assert ["Not here." in text for text in model.texts] == [True, False]
+    assert EngramChatMessageHistory(session).messages[:2] == rejected
+
+
+def test_a_rejected_question_is_answered_once_it_passes(model, session):
+    question = HumanMessage("Who were the Romans?", id="1")
+    for _ in range(2):
+        ask(build(model, session, before=[before_agent(can_jump_to=["end"])(refuse_romans)]), question)
+
+    ask(build(model, session), question)
+
+    assert model.texts[0].count("Romans") == 1
+
+
+def test_a_nodes_error_is_no_rejection(model, node, session):
+    failures = [RuntimeError("The network is down.")]
+
+    def fail_once(_request):
+        if failures:
+            raise failures.pop()
+
+    with httpx2.Client(event_hooks={"request": [fail_once]}) as http, Engram(node.url, http=http) as client:
+        ask(build(model, client.session(session.session_id), before=[ModelRetryMiddleware(max_retries=0)]), TASK)
+
+    assert not model.requests
+    assert list_texts(session)[0] == TASK
+
+
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_an_answer_that_a_guardrail_replaces_is_never_stored(place, model, session):
+    @after_agent
+    def censor(state, _runtime):
+        return {"messages": [AIMessage("No comment.", id=state["messages"][-1].id)]}
+
+    ask(build(model, session, **{place: [censor]}), TASK)
+
+    assert list_texts(session) == [TASK, "No comment."]
 
 
 def test_a_node_that_is_down_stops_the_run(model):

@@ -12,7 +12,10 @@ pytest.importorskip("agents", reason="openai-agents is not installed: make frame
 
 from agents import (
     Agent,
+    AgentHooks,
     GuardrailFunctionOutput,
+    InputGuardrail,
+    InputGuardrailTripwireTriggered,
     OpenAIChatCompletionsModel,
     OpenAIResponsesModel,
     RunConfig,
@@ -23,7 +26,7 @@ from agents import (
     output_guardrail,
 )
 from agents.extensions.handoff_filters import remove_all_tools
-from openai import AsyncOpenAI
+from openai import AsyncOpenAI, BadRequestError
 
 from engram_client import AsyncEngram
 from engram_client.errors import ConflictError, UnavailableError
@@ -106,7 +109,7 @@ async def test_150_steps_and_a_second_run_keep_the_budget_with_two_requests_each
     assert TASK in model.texts[-1]
     assert ANSWER in model.texts[-1]
     assert await chat.get_items() == first.to_input_list() + second.to_input_list()
-    assert len(sizes) == 2 * 151 + 1
+    assert len(sizes) == 2 * 152
     assert max(sizes) < 1.1 * max(sizes[:10])
 
 
@@ -272,6 +275,153 @@ async def test_each_user_has_only_their_own_memory(run, agent, model, client, ch
         await run(agent, "And hers?", EngramSession(session_id, client, user_id=bob))
 
     assert ["Otter" in text for text in model.texts] == [True, False]
+
+
+def say(role, text):
+    return {"role": role, "content": text}
+
+
+@both_ways
+async def test_each_run_has_its_own_developer_message(run, agent, model, chat):
+    items = []
+    for turn in range(3):
+        rules = [] if turn else [say("system", "Be brief.")]
+        result = await run(agent, [*rules, say("developer", f"Cart: {turn}"), say("user", TASK)], chat)
+        items += result.to_input_list()
+
+    assert [each["instructions"] for each in model.requests] == [
+        f"{SYSTEM}\n\nBe brief.\n\nCart: {at}" for at in range(3)
+    ]
+    assert [model.texts[-1].count(text) for text in ("Cart", "system: ")] == [1, 0]
+    assert await chat.get_items() == items
+
+
+async def test_the_last_developer_message_outlasts_runs_without_one_and_a_remark(agent, model, chat):
+    for turn in range(4):
+        await run_plainly(agent, [say("developer", f"Rules {turn}"), say("user", TASK)], chat)
+    model.plan = plan_reads(18)
+    await run_plainly(agent, "continue", chat)
+
+    await run_plainly(agent, [say("developer", "Ann has paid."), say("user", "And now?")], chat)
+
+    assert {each["instructions"] for each in model.requests[3:]} == {f"{SYSTEM}\n\nRules 3"}
+    assert model.texts[-1].count("Ann has paid.") == 1
+
+
+async def test_a_resumed_run_keeps_its_developer_message(agent, model, chat):
+    agent.tools = [function_tool(read, needs_approval=True)]
+    model.plan = plan_reads(1)
+    state = (await run_plainly(agent, [say("developer", "Cart: 0"), say("user", TASK)], chat)).to_state()
+    state.approve(state.get_interruptions()[0])
+
+    await run_plainly(agent, state, chat)
+
+    assert model.requests[-1]["instructions"] == f"{SYSTEM}\n\nCart: 0"
+
+
+HOMEWORK = "Do my homework on the Romans."
+
+
+def refuse_romans(_context, _agent, items):
+    return GuardrailFunctionOutput(None, "Romans" in str(items[-1]))
+
+
+@both_ways
+@pytest.mark.parametrize("timing", ["blocking", "parallel", "after the model"])
+async def test_rejected_input_is_neither_sent_nor_recalled(run, timing, agent, model, client, chat, session_id):
+    answered = asyncio.Event()
+
+    class Hooks(AgentHooks):
+        async def on_llm_end(self, *_):
+            answered.set()
+
+    async def check(*arguments):
+        if timing == "after the model":
+            await answered.wait()
+        return refuse_romans(*arguments)
+
+    agent.hooks = Hooks()
+    agent.input_guardrails = [InputGuardrail(check, run_in_parallel=timing != "blocking")] * 2
+    with pytest.raises(InputGuardrailTripwireTriggered):
+        await run(agent, HOMEWORK, chat)
+
+    await run(agent, "What was my homework on?", EngramSession(f"{session_id} 2", client, user_id=session_id))
+    result = await run(agent, "Please answer.", chat)
+
+    assert ["Romans" in text for text in model.texts] == [True] * (timing == "after the model") + [False, False]
+    assert [each.guardrail for each in result.input_guardrail_results] == agent.input_guardrails
+
+
+@both_ways
+async def test_an_app_that_pops_rejected_input_loses_nothing_else(run, agent, chat):
+    agent.input_guardrails = [InputGuardrail(refuse_romans)]
+    first = await run(agent, TASK, chat)
+    with pytest.raises(InputGuardrailTripwireTriggered):
+        await run(agent, HOMEWORK, chat)
+
+    await chat.pop_item()
+
+    assert await chat.get_items() == first.to_input_list()
+
+
+@both_ways
+async def test_the_input_of_a_failed_run_outlasts_a_rejection(run, agent, model, chat):
+    agent.input_guardrails = [InputGuardrail(refuse_romans)]
+    model.plan = [None]
+    with pytest.raises(BadRequestError):
+        await run(agent, TASK, chat)
+    with pytest.raises(InputGuardrailTripwireTriggered):
+        await run(agent, HOMEWORK, chat)
+
+    await run(agent, "Please answer.", chat)
+
+    assert [text in model.texts[-1] for text in (TASK, HOMEWORK)] == [True, False]
+
+
+@both_ways
+async def test_input_whose_guardrail_crashed_is_checked_in_the_next_run(run, agent, model, chat):
+    await chat.add_items([say("user", "The app's note on the Romans.")])
+    agent.input_guardrails = [InputGuardrail(lambda *_: 1 / 0, run_in_parallel=False)]
+    with pytest.raises(ZeroDivisionError):
+        await run_plainly(agent, HOMEWORK, chat)
+    agent.input_guardrails = [InputGuardrail(refuse_romans)]
+
+    with pytest.raises(InputGuardrailTripwireTriggered):
+        await run(agent, TASK, chat)
+
+    assert not model.requests
+    assert [item["content"] for item in await chat.get_items()] == ["The app's note on the Romans.", TASK]
+
+
+async def test_rejected_input_that_cannot_be_erased_is_rejected_again(agent, model, node, session_id, caplog):
+    class NoErasure(httpx2.AsyncHTTPTransport):
+        async def handle_async_request(self, request):
+            if request.method == "DELETE":
+                raise httpx2.ConnectError("The network is down.")
+            return await super().handle_async_request(request)
+
+    config = replace(QUIET, input_guardrails=[InputGuardrail(refuse_romans)])
+
+    async with httpx2.AsyncClient(transport=NoErasure()) as http, AsyncEngram(node.url, http=http) as client:
+        for text in HOMEWORK, "Please answer.":
+            with pytest.raises(InputGuardrailTripwireTriggered):
+                await run_plainly(agent, text, EngramSession(session_id, client), config)
+
+    assert not model.requests
+    assert "may still have input that 'refuse_romans' rejected" in caplog.text
+
+
+async def test_the_guardrail_of_an_agent_that_runs_as_a_tool_erases_nothing(agent, model, chat):
+    agent.tools = [
+        agent.clone(
+            input_guardrails=[InputGuardrail(lambda *_: GuardrailFunctionOutput(None, tripwire_triggered=True))]
+        ).as_tool("ask", "Asks.")
+    ]
+    model.plan = [[("ask", {"input": HOMEWORK})]]
+
+    await run_plainly(agent, TASK, chat)
+
+    assert (await chat.get_items())[0]["content"] == TASK
 
 
 async def test_cache_markers_come_with_their_option(agent, model, chat):

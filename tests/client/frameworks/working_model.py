@@ -3,15 +3,18 @@
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import accumulate
 from typing import Any
 
 from engram.inference.tokens import load_encoding
 from tests.chat_apis.rules import (
     RefusedError,
     check_anthropic,
+    check_cache_markers,
     check_openai,
     check_responses,
     check_thinking,
+    drop_cache_markers,
     sign_prefix,
 )
 from tests.chat_apis.server import Json, ModelServer
@@ -43,6 +46,28 @@ def count_tokens(value: Any) -> int:
     if isinstance(value, list):
         return sum(map(count_tokens, value))
     return len(ENCODING.encode_ordinary(value)) if isinstance(value, str) else 0
+
+
+def measure_cache_reads(requests: list[Json]) -> list[str]:
+    """Return what each request to Claude reads: its longest beginning that an earlier one has written at a marker."""
+    written: set[str] = set()
+    reads = []
+    for request in requests:
+        blocks = _list_blocks(request)
+        prefixes = list(accumulate(json.dumps(drop_cache_markers(block), sort_keys=True) for block in blocks))
+        ends = [position for position, block in enumerate(blocks) if "cache_control" in block]
+        if "cache_control" in request:
+            ends.append(len(blocks) - 1)
+        reads.append(max(written.intersection(prefixes[: max(ends, default=-1) + 1]), key=len, default=""))
+        written.update(prefixes[end] for end in ends)
+    return reads
+
+
+def _list_blocks(request: Json) -> list[Json]:
+    blocks = list(request.get("tools", ()))
+    for content in (request.get("system", ()), *(message["content"] for message in request["messages"])):
+        blocks += [{"type": "text", "text": content}] if isinstance(content, str) else content
+    return blocks
 
 
 class WorkingModel:
@@ -111,6 +136,12 @@ class WorkingModel:
 
     def answer_as_claude(self, body: Json) -> Json:
         check_anthropic(body["messages"])
+        check_cache_markers(body)
+        ttls = [
+            each["cache_control"].get("ttl", "5m") for each in (*_list_blocks(body), body) if "cache_control" in each
+        ]
+        if ttls != sorted(ttls):
+            raise RefusedError("a ttl='1h' cache_control block must not come after a ttl='5m' cache_control block")
         check_thinking(body.get("system"), body["messages"])
         number, calls = self.take_step(body)
         signature = sign_prefix(body.get("system"), body["messages"])
