@@ -17,7 +17,7 @@ from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
 from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
-from engram.recall.prompt import shortening, step_lines
+from engram.recall.prompt import result_excerpts, shortening, step_lines
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
@@ -102,10 +102,9 @@ class TestRulesPage:
         ("phrase", "limit"),
         [
             ("attached file counts as {} tokens", PICTURE_TOKENS),
-            ("keep only their first {} characters", shortening.RESULT_START_CHARACTERS),
-            ("up to {} ids or paths", shortening.IDS_MAX),
-            ("Arguments over {} characters", shortening.WHOLE_ARGUMENT_CHARACTERS),
-            ("Results of up to {} characters", step_lines.WHOLE_RESULT_CHARACTERS),
+            ("A result of over {} characters", shortening.SMALL_RESULT_CHARACTERS),
+            ("its error, {} ids", result_excerpts.IDS_MAX),
+            ("a result of up to {} characters", step_lines.WHOLE_RESULT_CHARACTERS),
             ("the profile up to {};", PROFILE_TOKENS_MAX),
             ("a query's first {} characters", QUERY_CHARS_MAX),
             ("in messages of up to {} characters", instructions.CHARACTERS_MAX),

@@ -68,6 +68,8 @@ export interface PromptOptions extends Omit<ContextOptions, "format"> {
   cache_markers?: boolean;
   /** Whose message has what is recalled. With `system`, a small model does not take it for the user's words, but less can be cached. */
   memory_role?: "user" | "system";
+  /** The tools whose calls and results a long run keeps whole while they fit. */
+  keep_tools?: string[];
   /** When private messages are recalled; if left out, only when the user asks for them. */
   private?: "never" | "when_asked" | "always";
 }
@@ -147,6 +149,7 @@ export const PROMPT_OPTIONS: readonly string[] = [
   "system",
   "cache_markers",
   "memory_role",
+  "keep_tools",
   "private",
   ...CONTEXT_OPTIONS.filter((name) => name !== "format"),
 ];

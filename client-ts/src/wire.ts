@@ -1023,6 +1023,11 @@ export interface SessionContextBody {
    * user. Their own chat shows them in any case.
    */
   private?: "always" | "never" | "when_asked" | null;
+  /**
+   * Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+   * commas.
+   */
+  keep_tools?: Array<string> | null;
   /** Whose sessions memories come from; with `user` also facts and standing instructions. */
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the section `summaries`, which grows with the session. */
@@ -1093,6 +1098,11 @@ export interface PromptBody {
    * user. Their own chat shows them in any case.
    */
   private?: "always" | "never" | "when_asked" | null;
+  /**
+   * Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+   * commas.
+   */
+  keep_tools?: Array<string> | null;
 }
 
 /** The parameters of `GET /context`, and a few more. */
@@ -1156,6 +1166,11 @@ export interface ContextBody {
    * user. Their own chat shows them in any case.
    */
   private?: "always" | "never" | "when_asked" | null;
+  /**
+   * Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+   * commas.
+   */
+  keep_tools?: Array<string> | null;
   /** Only sessions of this agent. */
   agent_id?: string | null;
   /** Only sessions of this user. */

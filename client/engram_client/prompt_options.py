@@ -1,5 +1,6 @@
 """The options of `prompt` that a framework's hook passes on."""
 
+from collections.abc import Collection
 from datetime import datetime
 from typing import Literal, TypedDict
 
@@ -14,6 +15,7 @@ class PromptOptions(TypedDict, total=False):
     max_tokens: int
     cache_markers: bool | None
     memory_role: Literal["user", "system"] | None
+    keep_tools: Collection[str]
     private: PrivateMode | None
     recall: RecallMode | None
     max_matches: int | None

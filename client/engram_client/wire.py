@@ -1031,6 +1031,9 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: str | None = None
     """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
     user. Their own chat shows them in any case."""
+    keep_tools: list[str] | None = None
+    """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+    commas."""
     scope: Scope | None = None
     """Whose sessions memories come from; with `user` also facts and standing instructions."""
     summaries: bool | None = None
@@ -1085,6 +1088,9 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: str | None = None
     """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
     user. Their own chat shows them in any case."""
+    keep_tools: list[str] | None = None
+    """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+    commas."""
 
 
 class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1135,6 +1141,9 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     private: str | None = None
     """Of a prompt: when private messages are recalled. The default, `when_asked`, needs an explicit question of the
     user. Their own chat shows them in any case."""
+    keep_tools: list[str] | None = None
+    """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
+    commas."""
     agent_id: str | None = None
     """Only sessions of this agent."""
     user_id: str | None = None

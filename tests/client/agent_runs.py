@@ -59,3 +59,14 @@ def _write_blocks(by_id: dict[str, Call], words: str, after: Any) -> list[dict]:
 
 def write_reads(api: str, pages: range, rows: int = 40) -> list[dict]:
     return [message for page in pages for message in write_step(api, [read_page(page, rows)])]
+
+
+def list_sent_calls(messages: Sequence[dict]) -> list[tuple[str, dict]]:
+    """Return the name and the arguments of each real call, in any of the forms."""
+    functions = [call["function"] for message in messages for call in message.get("tool_calls") or ()]
+    functions += [message for message in messages if message.get("type") == "function_call"]
+    parts = [part for message in messages if isinstance(message.get("content"), list) for part in message["content"]]
+    return [
+        *((function["name"], json.loads(function["arguments"])) for function in functions),
+        *((part["name"], part["input"]) for part in parts if part["type"] == "tool_use"),
+    ]

@@ -52,6 +52,7 @@ def count_thinking(request: Any) -> int:
 def test_only_the_apps_words_are_in_the_system_message_and_memory_is_in_the_last_turn(
     user: User, sdks: Sdks, api: str
 ) -> None:
+    add_history(user)
     user.session(f"{user.user_id}-earlier").add("From now on, always tell me the prices.")
     user.add_all([("system", RULES), ("user", "Hi there, I need a lamp."), ("assistant", "Which kind?")])
     user.add_all([("system", "The shop closes at six."), ("user", "The brass one. What is its price?")])
@@ -216,6 +217,7 @@ def test_a_long_document_stays_in_the_conversation_for_the_next_questions(user: 
 def test_cache_markers_end_the_stable_part_and_stored_ones_do_not_add_up(
     user: User, sdks: Sdks, api: str, marked: list[str]
 ) -> None:
+    add_history(user)
     for number in range(7):
         part = {"type": "text", "text": f"Question {number}", "cache_control": {"type": "ephemeral"}}
         user.add_all([{"role": "user", "content": [part]}, *[("assistant", f"Answer {number}")] * (number < 6)])

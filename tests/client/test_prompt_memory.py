@@ -141,6 +141,7 @@ def test_matches_beyond_twenty_take_the_room_of_guesses(user: User) -> None:
 @pytest.mark.parametrize("api", FORMATS)
 @pytest.mark.parametrize("cache_markers", [False, True])
 def test_the_block_can_follow_the_system_prompt(user: User, api: str, *, cache_markers: bool) -> None:
+    add_history(user)
     tell(user, BOILER)
     said = ["Good day.", "Bonjour.", "My boiler is cold."]
     user.add_all(zip(("user", "assistant", "user"), said, strict=True))
@@ -174,7 +175,7 @@ def test_an_agents_files_are_not_called_memory_about_the_user(engram: Engram, us
     block = user.context(question, agent_id=agent, format="block")
 
     for text in (prompt["messages"][-1]["content"], block.text):
-        _, of_user, of_app = text.split(OPENING)
+        *_, of_user, of_app = text.split(OPENING)
         assert [each in of_user for each in ("about the user", "receipt.txt", "handbook")] == [True, True, False]
         assert [each in of_app for each in ("about the user", "receipt.txt", "30 days")] == [False, False, True]
     assert count_text_tokens(prompt) <= prompt.context.tokens

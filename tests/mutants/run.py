@@ -38,6 +38,7 @@ from tests.mutants import (
     of_learning,
     of_nodes,
     of_projections,
+    of_prompts,
     of_ranking,
     of_storage,
 )
@@ -59,6 +60,7 @@ MUTANTS: Sequence[Mutant] = (
     *of_hooks.MUTANTS,
     *of_files.MUTANTS,
     *of_ranking.MUTANTS,
+    *of_prompts.MUTANTS,
 )
 
 TEST_S = 20

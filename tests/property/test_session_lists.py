@@ -5,19 +5,20 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.events import TENANT_DEFAULT, SessionRestriction
 from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.session_lists import SessionList, refresh_session_list
 from engram.projections.primary.session_selection import select_sessions
-from tests.projections.histories import open_store, scratch_folder
+from tests.projections.histories import created, open_store, scratch_folder, session_deleted, to_entries
 from tests.property import test_projections, test_records
 
 
 @pytest.mark.slow
 @given(test_projections.HISTORIES | test_records.HISTORIES, st.integers(1, 3))
+@example(to_entries([created("a"), created("b"), session_deleted("a")]), 1)
 def test_no_change_and_no_deletion_is_missed(entries, batch) -> None:
     async def check(folder: Path) -> None:
         store, known = await open_store(folder), SessionList()

@@ -1,6 +1,6 @@
 """A user: messages, searches, contexts, facts and statements across that user's sessions, and the deletion of everything."""
 
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, Never
 
@@ -246,6 +246,7 @@ class AsyncUser:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
@@ -265,7 +266,7 @@ class AsyncUser:
         return await self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role, private=private,
+            memory_role=memory_role, keep_tools=keep_tools, private=private,
         )  # fmt: skip
 
     async def chat_context(

@@ -435,6 +435,7 @@ class Session:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
@@ -453,7 +454,8 @@ class Session:
         what is recalled, with today's date. Their beginning stays the same for several turns, so that the provider can cache it.
         `cache_markers` says where; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older ones may refuse
         it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. `private` says when
-        private messages are recalled: "never", "when_asked" (the default) or "always". The other options are those of `chat_context`.
+        private messages are recalled: "never", "when_asked" (the default) or "always". A long run keeps the calls and results of
+        the tools in `keep_tools` whole while they fit. The other options are those of `chat_context`.
 
             chat.add(question)
             reply = openai.chat.completions.create(model=MODEL, **chat.prompt()).choices[0].message
@@ -465,15 +467,17 @@ class Session:
         """
         if long_term_top_k is None and max_matches is None:
             max_matches = MATCHES_MAX
-        fields = {
+        fields: dict[str, object] = {
             "format": format, "system": system or None, "cache_markers": cache_markers, "max_tokens": max_tokens, "recall": recall,
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
         if memory_role is not None:  # a node of 0.4.0 refuses the field, even as null
             fields["memory_role"] = memory_role
-        if private is not None:  # and one of 0.5.0 this one
+        if private is not None:  # and one of 0.5.0 these
             fields["private"] = private
+        if keep_tools:
+            fields["keep_tools"] = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call))
 

@@ -19,7 +19,7 @@ BYTES_MAX: Final = 8 * 1024 * 1024
 MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
 
-DERIVED_BYTES: Final = 1_000
+DERIVED_BYTES: Final = 1_200
 ORDINAL_BYTES: Final = 40
 """The same for a value that was derived from a message, and for a number in a list."""
 

@@ -3,11 +3,14 @@
 # ruff: noqa: S608 - queries are put together from constants; values are always bound
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final
+
+import msgspec
 
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.provider_tools import find_paused_dialect
-from engram.chat_formats.tool_use import read_tool_ids
+from engram.chat_formats.tool_use import list_calls, read_tool_ids
 from engram.disk.database import Connection
 from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageRow
@@ -30,6 +33,13 @@ STARTS_EXCHANGE_SQL: Final = f"""
 ))
 """
 """The requests that end a private exchange. A picture right after the user's words, or after a result, belongs to those."""
+
+_NAMES_TOOL: Final = """
+role = 'assistant' AND EXISTS (
+  SELECT 1 FROM contents c, json_each(?) tool WHERE c.slot = messages.slot
+  AND (instr(c.original, tool.value) OR c.name = tool.value)
+)
+"""
 
 _ORDINALS: Final = (
     "SELECT ordinal FROM messages WHERE session_key = ? AND ordinal >= ? AND ordinal < ? AND {} ORDER BY ordinal"
@@ -73,20 +83,40 @@ def list_exchange_starts(connection: Connection, session_key: int, ordinals: ran
 
 
 def list_system_messages(connection: Connection, session_key: int, ordinals: range) -> list[int]:
-    """Return the ordinals of the app's messages."""
-    return _list_ordinals(connection, session_key, ordinals, "role = 'system'")
+    """Return the ordinals of the app's messages that have a text."""
+    return _list_ordinals(connection, session_key, ordinals, "role = 'system' AND tokens > 0")
 
 
 def list_turn_starts(connection: Connection, session_key: int, ordinals: range) -> list[int]:
     """Return the ordinals at which turns begin."""
     with snapshot(connection):
         starts = list_requests(connection, session_key, ordinals)
-        for ordinal in list_system_messages(connection, session_key, ordinals):
+        for ordinal in _list_ordinals(connection, session_key, ordinals, "role = 'system'"):
             if any(map(is_answer, messages_between(connection, session_key, 0, ordinal, 1, descending=True))):
                 starts.append(ordinal)
     return sorted(starts)
 
 
-def _list_ordinals(connection: Connection, session_key: int, ordinals: range, condition: str) -> list[int]:
-    rows = connection.execute(_ORDINALS.format(condition), (session_key, ordinals.start, ordinals.stop))
+@dataclass(frozen=True)
+class CallFinder:
+    """Lists the replies that call one of some tools. Equal finders share their entries in the cache."""
+
+    tools: frozenset[str]
+
+    def __call__(self, connection: Connection, session_key: int, ordinals: range) -> list[int]:
+        """Return their ordinals."""
+        names = msgspec.json.encode(sorted(self.tools)).decode()
+        with snapshot(connection):
+            return [
+                ordinal
+                for ordinal in _list_ordinals(connection, session_key, ordinals, _NAMES_TOOL, names)
+                for reply in messages_between(connection, session_key, ordinal, ordinal + 1, 1)
+                if any(call.name in self.tools for call in list_calls(reply))
+            ]
+
+
+def _list_ordinals(
+    connection: Connection, session_key: int, ordinals: range, condition: str, *values: str
+) -> list[int]:
+    rows = connection.execute(_ORDINALS.format(condition), (session_key, ordinals.start, ordinals.stop, *values))
     return [ordinal for (ordinal,) in rows]

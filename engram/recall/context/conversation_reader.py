@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 
 from engram.projections.primary.conversation import OPENING_MESSAGES_MAX, QUESTION_LOOKBACK_MESSAGES, Conversation
 from engram.projections.primary.rows import MessageKey, MessageRow, SessionRow
-from engram.projections.primary.speaker_role import speaker_role
+from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.projections.primary.turns import OrdinalQuery
 from engram.recall.context.packing.budget_fill import LONG_MESSAGE_TOKENS
 from engram.recall.context.recent_messages import (
@@ -81,9 +81,13 @@ async def read_conversation_messages(
     stored, is_whole = conversation.recent, len(conversation.recent) < count + LOOK_BACK_MESSAGES
     while not is_whole and _is_within_tool_turn(stored) and not _fills_budget(stored, request):
         stored, is_whole = await _prepend_earlier_messages(reads, stored, request)
-    while True:
+    messages: Sequence[MessageRow] = stored
+    is_one_turn = _is_within_tool_turn(stored)  # then they are in order, and need not be decoded
+    while not is_one_turn:
         messages, lacks_call = move_resumed_turns(stored)
         needed = count + LOOK_BACK_MESSAGES + find_latest_turns(messages, count).uncounted
+        if request.prompt is not None and any(map(has_user_text, stored)):
+            needed = 0  # a prompt reads the earlier turns by itself
         if is_whole or (len(stored) >= needed and not lacks_call) or _fills_budget(stored, request):
             break
         stored, is_whole = await _prepend_earlier_messages(reads, stored, request)

@@ -5,24 +5,36 @@ first turn instead, except after a mere greeting. A second block then has what o
 files, or a secret that it asks for. With OpenAI's cache markers, the arguments also have `prompt_cache_options`.
 """
 
+from collections.abc import Sequence
+
+from engram.chat_formats.decoding import decode
+from engram.chat_formats.reasoning_fields import add_required_fields
 from engram.chat_formats.render import Message
 from engram.errors import InvalidError
 from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.layout.render import join_sections
 from engram.recall.context.packing.cache_markers import TEXT_TYPES, add_marker, choose_marked_positions
 from engram.recall.context.packing.prompt_turns import build_prompt_turns
 from engram.recall.context.request import PromptRequest
+from engram.recall.prompt.memory import PackedMemory
 from engram.recall.prompt.packing import PackedPrompt
+from engram.recall.prompt.shortening import split_mark
 
 
-def build_arguments(packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest) -> Message:
-    """Return the arguments. Raises InvalidError if the budget had no room for the question."""
+def build_arguments(
+    packed: PackedPrompt, question: MessageRow | None, prompt: PromptRequest, stored: Sequence[MessageRow]
+) -> Message:
+    """Return the arguments, given the latest `stored` messages. Raises InvalidError if the budget had no room for the question."""
     head = _build_system_messages(packed, prompt)
     messages = _build_turns(packed, question, prompt)
+    if prompt.format == "openai":
+        messages = add_required_fields(messages, (decode(each).sent for each in stored if each.role == "assistant"))
     if prompt.cache_markers:
         # After a system message that changes with each question, only the steps of one turn begin alike.
         changes_early = prompt.memory_role == "system" and packed.memory.depends_on_question
-        for position in choose_marked_positions(messages, prompt.format):
+        has_note = question is None or bool(_join_changing_notes(packed.memory, prompt)) or changes_early
+        for position in choose_marked_positions(messages, prompt.format, last_turn_stays=not has_note):
             if not changes_early or position == len(messages) - 1:
                 messages[position] = add_marker(messages[position], prompt.format)
     if prompt.format == "anthropic":
@@ -57,16 +69,34 @@ def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: Prom
     if question is not None and not conversation:
         raise InvalidError("max_tokens is too small for the last message, even if that is shortened")
     notes = dict(window.notes)
-    is_users = prompt.memory_role == "user"
-    changing = join_sections([memory.context.block.text if is_users else "", memory.time_note])
+    changing = _join_changing_notes(memory, prompt)
     last_note = ""
+    is_running = bool(conversation) and speaker_role(conversation[-1]) == "tool"
     if question is not None:
         _prepend_note(notes, question.ordinal if question.ordinal in ordinals else ordinals[0], changing)
+    elif is_running and not (memory.depends_on_question or memory.time_note):
+        # The system prompt is the task, and a note at the end would interrupt the run.
+        _prepend_note(notes, ordinals[0], changing)
     else:
         last_note = changing
-    if is_users and ordinals:
+    if prompt.memory_role == "user" and ordinals:
         _prepend_note(notes, ordinals[0], memory.stable_block.text)
+    # A model copies what it finds in its own turn, so the mark of a shortened reply begins the next one.
+    for position, message in enumerate(conversation):
+        text, mark = split_mark(message)
+        if not (mark and message.role == "assistant" and message.ordinal in packed.compacted_tokens):
+            continue
+        conversation[position] = message._replace(text=text or "…")
+        if position + 1 < len(ordinals):
+            _prepend_note(notes, ordinals[position + 1], mark)
+        else:
+            last_note = join_sections([mark, last_note])
     return build_prompt_turns(conversation, notes, window.left_out_tokens, last_note, prompt.format)
+
+
+def _join_changing_notes(memory: PackedMemory, prompt: PromptRequest) -> str:
+    """Return what stands before the question, and is gone from there in the next turn."""
+    return join_sections([memory.context.block.text if prompt.memory_role == "user" else "", memory.time_note])
 
 
 def _prepend_note(notes: dict[int, str], ordinal: int, text: str) -> None:

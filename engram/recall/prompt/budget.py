@@ -67,7 +67,12 @@ class TurnMemory(NamedTuple):
     """It has been the same since the replies had so many."""
 
 
-def divide_budget(chat: Chat, memory: MemorySize, task_tokens: int = 0) -> Reservation:
+def is_short(chat: Chat) -> bool:
+    """Return whether a chat fits beside any memory."""
+    return chat.tokens_from[0] <= chat.room * (1 - MEMORY_SHARE_MAX)
+
+
+def divide_budget(chat: Chat, memory: MemorySize, task_tokens: int) -> Reservation:
     """Return what a chat leaves to its memory. `task_tokens` stay however the chat is shortened."""
 
     def reserve(recall_tokens: int) -> int:

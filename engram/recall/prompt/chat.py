@@ -1,5 +1,6 @@
 """The chat of a prompt: the app's words, the messages up to the question, and what each of them costs. Pure."""
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate, pairwise
@@ -7,7 +8,7 @@ from typing import Final, NamedTuple
 
 from engram.errors import InvalidError
 from engram.inference.tokens import TokenCounter
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageRow, message_key
 from engram.projections.primary.turns import (
     find_turn_starts,
     is_request,
@@ -61,6 +62,34 @@ class History(NamedTuple):
     hidden: HiddenTurns = HiddenTurns()
 
 
+class Pin(NamedTuple):
+    """A message that can stay before a cut, and what it costs there."""
+
+    message: MessageRow
+    tokens: int
+
+
+class Pins(NamedTuple):
+    """Those of a chat."""
+
+    task: Sequence[Pin] = ()
+    system: Sequence[Pin] = ()
+    system_tokens: int = 0
+    """The room for those, wherever the cut is."""
+
+    @property
+    def tokens(self) -> int:
+        """What a window that is cut leaves for them."""
+        return sum(pin.tokens for pin in self.task) + self.system_tokens
+
+    def list_before(self, ordinal: int) -> list[MessageRow]:
+        """Return the task and the latest system messages that fit. An older one alone may have been revoked."""
+        newest_first = [pin for pin in reversed(self.system) if pin.message.ordinal < ordinal]
+        count = bisect_right([*accumulate(pin.tokens for pin in newest_first)], self.system_tokens)
+        messages = (pin.message for pin in (*self.task, *newest_first[:count]))
+        return sorted((each for each in messages if each.ordinal < ordinal), key=message_key)
+
+
 class Chat(NamedTuple):
     """All that the window of a prompt is chosen from."""
 
@@ -84,6 +113,9 @@ class Chat(NamedTuple):
     room: int
     """What the app's words leave of the budget."""
     window_count: int
+    pins: Pins = Pins()
+    kept_calls: Sequence[int] = ()
+    """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
 
 
 def prepare_chat(
@@ -103,7 +135,7 @@ def prepare_chat(
     opening_ordinals = {message.ordinal for message in opening}
     stored = [message for message in history.messages if message.ordinal not in opening_ordinals]
     if turn.question is None and all(message.role == "system" for message in stored):  # the assistant speaks first
-        opening += stored
+        opening += [message for message in stored if message.text]
         stored = []
     if prompt.system:
         opening.insert(0, _build_system_message(prompt.system, sources, max_tokens, tokens))

@@ -1,22 +1,22 @@
 """Compaction: chooses how much is shown of each step before the last batch of a run. Pure.
 
-The room is given away in this order, each time from the newest step back:
+The room is given away in this order:
 
 1. what the user has said, with the answer before each message, the first task, and the agent's plan for it;
-2. a few whole steps;
-3. a line for each step, then its outcome, and then the ids in its results;
-4. the real calls with shortened results, and then whole steps.
+2. the app's messages between steps, and the steps of the tools that it wants kept;
+3. the other steps, as `working_set` orders them.
 """
 
 import math
 from collections.abc import Collection, Iterator, Sequence
-from enum import IntEnum
+from itertools import takewhile
 from typing import Final
 
 from engram.recall.prompt.chat import LABEL_TOKENS
 from engram.recall.prompt.outlines import Outline
-from engram.recall.prompt.run import Step
+from engram.recall.prompt.run import Run
 from engram.recall.prompt.step_lines import HEADING_TOKENS
+from engram.recall.prompt.working_set import Form, share_room
 
 TASKS_SHARE: Final = 7 / 8
 CUT_TASK_SHARE: Final = 2 / 3
@@ -29,11 +29,8 @@ ANSWERS_SHARE: Final = 1 / 3
 """Within this part of it, those answers are whole: "Yes, do that" means the plan before it."""
 
 PLANS_SHARE: Final = 1 / 6
-RECENT_SHARE: Final = 1 / 4
-"""Of what is left each time: for plans, and for whole steps."""
-
-PREVIOUS_SHARE: Final = 1 / 2
-"""The step right before the batch may take more, or an agent could never compare two long results."""
+SYSTEM_SHARE: Final = 1 / 6
+"""Of what is left each time: for plans, and for the app's messages between steps."""
 
 REQUEST_SHARE: Final = 1 / 24
 REQUEST_TOKENS_MIN: Final = 100
@@ -41,27 +38,16 @@ ANSWER_TOKENS: Final = 48
 """What stays of a long message that has no room to be whole."""
 
 
-class Form(IntEnum):
-    """How a step is shown."""
-
-    OMITTED = 0
-    LINE = 1
-    LINE_WITH_OUTCOME = 2
-    LINE_WITH_IDS = 3
-    SHORTENED = 4
-    WHOLE = 5
-
-
 class Compaction:
-    """The form of each of the `steps`, so that they cost at most `room`. `task` is the ordinal of the first request.
+    """The form of each step of a run, so that they cost at most `room`.
 
-    A lower `limit` makes room for a long newest step, and takes nothing from the tasks.
+    A lower `limit` makes room for the first step of a batch, and takes nothing from the tasks.
     """
 
-    def __init__(self, steps: Sequence[Step], room: int, task: int | None, limit: int | None = None) -> None:
-        self.steps = steps
+    def __init__(self, run: Run, room: int, limit: int | None = None) -> None:
+        self.steps = steps = run.steps
         self.forms = [Form.OMITTED] * len(steps)
-        self.spent = LABEL_TOKENS + HEADING_TOKENS
+        self.spent = LABEL_TOKENS
         self._room = room
         self._request_tokens = max(int(room * REQUEST_SHARE), REQUEST_TOKENS_MIN)
         self._spoken = [step.list_spoken() for step in steps]
@@ -69,12 +55,13 @@ class Compaction:
         """The tokens of the messages that stay even if their steps do not, by ordinal."""
         exchanges = list(self._list_exchanges())
         requests = [exchange[0] for exchange in exchanges]
-        tasks = self._keep_tasks(requests, task)
+        tasks = self._keep_tasks(requests, run.task)
         self.task_tokens = self.spent
         self._room = room if limit is None else min(room, limit)
         self._keep_exchanges(exchanges)
         self._keep_plans({each.ordinal for each in (*tasks, *requests[:2]) if each.ordinal in self._kept})
-        self._fill()
+        self._keep_system_messages()
+        self._fill(run.kept_tools)
 
     def list_spoken(self, position: int) -> Iterator[tuple[Outline, int]]:
         """Yield the messages that are shown of a step that is a line or omitted, each with its tokens."""
@@ -133,7 +120,7 @@ class Compaction:
 
         A system message after an answer begins a turn, too.
         """
-        later_text = ""
+        later_text: str | None = None
         for position in reversed(range(len(self.steps))):
             for message in reversed(self._spoken[position]):
                 answers = [each for each in self._spoken[position - 1][-1:] if position and each.kind == "reply"]
@@ -152,47 +139,62 @@ class Compaction:
         self._kept[message.ordinal] = max(tokens, before or 0)
         return True
 
-    def _fill(self) -> None:
-        newest_first = range(len(self.steps))[::-1]
-        recent_max = self.spent + int((self._room - self.spent) * RECENT_SHARE)
-        for position in newest_first[:1]:
-            self._raise(position, Form.WHOLE, self.spent + int((self._room - self.spent) * PREVIOUS_SHARE))
-        for position in newest_first:
-            if not self._raise(position, Form.WHOLE, recent_max):
-                break
-        for form in (Form.LINE, Form.LINE_WITH_OUTCOME, Form.LINE_WITH_IDS, Form.SHORTENED, Form.WHOLE):
-            for position in newest_first:
-                is_oversized = form is Form.WHOLE and self.steps[position].tokens > self._room * RECENT_SHARE
-                if not self._raise(position, form, self._room) and not is_oversized:
-                    return
+    def _keep_system_messages(self) -> None:
+        """They have a share of their own, since an app may add one to every step. Of equal ones, the last is enough."""
+        spent_max = self.spent + (self._room - self.spent) * SYSTEM_SHARE
+        messages = (each for spoken in self._spoken for each in spoken if each.kind == "system")
+        distinct = {each.short_text or each.ordinal: each for each in messages}
+        newest_first = sorted(distinct.values(), key=lambda each: -each.ordinal)
+        kept = list(takewhile(lambda each: self._keep(each, self._count_short_form(each), spent_max), newest_first))
+        for message in kept:
+            self._keep(message, message.spoken_tokens, spent_max)
 
-    def _raise(self, position: int, form: Form, spent_max: int) -> bool:
-        """Give a step at least this form, if all then costs at most `spent_max`."""
-        if form <= self.forms[position]:
+    def _fill(self, kept_tools: frozenset[str]) -> None:
+        for position in reversed(range(len(self.steps))):
+            if not kept_tools.isdisjoint(self.steps[position].tools):
+                self._raise(position, Form.WHOLE)
+        share_room(self.steps, self._room - self.spent, self._raise)
+
+    def _raise(self, position: int, form: Form) -> bool:
+        """Give a step at least this form, if there is room."""
+        before = self.forms[position]
+        if form <= before:
             return True
-        spent = self.spent + self._count(position, form) - self._count(position, self.forms[position])
-        if spent > spent_max:
+        changes_marks = before is Form.OMITTED or before < Form.SHORTENED <= form
+        neighbours = (position, position + 1) if changes_marks else ()
+        spent = self.spent - self._count(position, before) - sum(map(self._count_marks, neighbours))
+        self.forms[position] = form
+        spent += self._count(position, form) + sum(map(self._count_marks, neighbours))
+        if spent > self._room:
+            self.forms[position] = before
             return False
         self.spent = spent
-        self.forms[position] = form
         return True
+
+    def _count_marks(self, position: int) -> int:
+        """Return the tokens of what stands before a step: the mark of a gap, and the heading of a list of lines."""
+        if position == len(self.steps) or self.forms[position] is Form.OMITTED:
+            return 0
+        step = self.steps[position]
+        previous_form = self.forms[position - 1] if position else Form.WHOLE
+        follows_gap = step.follows_gap or previous_form is Form.OMITTED
+        follows_line = previous_form < Form.SHORTENED and self.steps[position - 1].messages[-1].kind == "result"
+        is_line = self.forms[position] < Form.SHORTENED and step.has_actions
+        return LABEL_TOKENS * follows_gap + HEADING_TOKENS * (is_line and (follows_gap or not follows_line))
 
     def _count(self, position: int, form: Form) -> int:
         step = self.steps[position]
-        if form is Form.OMITTED:
-            return sum([tokens + _count_gap(message) for message, tokens in self._grant(position, form)])
-        tokens = LABEL_TOKENS * step.follows_gap
         if form is Form.WHOLE:
-            return tokens + step.tokens
+            return step.tokens
         if form is Form.SHORTENED:
-            return tokens + step.shortened_tokens
-        tokens += sum([granted for _, granted in self._grant(position, form)])
-        if step.has_actions:
-            before = self.steps[position - 1].messages[-1]
-            begins_list = step.follows_gap or before.kind != "result"
-            tokens += step.line_tokens + HEADING_TOKENS * begins_list
+            return step.shortened_tokens
+        tokens = 0
+        for message, granted in self._grant(position, form) if self._spoken[position] else ():
+            tokens += granted + (_count_gap(message) if form is Form.OMITTED else 0)
+        if step.has_actions and form is not Form.OMITTED:
+            tokens += step.line_tokens
             tokens += step.outcome_tokens if form >= Form.LINE_WITH_OUTCOME else 0
-        return tokens + (step.result_id_tokens if form is Form.LINE_WITH_IDS else 0)
+        return tokens
 
 
 def _count_gap(message: Outline) -> int:

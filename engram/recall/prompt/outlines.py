@@ -4,16 +4,22 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
+from engram.chat_formats.decoding import decode
+from engram.chat_formats.reasoning_fields import (
+    is_reasoning_item,
+    needs_reasoning_item,
+)
 from engram.chat_formats.render import Dialect
+from engram.chat_formats.tool_use import list_calls
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import is_request
 from engram.recall.context.layout.render import INDENT, format_turn_prefix
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.originals import read_item
-from engram.recall.context.packing.tool_calls import count_structure_tokens, drop_thinking
-from engram.recall.prompt.shortening import keep_words, shorten_action
-from engram.recall.prompt.step_lines import Detail, LineParts, format_line, read_line_parts
+from engram.recall.context.packing.tool_calls import count_structure_tokens
+from engram.recall.prompt.shortening import drop_pictures, drop_reasoning, keep_words, shorten_action
+from engram.recall.prompt.step_lines import ARGUMENTS_CHARACTERS, Detail, LineParts, format_line, read_line_parts
 
 ID_FIELD_TOKENS: Final = 4
 MADE_UP_ID_TOKENS: Final = 12
@@ -34,18 +40,29 @@ class Outline(NamedTuple):
     """Whether it is one of the items that make up a response of the Responses API."""
     when_ms: int
     tokens: int
-    """Whole, without the thinking that counts only in its batch."""
-    thinking_tokens: int
+    """Whole, without the reasoning, which stays only in its batch."""
+    reasoning_tokens: int
     shortened_tokens: int
     line_tokens: int
     outcome_tokens: int
-    result_id_tokens: int
-    """What these details add to its line."""
+    """What the details add to its line."""
     spoken_tokens: int
     """Without calls and results."""
     line: LineParts
-    short_text: str
-    """That of a short request, to recognize a repetition."""
+    short_text: str | None
+    """That of a short request or system message, to recognize a repetition."""
+    caption_tokens: int
+    """Of a request with pictures, without those; else 0."""
+    tools: tuple[str, ...]
+    """The names of those that it calls."""
+    has_long_arguments: bool
+    """Whether its line has little of them."""
+    has_complete_line: bool
+    is_reasoning: bool
+    needs_reasoning: bool
+    """Whether it is an item of reasoning, or one that is invalid without that."""
+    is_screenshot: bool = False
+    """Whether it is a user's picture right after a result, which Chat Completions cannot have in the result itself."""
 
 
 @dataclass(frozen=True)
@@ -69,31 +86,39 @@ class Outliner:
         return tokens
 
     def _outline(self, stored: MessageRow) -> Outline:
-        message = drop_thinking(stored)
+        message = drop_reasoning(stored)
+        item = read_item(message, self.dialect) if message.role == "assistant" else {}
+        is_reasoning = is_reasoning_item(item)
         line = read_line_parts(message)
         kind = _classify(message, line)
-        tokens = self.count(message)
+        tokens = 0 if is_reasoning else self.count(message)
         id_tokens = MADE_UP_ID_TOKENS * sum(not each.call_id for each in (*line.calls, *line.results))
 
         def count_form(form: MessageRow) -> int:
             return tokens if form is message else self.count(form)
 
         line_tokens = self._count_line(message.ordinal, line, Detail.NONE)
-        is_request = kind == "request"
+        is_compared = kind in {"request", "system"} and len(message.text) <= COMPARED_CHARACTERS_MAX
+        has_pictures = kind == "request" and not line.results and decode(message).has_media
         return Outline(
             ordinal=message.ordinal,
             kind=kind,
             is_item=kind == "reply" and bool(read_item(message, "responses")),
             when_ms=message.when_ms,
             tokens=tokens + id_tokens,
-            thinking_tokens=count_form(stored) - tokens,
+            reasoning_tokens=max(self.count(stored) - tokens, 0),
             shortened_tokens=min(count_form(shorten_action(message, self.tokens)), tokens) + id_tokens,
             line_tokens=line_tokens,
             outcome_tokens=self._count_line(message.ordinal, line, Detail.OUTCOME) - line_tokens,
-            result_id_tokens=sum(self.tokens.count(result.ids) for result in line.results),
             spoken_tokens=0 if kind == "result" else count_form(keep_words(message, self.tokens)),
             line=line,
-            short_text=message.text if is_request and len(message.text) <= COMPARED_CHARACTERS_MAX else "",
+            short_text=message.text if is_compared else None,
+            caption_tokens=self.count(drop_pictures(message, self.tokens)) if has_pictures else 0,
+            tools=tuple(call.name[:COMPARED_CHARACTERS_MAX] for call in list_calls(message)),
+            has_long_arguments=any(len(str(call.arguments)) > ARGUMENTS_CHARACTERS for call in list_calls(message)),
+            has_complete_line=line.is_complete,
+            is_reasoning=is_reasoning,
+            needs_reasoning=needs_reasoning_item(item),
         )
 
     def _count_line(self, ordinal: int, line: LineParts, detail: Detail) -> int:
@@ -107,4 +132,4 @@ def _classify(message: MessageRow, line: LineParts) -> Kind:
         return "reply"
     if message.role == "system":
         return "system"
-    return "result" if line.results and not has_user_text(message) else "request"
+    return "result" if line.results and not is_request(message) else "request"

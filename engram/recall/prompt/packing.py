@@ -29,6 +29,7 @@ from engram.recall.prompt.budget import (
     MemorySize,
     Reservation,
     divide_budget,
+    is_short,
     leave_for_replies,
     shrink_guesses,
 )
@@ -134,9 +135,7 @@ class PromptPacker:
             packed = self._windows.pack(window, memory_tokens)
         # What is shown only in part can be recalled. The replies must not change the memory.
         end = self._chat.messages[-1].ordinal
-        whole = [
-            each for each in packed.conversation if each.ordinal <= end and each.ordinal not in window.left_out_tokens
-        ]
+        whole = [each for each in packed.conversation if each.ordinal <= end and each.ordinal not in window.shortened]
         budget = min(memory_tokens, self._max_tokens - packed.tokens)
         memory = self.memory._replace(small_memory=None).pack(replace(packed, conversation=whole), budget)
         return PackedPrompt(packed, memory, window.left_out_tokens)
@@ -147,13 +146,12 @@ class PromptPacker:
 
     @property
     def window_reservation(self) -> Reservation:
-        """A short chat fits beside any memory, which then need not be measured."""
-        is_short = self._chat.tokens_from[0] <= self._chat.room * (1 - MEMORY_SHARE_MAX)
-        return NO_RESERVATION if is_short and not self._late_results else self._reservation
+        """Beside a short chat, the memory need not be measured."""
+        return NO_RESERVATION if is_short(self._chat) and not self._late_results else self._reservation
 
     @cached_property
     def _reservation(self) -> Reservation:
-        return divide_budget(self._chat, self._memory_size)
+        return divide_budget(self._chat, self._memory_size, self._chat.pins.tokens)
 
     @cached_property
     def _memory_size(self) -> MemorySize:

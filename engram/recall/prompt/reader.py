@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from engram.chat_formats.decoding import decode_once
 from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.projections.primary.turns import CallFinder
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.packing.response import Context
@@ -15,7 +16,7 @@ from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled, run_packing
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.budget import MemorySize, divide_budget
+from engram.recall.prompt.budget import MemorySize, divide_budget, is_short
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.prompt.follow_ups import carry_memories
@@ -23,6 +24,7 @@ from engram.recall.prompt.history import mark_old_turns, read_history
 from engram.recall.prompt.memory import MemoryPacker, count_stored_tokens
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker
+from engram.recall.prompt.pins import choose_pins, read_pin_candidates
 from engram.recall.prompt.run import Run, count_task_tokens, find_valid_thinking
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_reader import read_run
@@ -30,8 +32,12 @@ from engram.recall.prompt.run_window import build_run_window
 from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
 from engram.recall.prompt.small_memory import recall_small_memory
 from engram.recall.prompt.window import find_first_ordinal, find_window_start, needs_compaction, take_latest_messages
+from engram.session_ids import is_default_session
 
 T = TypeVar("T")
+
+STEPS_PER_MESSAGE: Final = 2
+"""Laying out so many steps takes as long as packing a message."""
 
 
 async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
@@ -55,16 +61,19 @@ async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     messages_max = 4 * (prompt.window_count or WINDOW_COUNT_MAX)
     history = await read_history(steps.loader.reads, sources, turn.question, max_tokens, messages_max)
     history = await mark_old_turns(history, steps, sources.session, request.private)
-    run = partial(run_packing, tokens=max_tokens, message_count=len(history.messages) + len(turn.replies))
-    chat = await run(partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens))
+    prepare = partial(prepare_chat, history, sources, turn, prompt, max_tokens, steps.tokens)
+    chat = await run_packing(prepare, max_tokens, len(history.messages))
     reader = _PromptReader(turns, steps, request, prompt, sources, chat, turn)
+    chat = await reader.add_kept_messages()
+    reader = reader._replace(chat=chat)
 
     # 3. Recall, and fill the budget. A long chat is cut, and a long run is compacted.
-    is_run = needs_compaction(chat, divide_budget(chat, MemorySize()))
+    is_run = needs_compaction(chat, divide_budget(chat, MemorySize(), chat.pins.tokens))
     recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat())
 
     # 4. Put all into the provider's format.
-    arguments = await run(partial(build_arguments, packed, turn.question, prompt))
+    build = partial(build_arguments, packed, turn.question, prompt, [*history.messages, *turn.replies])
+    arguments = await run_packing(build, max_tokens, len(packed.window.conversation))
     return replace(steps.build_response(recalled, packed.join()), arguments=arguments, index=turns.log_index)
 
 
@@ -85,11 +94,24 @@ class _PromptReader(NamedTuple):
     chat: Chat
     turn: OpenTurn
 
+    async def add_kept_messages(self) -> Chat:
+        """Return the chat with what must stay of its earlier part."""
+        chat, reads = self.chat, self.turns.loader.reads
+        if not chat.messages:
+            return chat
+        if self.prompt.keep_tools:
+            calls = await reads.find_ordinals(self._session, self._end, CallFinder(self.prompt.keep_tools))
+            chat = chat._replace(kept_calls=calls)
+        if is_short(chat) or self.prompt.window_count or is_default_session(self._session.session_id):
+            return chat
+        candidates = await read_pin_candidates(reads, self._session, chat)
+        return chat._replace(pins=await self._run(partial(choose_pins, chat, candidates, self._outliner)))
+
     async def pack_chat(self) -> tuple[Recalled, PackedPrompt]:
         """Return the prompt of a chat that is whole or cut, unless the memory or the replies call for compaction."""
         chat = self.chat
         # Recall what lies outside the likely window.
-        likely_start = find_window_start(chat, divide_budget(chat, MemorySize()))
+        likely_start = find_window_start(chat, divide_budget(chat, MemorySize(), chat.pins.tokens))
         recalled, packer = await self._recall(chat.messages[likely_start:], is_whole=likely_start == 0)
 
         # Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
@@ -124,7 +146,10 @@ class _PromptReader(NamedTuple):
             self.request, self.sources._replace(opening=chat.opening, recent=window, task=task)
         )
         recalled = await carry_memories(steps, recalled)
-        small_memory = await recall_small_memory(steps, recalled) if is_whole and chat.is_complete and window else None
+        # A turn that has outgrown the budget needs its first layout only to tell which thinking is still valid.
+        needs_layout = self.turn.is_complete or self.turn.thinking_start is not None
+        has_small_memory = is_whole and chat.is_complete and window and needs_layout
+        small_memory = await recall_small_memory(steps, recalled) if has_small_memory else None
         memory = MemoryPacker(
             recalled.candidates, self.request.max_tokens, steps.tokens, small_memory, count_stored_tokens(recalled)
         )
@@ -136,7 +161,8 @@ class _PromptReader(NamedTuple):
         memory_tokens = await self._run(
             partial(packer.reserve_beside_run, count_task_tokens(run, self.chat.room), had_window=start is not None)
         )
-        layout = await self._run(partial(lay_out_run, run, self.chat.room, memory_tokens, utc_offset_min))
+        lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens, utc_offset_min)
+        layout = await run_packing(lay_out, self.request.max_tokens, len(run.steps) // STEPS_PER_MESSAGE)
         rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}
 
         def pack() -> PackedPrompt:
@@ -147,19 +173,25 @@ class _PromptReader(NamedTuple):
                 thinking.update(filter(self.turn.keeps_thinking, valid))
             return packer.pack_compacted(build_run_window(layout, rows, thinking, self._outliner), memory_tokens)
 
-        return await run_packing(pack, self.request.max_tokens, len(rows))
+        longest_tokens = max((row.tokens for row in rows.values()), default=0)  # a result is read whole to shorten it
+        return await run_packing(pack, max(self.request.max_tokens, longest_tokens), len(rows))
 
     async def _read_run(self) -> Run:
-        end = max(message.ordinal for message in (*self.chat.messages, *self.turn.replies)) + 1
-        ordinals = range(find_first_ordinal(self.chat), end)
+        ordinals = range(find_first_ordinal(self.chat), self._end)
         finder = SensitiveMessageFinder(self.steps.mask_codes)
-        return await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner, finder)
+        run = await read_run(self.turns.loader.reads, self._session, ordinals, self.chat, self._outliner, finder)
+        return run._replace(kept_tools=self.prompt.keep_tools)
 
     async def _read_messages(self, ordinals: Iterable[int]) -> list[MessageRow]:
         return await self.turns.loader.reads.messages_at([(self._session.session_key, each) for each in ordinals])
 
     async def _run(self, pack: Callable[[], T]) -> T:
-        return await run_packing(pack, self.request.max_tokens, len(self.chat.messages) + len(self.turn.replies))
+        reply_count = len(self.turn.replies) if self.turn.is_complete else 0
+        return await run_packing(pack, self.request.max_tokens, len(self.chat.messages) + reply_count)
+
+    @property
+    def _end(self) -> int:
+        return max(message.ordinal for message in (*self.chat.messages, *self.turn.replies)) + 1
 
     @property
     def _outliner(self) -> Outliner:

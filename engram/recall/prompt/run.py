@@ -8,9 +8,6 @@ from typing import Final, NamedTuple
 from engram.recall.context.layout.render import format_date
 from engram.recall.prompt.outlines import Outline
 
-BATCH_SHARE: Final = 1 / 3
-"""Of what the task leaves. With a smaller batch more of the old steps are shown, but they are billed anew more often."""
-
 TASK_SHARE_MAX: Final = 3 / 4
 """A longer task is cut, and claims no room."""
 
@@ -28,17 +25,26 @@ class Step:
     """Whether messages before it were not read, or are hidden."""
     has_actions: bool = False
     """Whether it has calls or results."""
+    has_results: bool = False
+    tools: tuple[str, ...] = ()
+    has_long_arguments: bool = False
+    has_complete_line: bool = True
+    needs_reasoning: bool = False
     tokens: int = 0
-    tokens_with_thinking: int = 0
+    tokens_with_reasoning: int = 0
     shortened_tokens: int = 0
     line_tokens: int = 0
     outcome_tokens: int = 0
-    result_id_tokens: int = 0
 
     @property
     def ordinal(self) -> int:
         """That of its first message."""
         return self.messages[0].ordinal
+
+    @property
+    def result_checksums(self) -> list[int]:
+        """Those of its long results."""
+        return [result.checksum for each in self.messages for result in each.line.results if result.checksum]
 
     @property
     def is_paired(self) -> bool:
@@ -65,6 +71,8 @@ class Run(NamedTuple):
     """The ordinal from which batches are counted."""
     task: int | None
     """The ordinal of the first request; None in a session that never ends."""
+    kept_tools: frozenset[str] = frozenset()
+    """The steps that call these are whole while they fit."""
 
     def list_requests(self) -> list[Outline]:
         """Return the user's first message, if that is the task, and the latest ones."""
@@ -76,26 +84,48 @@ class Run(NamedTuple):
 def split_into_steps(outlines: Iterable[Outline], gaps: Collection[int]) -> list[Step]:
     """Return the steps. `gaps` has the ordinals before which messages are missing."""
     steps: list[Step] = []
-    for outline in outlines:
+    captions = {""}
+    for stored in outlines:
+        outline = stored
         follows_gap = outline.ordinal in gaps
+        if outline.caption_tokens and steps and steps[-1].messages[-1].kind == "result":
+            outline = _to_screenshot(outline, captions)
         if follows_gap or not steps or not _continues(steps[-1], outline):
             steps.append(Step([], follows_gap))
         step = steps[-1]
         step.messages.append(outline)
         step.has_actions |= bool(outline.line.calls or outline.line.results)
         step.tokens += outline.tokens
-        step.tokens_with_thinking += outline.tokens + outline.thinking_tokens
+        step.tokens_with_reasoning += outline.tokens + outline.reasoning_tokens
         step.shortened_tokens += outline.shortened_tokens
         step.line_tokens += outline.line_tokens
         step.outcome_tokens += outline.outcome_tokens
-        step.result_id_tokens += outline.result_id_tokens
+        step.has_results |= bool(outline.line.results)
+        step.tools += outline.tools
+        step.has_long_arguments |= outline.has_long_arguments
+        step.has_complete_line &= outline.has_complete_line
+        step.needs_reasoning |= outline.needs_reasoning
+    for step in steps:
+        if step.needs_reasoning:
+            step.shortened_tokens += step.tokens_with_reasoning - step.tokens
+            step.tokens = step.tokens_with_reasoning
     return steps
+
+
+def _to_screenshot(request: Outline, captions: set[str]) -> Outline:
+    """It is a result of its step, unless it has words that are not yet among the `captions`: a user may have said those."""
+    is_result = request.short_text in captions
+    captions.add(request.short_text or "")
+    tokens = request.caption_tokens
+    return request._replace(
+        kind="result" if is_result else "request", is_screenshot=True, spoken_tokens=tokens, shortened_tokens=tokens
+    )
 
 
 def _continues(step: Step, outline: Outline) -> bool:
     if outline.kind == "reply":
         return outline.is_item and step.messages[-1].is_item
-    return bool(outline.line.results) and step.messages[0].kind == "reply"
+    return (outline.kind == "result" or bool(outline.line.results)) and step.messages[0].kind == "reply"
 
 
 def count_task_tokens(run: Run, room: int) -> int:
@@ -105,15 +135,19 @@ def count_task_tokens(run: Run, room: int) -> int:
     return min(unit * round(max(sizes, default=0) / unit), room)
 
 
-def find_last_batch(steps: Sequence[Step], anchor: int, batch_tokens: int) -> int:
-    """Return the position of the last batch. Batches are counted from the ordinal `anchor`, so a new step moves none."""
+def find_last_batch(steps: Sequence[Step], anchor: int, growth_tokens: int) -> tuple[int, int]:
+    """Return the position and the room of the last batch, which can grow by `growth_tokens` after a first step of that size.
+
+    Batches are counted from the ordinal `anchor`, so a new step moves none.
+    """
     start = next((at for at, step in enumerate(steps) if step.messages[-1].ordinal >= anchor), len(steps))
-    tokens = 0
+    tokens = room = 0
     for position in range(start, len(steps)):
-        tokens += steps[position].tokens_with_thinking
-        if tokens > batch_tokens:
-            start, tokens = position, steps[position].tokens_with_thinking
-    return start
+        tokens += steps[position].tokens_with_reasoning
+        if tokens > room:
+            start, tokens = position, steps[position].tokens_with_reasoning
+            room = min(tokens, growth_tokens) + growth_tokens
+    return start, room
 
 
 def find_valid_thinking(
@@ -132,7 +166,7 @@ def find_valid_thinking(
             continue
         if step in later_steps and reply_tokens > reply_room:
             valid.add(step.ordinal)
-        reply_tokens += step.tokens_with_thinking
+        reply_tokens += step.tokens_with_reasoning
         if not step.is_paired:  # a prompt may have less of it than was counted
             valid.clear()
             reply_tokens = 0

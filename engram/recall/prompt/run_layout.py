@@ -1,7 +1,7 @@
 """The layout of a long run: its compacted steps, and then its last batch. Pure.
 
 The last batch of steps is whole, so all before it changes only when a new batch begins, and can be cached until then.
-Only that batch keeps Claude's thinking. `compaction` chooses the forms of the earlier steps. Recalled messages can
+Only that batch keeps the model's reasoning. `compaction` chooses the forms of the earlier steps. Recalled messages can
 bring back what was shortened before the question.
 
 Consecutive lines become one item of `sections`, with the id of the first message that they stand for.
@@ -12,10 +12,14 @@ from typing import Final, NamedTuple
 
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
 from engram.recall.prompt.chat import LABEL_TOKENS
-from engram.recall.prompt.compaction import Compaction, Form
+from engram.recall.prompt.compaction import Compaction
 from engram.recall.prompt.outlines import Outline
-from engram.recall.prompt.run import BATCH_SHARE, Run, Step, count_task_tokens, find_last_batch
+from engram.recall.prompt.run import Run, Step, count_task_tokens, find_last_batch
 from engram.recall.prompt.step_lines import LineParts
+from engram.recall.prompt.working_set import Form
+
+GROWTH_SHARE: Final = 1 / 4
+"""Of what task and memory leave, for the steps after a batch's first. With less, old steps are billed anew more often."""
 
 CUT_STEP_SHARE: Final = 1 / 2
 """What a newest step that cannot be whole gets at least of the room that the task leaves."""
@@ -47,6 +51,11 @@ class RunLayout(NamedTuple):
     """The ordinals of the last messages that have not even a line."""
 
     @property
+    def keeps_reasoning(self) -> bool:
+        """Whether the batch has room for that."""
+        return sum(step.tokens_with_reasoning for step in self.batch) <= self.batch_room
+
+    @property
     def ordinals(self) -> list[int]:
         """Of the messages that `build_run_window` needs."""
         return [*self.omitted, *(group[0].message.ordinal for group in self.groups)]
@@ -54,33 +63,39 @@ class RunLayout(NamedTuple):
 
 def lay_out_run(run: Run, room: int, reserved_tokens: int, utc_offset_min: int) -> RunLayout:
     """Return the layout that leaves `reserved_tokens` of the room."""
-    batch_tokens = int((room - count_task_tokens(run, room)) * BATCH_SHARE)
-    start = find_last_batch(run.steps, run.anchor, batch_tokens)
+    growth_tokens = int(max(room - reserved_tokens - count_task_tokens(run, room), 0) * GROWTH_SHARE)
+    start, batch_tokens = find_last_batch(run.steps, run.anchor, growth_tokens)
     earlier, batch = run.steps[:start], run.steps[start:]
     days = {step.format_day(utc_offset_min) for step in run.steps}
     room -= reserved_tokens + min(LABEL_TOKENS * len(days), int(room * DATES_SHARE_MAX))
     room -= LABEL_TOKENS * sum(step.follows_gap for step in batch)
 
-    if sum(step.tokens_with_thinking for step in batch) <= batch_tokens:
-        compaction = Compaction(earlier, room - batch_tokens, run.task)
+    if sum(step.tokens_with_reasoning for step in batch) <= batch_tokens:
+        compaction = Compaction(run._replace(steps=earlier), room - growth_tokens, limit=room - batch_tokens)
     else:
-        compaction = _make_room_for_newest(run, room, batch_tokens)
+        compaction = _make_room_for_newest(run, room, growth_tokens)
     pieces = list(_list_pieces(compaction, batch))
     shown = {piece.step for piece in pieces}
     omitted = [each.ordinal for step in earlier if step not in shown for each in step.messages]
     return RunLayout(_group_lines(pieces), batch, room - compaction.spent, omitted[-REPORTED_HITS_MAX:])
 
 
-def _make_room_for_newest(run: Run, room: int, batch_tokens: int) -> Compaction:
+def _make_room_for_newest(run: Run, room: int, growth_tokens: int) -> Compaction:
     """For a step that is longer than a batch. Earlier tasks give way to a request, but not to a result."""
-    *earlier, newest = run.steps
-    free_tokens = room - Compaction(earlier, room - batch_tokens if newest.has_actions else 0, run.task).task_tokens
+    earlier, newest = run._replace(steps=run.steps[:-1]), run.steps[-1]
+    free_tokens = room - Compaction(earlier, room - growth_tokens if newest.has_actions else 0, limit=0).task_tokens
     tokens = newest.tokens
-    if tokens > free_tokens:
-        tokens = max(int(free_tokens * CUT_STEP_SHARE), newest.shortened_tokens if newest.has_actions else 0)
+    if newest.tokens_with_reasoning <= min(tokens + growth_tokens, free_tokens):
+        tokens = newest.tokens_with_reasoning
+    elif tokens > free_tokens:
+        call_tokens = sum(each.tokens for each in newest.messages if each.kind == "reply")
+        has_real_calls = newest.has_actions and call_tokens < free_tokens
+        tokens = max(
+            int(free_tokens * CUT_STEP_SHARE), min(newest.shortened_tokens, free_tokens) if has_real_calls else 0
+        )
     if not newest.has_actions:
-        return Compaction(earlier, room - tokens, run.task)
-    return Compaction(earlier, room - batch_tokens, run.task, limit=room - tokens)
+        return Compaction(earlier, room - tokens)
+    return Compaction(earlier, room - growth_tokens, limit=room - tokens)
 
 
 def _list_pieces(compaction: Compaction, batch: Sequence[Step]) -> Iterator[Piece]:

@@ -6,11 +6,11 @@ from itertools import chain, pairwise
 from typing import Final
 
 from engram.projections.primary.rows import SessionRow
-from engram.projections.primary.turns import list_turn_starts
+from engram.projections.primary.turns import list_system_messages, list_turn_starts
 from engram.recall.context.conversation_reader import MessageReads
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat
 from engram.recall.prompt.outlines import Outline, Outliner
-from engram.recall.prompt.run import BATCH_SHARE, Run, split_into_steps
+from engram.recall.prompt.run import Run, split_into_steps
 from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
 from engram.session_ids import is_default_session
 
@@ -21,8 +21,14 @@ ANCHOR_PAGES_MIN: Final = 16
 ANCHOR_TOKENS_PER_PAGE: Final = 1_024
 """Batches begin anew every so many pages, and less often in a large room. So a run need not be read from its start."""
 
+LINES_SHARE_MAX: Final = 2 / 3
+"""Of the room: no more steps are read than would fill this as lines."""
+
 EARLIER_REQUESTS_MAX: Final = 256
 """The user's messages that are read from before the oldest step that could be a line."""
+
+EARLIER_KEPT_MAX: Final = 64
+"""The same for the app's messages, and for the steps of the tools that it wants kept."""
 
 PLAN_MESSAGES: Final = 2
 """The first words after a request may follow an item with reasoning."""
@@ -46,7 +52,11 @@ async def read_run(
     all_requests = await reads.find_ordinals(session, ordinals.stop, list_turn_starts)
     requests = [ordinal for ordinal in all_requests if ordinal in ordinals]
     earlier = await _read_exchanges(read_page, [ordinal for ordinal in requests if ordinal < start], start)
-    outlines = [each for each in (*earlier, *latest) if each.ordinal in ordinals]
+    system = await reads.find_ordinals(session, start, list_system_messages)
+    for kept in system, [each for each in chat.kept_calls if each < start]:
+        earlier |= await _read_steps(read_page, [each for each in kept[-EARLIER_KEPT_MAX:] if each in ordinals], start)
+    outlines = [each for each in (*map(earlier.__getitem__, sorted(earlier)), *latest) if each.ordinal in ordinals]
+    outlines = [each for each in outlines if each.tokens or each.kind != "system"]  # a framework's data
 
     read_ordinals = [each.ordinal for each in outlines]
     sensitive: list[int] = []
@@ -75,7 +85,7 @@ async def _read_latest(read_page: _PageReader, ordinals: range, anchor: int, roo
     pages: list[Sequence[Outline]] = []
     line_tokens = 0
     start = ordinals.stop
-    while start > max(ordinals.start, anchor - 2 * WINDOW_COUNT_MAX) and line_tokens <= room * (1 - BATCH_SHARE):
+    while start > max(ordinals.start, anchor - 2 * WINDOW_COUNT_MAX) and line_tokens <= room * LINES_SHARE_MAX:
         page = range((start - 1) // PAGE_MESSAGES * PAGE_MESSAGES, start)
         pages.append(await read_page(page))
         start = page.start
@@ -84,10 +94,26 @@ async def _read_latest(read_page: _PageReader, ordinals: range, anchor: int, roo
     return start, list(chain(*reversed(pages)))
 
 
-async def _read_exchanges(read_page: _PageReader, requests: Sequence[int], end: int) -> list[Outline]:
+async def _read_exchanges(read_page: _PageReader, requests: Sequence[int], end: int) -> dict[int, Outline]:
     """Return the first and the latest of the requests, each with the replies next to it that come before `end`."""
     outlines: dict[int, Outline] = {}
     for ordinal in sorted({*requests[:1], *requests[-EARLIER_REQUESTS_MAX:]}):
         page = await read_page(range(ordinal - 1, min(ordinal + 1 + PLAN_MESSAGES, end)))
+        if _is_bare_screenshot(page, ordinal):
+            continue
         outlines |= {each.ordinal: each for each in page if each.ordinal == ordinal or each.kind == "reply"}
-    return [outlines[ordinal] for ordinal in sorted(outlines)]
+    return outlines
+
+
+def _is_bare_screenshot(page: Sequence[Outline], ordinal: int) -> bool:
+    return any(
+        before.kind == "result" and each.short_text == "" for before, each in pairwise(page) if each.ordinal == ordinal
+    )
+
+
+async def _read_steps(read_page: _PageReader, ordinals: Sequence[int], end: int) -> dict[int, Outline]:
+    """Return the messages of the steps that have these ordinals, up to `end`."""
+    near = [max(ordinal + distance, 0) for ordinal in ordinals for distance in (-PAGE_MESSAGES, 0, PAGE_MESSAGES)]
+    pages = [await read_page(page) for page in _list_pages(near, end)]
+    steps = (step.messages for step in split_into_steps(chain(*pages), ()))
+    return {each.ordinal: each for step in steps if any(each.ordinal in ordinals for each in step) for each in step}

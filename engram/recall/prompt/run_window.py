@@ -1,69 +1,95 @@
 """Writes the messages of a long run in the forms that its layout gives them. Pure."""
 
-from collections.abc import Collection, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
-from engram.chat_formats.tool_use import read_tool_ids
+from engram.chat_formats.tool_use import list_calls, read_tool_ids
+from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.budget_fill import split_fairly
 from engram.recall.context.packing.tool_calls import drop_thinking
 from engram.recall.context.recent_messages import move_resumed_turns
-from engram.recall.prompt.compaction import Form
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.run_layout import Piece, RunLayout
-from engram.recall.prompt.shortening import cut_results, cut_text, keep_words, shorten_action, shorten_arguments
-from engram.recall.prompt.step_lines import HEADING, Detail, format_line
+from engram.recall.prompt.shortening import (
+    cut_results,
+    cut_text,
+    drop_pictures,
+    drop_reasoning,
+    keep_words,
+    shorten_action,
+)
+from engram.recall.prompt.step_lines import Detail, flatten_calls, format_line, write_lines
 from engram.recall.prompt.window import Window
+from engram.recall.prompt.working_set import Form
 
-LINE_DETAILS: Final = {Form.LINE: Detail.NONE, Form.LINE_WITH_OUTCOME: Detail.OUTCOME, Form.LINE_WITH_IDS: Detail.IDS}
+LINE_DETAILS: Final = {Form.LINE: Detail.NONE, Form.LINE_WITH_OUTCOME: Detail.OUTCOME}
+
+_Cut = Callable[[MessageRow, int, TokenCounter], MessageRow]
 
 
 def build_run_window(
     layout: RunLayout, rows: Mapping[int, MessageRow], thinking_ordinals: Collection[int], outliner: Outliner
 ) -> Window:
     """Return the window, given the messages at the layout's ordinals. One that was erased meanwhile is skipped."""
-    messages: dict[int, MessageRow] = {}
-    left_out_tokens: dict[int, int] = {}
-    gaps: set[int] = set()
     rows = {ordinal: row if ordinal in thinking_ordinals else drop_thinking(row) for ordinal, row in rows.items()}
-    newest = _fit_newest_step(layout, rows, outliner)
+    messages = _write_messages(layout, rows, outliner)
+    left_out_tokens: dict[int, int] = {}
+    shortened: set[int] = set()
+    omitted = [rows[each] for each in layout.omitted if each in rows]
+    for group in layout.groups:
+        ordinal = group[0].message.ordinal
+        row, shown = rows.get(ordinal), messages.get(ordinal)
+        if row is None or shown is row:
+            continue
+        if shown is None:
+            omitted.append(row)
+        elif shown.text != row.text or (group[0].step.has_actions and shown.original != row.original):
+            tokens = sum(each.step.tokens for each in group) if group[0].line else outliner.count(row)
+            left_out_tokens[ordinal] = max(tokens - outliner.count(shown), 1)
+            if shown.text != row.text or (group[0].form < Form.SHORTENED and group[0].step.has_actions):
+                shortened.add(ordinal)
+    ordinals = list(messages)
+    after_gaps = (bisect_left(ordinals, group[0].message.ordinal) for group in layout.groups if group[0].follows_gap)
+    gaps = {ordinals[position] for position in after_gaps if position < len(ordinals)}
+    ordered, _ = move_resumed_turns(list(messages.values()))
+    return Window(ordered, gaps, omitted, left_out_tokens, shortened)
+
+
+def _write_messages(layout: RunLayout, rows: Mapping[int, MessageRow], outliner: Outliner) -> dict[int, MessageRow]:
+    messages: dict[int, MessageRow] = {}
+    with_reasoning = set(layout.batch if layout.keeps_reasoning else ())
+    oversized = layout.batch[0] if len(layout.batch) == 1 and layout.batch[0].tokens > layout.batch_room else None
     call_ids: set[str] = set()
     for group in layout.groups:
         piece = group[0]
-        ordinal = piece.message.ordinal
-        if (row := rows.get(ordinal)) is None:
+        keeps_reasoning = piece.step in with_reasoning or (piece.step.needs_reasoning and piece.step is not oversized)
+        row = rows.get(piece.message.ordinal)
+        if row is None or (piece.message.is_reasoning and not keeps_reasoning):
             continue
         if piece.line:
-            shown = _write_lines(row, group, outliner)
-            left_out_tokens[ordinal] = max(sum(each.step.tokens for each in group) - shown.tokens, 1)
-        else:
-            shown = newest.get(ordinal) or _apply_form(row, piece, outliner)
-            if shown.text != row.text or (piece.step.has_actions and shown.original != row.original):
-                left_out_tokens[ordinal] = max(piece.message.tokens - outliner.count(shown), 1)
-            if piece.form >= Form.SHORTENED:
-                call_ids.update(call.call_id for call in piece.message.line.calls)
-            if piece.message.kind == "result" and not read_tool_ids(row).results <= call_ids:
-                shown = shown._replace(role="tool", original=None)  # its call is a line by now
-        messages[ordinal] = shown
-        if piece.follows_gap:
-            gaps.add(ordinal)
-    ordered, _ = move_resumed_turns(list(messages.values()))
-    return Window(ordered, gaps, [rows[each] for each in layout.omitted if each in rows], left_out_tokens)
-
-
-def _write_lines(first: MessageRow, pieces: Sequence[Piece], outliner: Outliner) -> MessageRow:
-    """They come as a tool's output in the user's turn. In its own turn, a model might learn to write its calls as text."""
-    lines = [format_line(each.step.ordinal, each.line, LINE_DETAILS[each.form]) for each in pieces]
-    text = "\n".join([HEADING, *lines])
-    return first._replace(
-        role="tool", name=None, text=text, original=None, tokens=TokenCosts(outliner.tokens).count_text(text)
-    )
+            lines = [format_line(each.step.ordinal, each.line, LINE_DETAILS[each.form]) for each in group]
+            messages[row.ordinal] = write_lines(row, lines, outliner.tokens)
+            continue
+        shown = _apply_form(row if keeps_reasoning else drop_reasoning(row), piece, outliner)
+        if piece.form >= Form.SHORTENED:
+            call_ids.update(call.call_id for call in piece.message.line.calls)
+        if piece.message.kind == "result" and not read_tool_ids(row).results <= call_ids:
+            [shown] = flatten_calls([shown], outliner.tokens)  # its call is a line by now
+        messages[row.ordinal] = shown
+    if oversized is not None:
+        newest = [messages.pop(each.ordinal) for each in oversized.messages if each.ordinal in messages]
+        cut = cut_results if oversized.has_actions else cut_text
+        messages |= {each.ordinal: each for each in _fit_step(newest, layout.batch_room, cut, outliner)}
+    return messages
 
 
 def _apply_form(row: MessageRow, piece: Piece, outliner: Outliner) -> MessageRow:
     if piece.form is Form.WHOLE:
         return row
+    if piece.message.is_screenshot:
+        row = drop_pictures(row, outliner.tokens)
     if piece.form is Form.SHORTENED:
         is_shorter = piece.message.shortened_tokens < piece.message.tokens
         return shorten_action(row, outliner.tokens) if is_shorter else row
@@ -72,20 +98,19 @@ def _apply_form(row: MessageRow, piece: Piece, outliner: Outliner) -> MessageRow
     return row if is_whole else cut_text(row, piece.spoken_tokens, outliner.tokens)
 
 
-def _fit_newest_step(layout: RunLayout, rows: Mapping[int, MessageRow], outliner: Outliner) -> dict[int, MessageRow]:
-    """Return the messages of a last batch that is too long by itself, cut to its room."""
-    if len(layout.batch) != 1 or layout.batch[0].tokens <= layout.batch_room:
-        return {}
-    [step] = layout.batch
-    messages = [shorten_arguments(rows[each.ordinal]) for each in step.messages if each.ordinal in rows]
-    costs = list(map(outliner.count, messages))
-    cut = cut_results if step.has_actions else cut_text
-    least_costs = [
-        min(outliner.count(cut(each, 0, outliner.tokens)), cost) for each, cost in zip(messages, costs, strict=True)
-    ]
-    needs = [cost - least for cost, least in zip(costs, least_costs, strict=True)]
-    shares = split_fairly(max(layout.batch_room - sum(least_costs), 0), needs)
-    return {
-        message.ordinal: message if share == need else cut(message, share, outliner.tokens)
+def _fit_step(messages: Sequence[MessageRow], room: int, cut: _Cut, outliner: Outliner) -> list[MessageRow]:
+    """Return the messages of a step that is too long by itself, cut to its room. Calls that have none become a line."""
+
+    def count_least(message: MessageRow) -> int:
+        return min(outliner.count(cut(message, 0, outliner.tokens)), outliner.count(message))
+
+    least_costs = list(map(count_least, messages))
+    if sum(least_costs) > room and any(map(list_calls, messages)):
+        messages = flatten_calls(messages, outliner.tokens)
+        least_costs = list(map(count_least, messages))
+    needs = [outliner.count(message) - least for message, least in zip(messages, least_costs, strict=True)]
+    shares = split_fairly(max(room - sum(least_costs), 0), needs)
+    return [
+        message if share == need else cut(message, share, outliner.tokens)
         for message, need, share in zip(messages, needs, shares, strict=True)
-    }
+    ]

@@ -36,11 +36,11 @@ async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequen
     """Return the messages outside the conversation, oldest first; None if they are too many, or if it gets no guesses."""
     inputs = recalled.inputs
     request, sources, question, *_ = inputs
+    if not recalled.outside_count:
+        return ()
     is_first_turn = sum(map(has_user_text, sources.recent)) <= 1
     if not request.guess_tokens or inputs.is_greeting or (is_first_turn and not inputs.guess_tokens):
         return None
-    if not recalled.outside_count:
-        return ()
     if recalled.outside_count * guess_ranking.SPEAKER_TOKENS > BROAD_TOKENS:
         return None
     inputs = inputs._replace(question=None, guess_tokens=UNLIMITED, recall_horizon=0)

@@ -1,19 +1,28 @@
 """Writes an old step of an agent as a line: `#12 Checking first. read(app/db.py) → #13`. Pure."""
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
-from itertools import islice, zip_longest
+from itertools import accumulate, zip_longest
 from typing import Final, NamedTuple
+from zlib import crc32
 
 import msgspec
 
+from engram.chat_formats.anthropic_blocks import parse_call_arguments
 from engram.chat_formats.decoding import ToolCall, decode
 from engram.chat_formats.render import Message
-from engram.chat_formats.tool_use import list_calls
+from engram.chat_formats.tool_use import list_calls, read_tool_ids
+from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.recall.prompt.shortening import SMALL_RESULT_CHARACTERS, extract_end, has_media, list_ids, read_result_text
+from engram.projections.primary.turns import is_request
+from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.prompt_turns import LINES_HEADING
+from engram.recall.prompt.result_excerpts import excerpt_result
+from engram.recall.prompt.shortening import SMALL_RESULT_CHARACTERS, has_media, read_result_text
+from engram.recall.text.call_text import order_arguments
+from engram.recall.text.values import clip, join_lines
 
-HEADING: Final = "[your earlier steps, shortened]"
 HEADING_TOKENS: Final = 10
 
 WHOLE_RESULT_CHARACTERS: Final = 100
@@ -22,19 +31,19 @@ WHOLE_RESULT_CHARACTERS: Final = 100
 WORDS_CHARACTERS: Final = 100
 DETAILED_WORDS_CHARACTERS: Final = 400
 VALUE_CHARACTERS: Final = 100
-ARGUMENTS_CHARACTERS: Final = 160
-"""What a line has of the assistant's words, of one value, and of all arguments of a call."""
+ARGUMENTS_CHARACTERS: Final = 200
+"""What a line has of the assistant's words, and of one value. After so many of a call's arguments, the rest is left out."""
 
-VALUES_MAX: Final = 40
+_ERROR_MARK: Final = "error "
+_PLAIN_VALUE: Final = re.compile(r"[^,;=()→]++")
 
 
 class Detail(IntEnum):
-    """What a line has besides its calls. Each level includes those before it."""
+    """What a line has besides its calls."""
 
     NONE = 0
     OUTCOME = 1
-    """More of the agent's words, small results, and the end of long ones."""
-    IDS = 2
+    """The agent's words, small results, and the end and the ids of long ones."""
 
 
 class Phrase(NamedTuple):
@@ -43,12 +52,17 @@ class Phrase(NamedTuple):
     call_id: str
     text: str
     outcome: str = ""
-    ids: str = ""
-    """The details of a result, to be put after `text`."""
+    """Stands for the `text` of a result where there is room."""
+    checksum: int = 0
+    """Of a long result, to notice that it is fetched again."""
 
     def format(self, detail: Detail) -> str:
         """Return it with so much detail."""
-        return "".join((self.text, self.outcome, self.ids)[: detail + 1])
+        return self.text if detail is Detail.NONE else self.outcome or self.text
+
+    def mark_as_error(self) -> "Phrase":
+        """Return a result that its API calls a failure."""
+        return self._replace(text=_ERROR_MARK + self.text, outcome=self.outcome and _ERROR_MARK + self.outcome)
 
 
 class LineParts(NamedTuple):
@@ -57,6 +71,11 @@ class LineParts(NamedTuple):
     words: str = ""
     calls: Sequence[Phrase] = ()
     results: Sequence[Phrase] = ()
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether even the briefest line has its calls and results whole."""
+        return not any(each.outcome or "…" in each.text for each in (*self.calls, *self.results))
 
 
 def read_line_parts(message: MessageRow) -> LineParts:
@@ -72,12 +91,12 @@ def read_line_parts(message: MessageRow) -> LineParts:
             calls.append(Phrase(str(block.get("id") or ""), _format_call(block.get("name"), block.get("input"))))
         elif block["type"].endswith("tool_result"):
             result = _describe_result(str(block.get("tool_use_id")), block.get("content"), message.ordinal)
-            results.append(result._replace(text=f"error {result.text}") if block.get("is_error") else result)
+            results.append(result.mark_as_error() if block.get("is_error") else result)
         elif block["type"] == "text" and message.role == "assistant":
             words.append(block["text"])
     if message.role == "tool" and not results:
         results.append(_describe_result("", message.text, message.ordinal))
-    return LineParts(_clip(" ".join(words), DETAILED_WORDS_CHARACTERS), calls, results)
+    return LineParts(clip(" ".join(words), DETAILED_WORDS_CHARACTERS), calls, results)
 
 
 def format_line(number: int, parts: Sequence[LineParts], detail: Detail = Detail.NONE) -> str:
@@ -89,8 +108,37 @@ def format_line(number: int, parts: Sequence[LineParts], detail: Detail = Detail
     if len(by_id) == len(results) and "" not in by_id:
         ordered = [*(by_id.pop(call.call_id, None) for call in calls), *by_id.values()]
     pairs = (_join_pair(call, result, detail) for call, result in zip_longest(calls, ordered))
-    words = (_clip(each.words, WORDS_CHARACTERS) if detail is Detail.NONE else each.words for each in parts)
+    words = [each.words for each in parts]
+    if detail is Detail.NONE:  # without a call, the words are the action
+        words = [] if calls else [clip(each, WORDS_CHARACTERS) for each in words]
     return " ".join(filter(None, [f"#{number}", *words, "; ".join(pairs)]))
+
+
+def write_lines(first: MessageRow, lines: Sequence[str], tokens: TokenCounter) -> MessageRow:
+    """Return lines as a tool's output, in the place of a message. In its own turn, a model might learn to write calls so."""
+    return _to_output(first, "\n".join([LINES_HEADING, *lines]), tokens)
+
+
+def flatten_calls(messages: Sequence[MessageRow], tokens: TokenCounter) -> list[MessageRow]:
+    """Return messages with calls as lines and results as plain output, of which an API accepts any part."""
+
+    def flatten(message: MessageRow) -> MessageRow:
+        if is_request(message) or not any(read_tool_ids(message)):
+            return message
+        parts = read_line_parts(message)
+        if message.role == "assistant":
+            return write_lines(message, [format_line(message.ordinal, [parts], Detail.OUTCOME)], tokens)
+        errors = [result.text for result in parts.results if result.text.startswith(_ERROR_MARK)]
+        text = message.text or "; ".join(result.text for result in parts.results)
+        return _to_output(message, "\n".join([*errors, text]), tokens)
+
+    return list(map(flatten, messages))
+
+
+def _to_output(message: MessageRow, text: str, tokens: TokenCounter) -> MessageRow:
+    return message._replace(
+        role="tool", name=None, text=text, original=None, tokens=TokenCosts(tokens).count_text(text)
+    )
 
 
 def _join_pair(call: Phrase | None, result: Phrase | None, detail: Detail) -> str:
@@ -102,6 +150,8 @@ def _read_item(message: MessageRow, item: Message) -> LineParts:
     call_ids, result_ids = decode(message).ids
     call_id = min(call_ids | result_ids, default=message.message_id)
     result = _describe_result(call_id, item.get("output", item), message.ordinal)
+    if _has_failed(item):
+        result = result.mark_as_error()
     if message.role != "assistant":
         return LineParts(results=[result])
     if item.get("type") == "reasoning":
@@ -111,47 +161,66 @@ def _read_item(message: MessageRow, item: Message) -> LineParts:
     return LineParts(calls=[call], results=[] if call_ids else [result])  # else the provider has run it
 
 
+def _has_failed(item: Message) -> bool:
+    commands = item["output"] if isinstance(item.get("output"), list) else ()
+    outcomes = [
+        each["outcome"] for each in commands if isinstance(each, dict) and isinstance(each.get("outcome"), dict)
+    ]
+    return item.get("status") == "failed" or any(each.get("exit_code") != 0 for each in outcomes)
+
+
 def _format_call(name: object, arguments: object) -> str:
-    values = ", ".join(islice(_format_values(arguments), VALUES_MAX))
-    return f"{_clip(str(name), VALUE_CHARACTERS)}({_clip(values, ARGUMENTS_CHARACTERS)})"
+    """A single text speaks for itself. Other values have their names."""
+    named = {key: value for key, value in parse_call_arguments(arguments).items() if value is not None}
+    match list(named.values()):
+        case [str(text)]:
+            listed = clip(text, VALUE_CHARACTERS)
+        case _:
+            listed = ", ".join(_format_arguments(named))
+    return f"{clip(str(name), VALUE_CHARACTERS)}({listed})"
 
 
-def _format_values(arguments: object) -> Iterator[str]:
-    """Yield the values in their order. A text speaks for itself; a number gets its name."""
-    pending: list[tuple[str, object]] = [("", arguments)]
-    while pending:
-        name, value = pending.pop()
-        if isinstance(value, dict):
-            pending += reversed(value.items())
-        elif isinstance(value, list):
-            pending += [(name, each) for each in reversed(value[:VALUES_MAX])]
-        elif isinstance(value, str):
-            yield _clip(value, VALUE_CHARACTERS)
-        elif value is not None:
-            yield f"{name}={msgspec.json.encode(value).decode()}"
+def _format_arguments(arguments: Mapping[str, object]) -> Iterator[str]:
+    """Yield those that fit. The longest are left out first, so that a call keeps what it was done to."""
+    texts = [
+        f"{clip(name, VALUE_CHARACTERS)}={_format_value(value)}" for name, value in order_arguments(arguments).items()
+    ]
+    by_length = sorted(texts, key=len)
+    starts = accumulate(map(len, by_length), initial=0)
+    kept = {text for text, start in zip(by_length, starts, strict=False) if start < ARGUMENTS_CHARACTERS}
+    yield from (text for text in texts if text in kept)
+    if len(kept) < len(texts):
+        yield "…"
+
+
+def _format_value(value: object) -> str:
+    if not isinstance(value, str):
+        return clip(msgspec.json.encode(value).decode(), VALUE_CHARACTERS)
+    text = clip(value, VALUE_CHARACTERS)
+    return text if _PLAIN_VALUE.fullmatch(text) else _quote(text)
 
 
 def _describe_result(call_id: str, content: object, number: int) -> Phrase:
-    """Return a short result in quotes, which it cannot close; of any other, the number of its message."""
+    """Return a short result in quotes, which it cannot close; of any other, the number of its message, and its error."""
     text = read_result_text(content)
     is_only_text = (text or not content) and not has_media(content)
     if is_only_text and len(text) <= WHOLE_RESULT_CHARACTERS:
         return Phrase(call_id, _quote(text))
+    _, failure, ids, end = excerpt_result(text or _encode_outcome(content))
+    brief = f"#{number} says {_quote(' … '.join(failure))}" if failure else f"#{number}"
     if is_only_text and len(text) <= SMALL_RESULT_CHARACTERS:
-        return Phrase(call_id, f"#{number}", f" {_quote(text)}")
-    end = extract_end(text)
+        return Phrase(call_id, brief, _quote(text))
     # Paths are long, and those that mattered are in the lines of later calls.
-    ids = " ".join(each for each in list_ids(text) if "/" not in each and each not in end)
-    listed_ids = f" has {ids}" if ids else ""
-    if not end:  # the outcome of JSON in one line is its ids
-        return Phrase(call_id, f"#{number}", outcome=listed_ids)
-    return Phrase(call_id, f"#{number}", outcome=f" ends {_quote(end)}", ids=listed_ids)
+    listed = ", ".join(each for each in ids if "/" not in each and text)
+    listed_ids = f" has {listed}" if listed else ""
+    quoted_end = f" ends {_quote(' … '.join(end))}" if end else ""
+    return Phrase(call_id, brief, brief + quoted_end + listed_ids, crc32(text.encode()))
+
+
+def _encode_outcome(content: object) -> str:
+    """A provider's own tool reports in fields instead of a text."""
+    return "" if has_media(content) else msgspec.json.encode(content).decode()
 
 
 def _quote(text: str) -> str:
-    return msgspec.json.encode(" ".join(text.split())).decode()
-
-
-def _clip(text: str, length: int) -> str:
-    line = " ".join(text[: 4 * length].split())
-    return line if len(line) <= length and len(text) <= 4 * length else f"{line[:length]}…"
+    return msgspec.json.encode(join_lines(text)).decode()

@@ -48,15 +48,20 @@ class Window(NamedTuple):
     """The last of those."""
     left_out_tokens: Mapping[int, int] = {}
     """What compaction took from a message, or from the steps that it stands for, by its ordinal."""
+    shortened: Collection[int] = ()
+    """The ordinals of those that lost more than reasoning."""
+    pinned: Sequence[MessageRow] = ()
+    """Messages from before a cut, which precede the others."""
 
 
 def find_window_start(chat: Chat, reservation: Reservation) -> int:
     """Return the position of the window's first message. Packing shortens a window that is still too long."""
     starts = chat.turn_starts
     first = _apply_message_limit(chat, starts)
-    if not chat.messages or chat.tokens_from[first] <= chat.room - reservation.needed:
+    room = chat.room - chat.pins.tokens
+    if not chat.messages or chat.tokens_from[first] <= (chat.room if chat.is_complete else room) - reservation.needed:
         return first
-    limit = chat.room - reservation.steady
+    limit = room - reservation.steady
     starts = [first, *(start for start in starts if start > first)]
     step = _choose_step(chat)
     while step:
@@ -65,15 +70,20 @@ def find_window_start(chat: Chat, reservation: Reservation) -> int:
         if chat.tokens_from[start] - chat.tokens_from[starts[-1]] > max(limit, 0) * WINDOW_SHARE_MIN:
             return start
         step //= 2
-    return _include_long_turn(chat, starts, chat.room - reservation.needed)
+    return _include_long_turn(chat, starts, room - reservation.needed)
 
 
 def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
-    """Return the chat from `start` on, and the `later` messages."""
+    """Return the pins, the chat from `start` on, and the `later` messages."""
     messages = [*chat.messages[start:], *later]
-    after_cut = messages[:1] if start or not chat.is_complete else []
-    gaps = {*chat.gaps, *(message.ordinal for message in after_cut)}
-    return Window(messages, gaps, chat.messages[:start][-REPORTED_HITS_MAX:])
+    if not messages or (chat.is_complete and not start):
+        return Window(messages, chat.gaps, ())
+    pinned = chat.pins.list_before(min(message.ordinal for message in messages))
+    opening_end = max((each.ordinal for each in chat.opening), default=-1)
+    ordinals = [opening_end, *(each.ordinal for each in pinned), messages[0].ordinal]
+    gaps = {*chat.gaps, *(later for earlier, later in pairwise(ordinals) if later > earlier + 1 or not pinned)}
+    omitted = [message for message in chat.messages[:start] if message.ordinal not in ordinals]
+    return Window(messages, gaps, omitted[-REPORTED_HITS_MAX:], pinned=pinned)
 
 
 def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
@@ -81,6 +91,8 @@ def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     first = _apply_message_limit(chat, chat.turn_starts)
     if chat.tokens_from[first] <= chat.room - reservation.needed and (first or chat.is_complete):
         return False
+    if chat.kept_calls and chat.kept_calls[0] < chat.messages[-1].ordinal:
+        return True
     action_costs = [
         chat.tokens_from[position] - chat.tokens_from[position + 1]
         for position, message in enumerate(chat.messages)
@@ -104,7 +116,7 @@ def take_latest_messages(chat: Chat) -> Sequence[MessageRow]:
 
 
 def _choose_step(chat: Chat) -> int:
-    step = int(chat.room * STEP_SHARE)
+    step = int((chat.room - chat.pins.tokens) * STEP_SHARE)
     mean_tokens = chat.offsets[-1] / max(chat.messages[-1].ordinal, 1)
     return step // 2 if step > STEP_MESSAGES_MAX * mean_tokens else step
 

@@ -64,11 +64,15 @@ def describe_calls(calls: Sequence[ToolCall], *, has_labels: bool = False) -> st
     return "\n".join([_describe_call(call, CHARACTERS_MAX // len(calls), has_label=has_labels) for call in calls])
 
 
+def order_arguments(arguments: Mapping[str, object]) -> dict[str, object]:
+    """Return them with the short ones first, so that a cut keeps the path of a file."""
+    return dict(sorted(arguments.items(), key=lambda item: _is_long(item[1])))
+
+
 def _describe_call(call: ToolCall, characters_max: int, *, has_label: bool) -> str:
     label = f" {_build_label(call.call_id)}" if has_label and call.call_id else ""
     lines = [f"{CALL_START}{_format_name(call.name)}{label}]"]
-    # The short arguments come first, so that a cut keeps the path of a file.
-    for name, value in sorted(call.arguments.items(), key=lambda item: _is_long(item[1])):
+    for name, value in order_arguments(call.arguments).items():
         for line in _format_argument(name, value, 1):
             if len(line) > characters_max:
                 return "\n".join([*lines, f"{line[:characters_max].rpartition(' ')[0]} {LEFT_OUT}"])

@@ -24,7 +24,9 @@ async def add(http: ClientSession, role: str, content: Any) -> None:
 
 
 async def read_prompt(http: ClientSession, **fields: Any) -> Any:
-    return (await send_request(http, "POST", "/users/ann/prompt", {"format": "anthropic", **fields}))["arguments"]
+    return (
+        await send_request(http, "POST", "/users/ann/prompt", {"format": "anthropic", "cache_markers": False, **fields})
+    )["arguments"]
 
 
 async def run_tool(http: ClientSession, prompt: Any) -> None:

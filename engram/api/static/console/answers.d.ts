@@ -150,6 +150,7 @@ export interface ContextBody {
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
+  keep_tools?: string[] | null;
   agent_id?: string | null;
   user_id?: string | null;
   conversation?: string | null;
@@ -1119,6 +1120,7 @@ export interface PromptBody {
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
+  keep_tools?: string[] | null;
 }
 
 export interface PutOp {
@@ -1293,6 +1295,7 @@ export interface SessionContextBody {
   cache_markers?: boolean | null;
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
+  keep_tools?: string[] | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
   same_agent?: boolean | null;

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from engram.recall.context.layout.find_question import TextSpan
+from engram.recall.text.values import find_split_value
 
 OMISSION_MARK: Final = "[… {tokens} tokens left out …]"
 SHORT_OMISSION_MARK: Final = "[…]"
@@ -69,7 +70,7 @@ def _shorten_around_span(
     characters = len(text) * text_budget // max(tokens, text_budget, 1)
     head, tail, kept_tokens = "", "", 0
     for _ in range(ATTEMPTS_MAX if text_budget >= ENDS_TOKENS_MIN else 0):
-        ends = _cut_head_and_tail(before, after, characters)
+        ends = _drop_split_values(text, *_cut_head_and_tail(before, after, characters))
         spent = sum(count_tokens(end) for end in ends if end)
         if kept_tokens < spent <= text_budget:
             (head, tail), kept_tokens = ends, spent
@@ -105,3 +106,10 @@ def _cut_head_and_tail(before: str, after: str, characters: int) -> tuple[str, s
         if len(words) > 1 and not tail[0].isspace():
             tail = tail[len(words[0]) :]
     return head.rstrip(), tail.lstrip()
+
+
+def _drop_split_values(text: str, head: str, tail: str) -> tuple[str, str]:
+    """Return the ends of a text without a part of a number or an id: JSON may have no space to cut at."""
+    head_end = find_split_value(text, len(head)).start
+    tail_start = find_split_value(text, len(text) - len(tail)).stop
+    return text[:head_end].rstrip(), text[tail_start:].lstrip()

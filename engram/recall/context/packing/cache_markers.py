@@ -9,14 +9,17 @@ _MARKERS: Final = {"cache_control": {"type": "ephemeral"}, "prompt_cache_breakpo
 TEXT_TYPES: Final[Mapping[Dialect, str]] = {"openai": "text", "responses": "input_text", "anthropic": "text"}
 
 
-def choose_marked_positions(messages: Sequence[Message], dialect: Dialect) -> Sequence[int]:
+def choose_marked_positions(messages: Sequence[Message], dialect: Dialect, *, last_turn_stays: bool) -> Sequence[int]:
     """Return the last two places up to which a later request begins like this one: one is read, the other written.
 
-    They are before each of the user's turns, and at the end while tools run. OpenAI takes no marker in a model's own message.
+    They are before each of the user's turns, and at the end while tools run or if the last turn stays as it is.
+    OpenAI takes no marker in a model's own message.
     """
     turns = [at for at, each in enumerate(messages) if each.get("role") == "user" and not _has_results(each)]
     ends = [position - 1 for position in turns[1:]] if dialect == "anthropic" else turns[:-1]
-    return [*ends, *([len(messages) - 1] if turns[-1] < len(messages) - 1 else [])][-2:]
+    if last_turn_stays or turns[-1] < len(messages) - 1:
+        ends.append(len(messages) - 1)
+    return ends[-2:]
 
 
 def _has_results(message: Message) -> bool:

@@ -1,6 +1,8 @@
 """The conversation of a prompt as turns that a provider accepts. Pure."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
 from typing import Final
 
 import msgspec
@@ -8,6 +10,7 @@ import msgspec
 from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.render import Dialect, Message
 from engram.projections.primary.rows import MessageRow
+from engram.recall.context.layout.render import GAP_MARKER
 from engram.recall.context.packing import chat_messages
 from engram.recall.context.packing.cache_markers import TEXT_TYPES, drop_markers
 
@@ -19,6 +22,8 @@ PLACEHOLDER_LAST_TURN: Final = "(no new message)"
 
 PLACEHOLDER_ANSWER: Final = "(no answer)"
 """Strict chat templates refuse a user's turn after a tool's result."""
+
+LINES_HEADING: Final = "[your earlier steps, shortened]"
 
 
 def build_prompt_turns(
@@ -32,17 +37,39 @@ def build_prompt_turns(
 
     Nothing may follow a paused reply, so then `last_note` comes first.
     """
-    turns = chat_messages.iter_api_messages(conversation, notes, left_out_tokens, dialect)
+    turns: Iterable[Message] = chat_messages.iter_api_messages(conversation, notes, left_out_tokens, dialect)
     if dialect == "anthropic":
         turns = msgspec.to_builtins(chat_messages.to_anthropic_turns(turns))
     elif dialect == "openai":
         turns = msgspec.to_builtins(chat_messages.to_openai_turns(turns))
+        turns = _append_notes_to_results(turns)
     messages = _alternate(map(drop_markers, turns), dialect)
     if messages and find_paused_dialect(conversation[-1]) == dialect:
         return _alternate([{"role": "user", "content": last_note}, *messages], dialect) if last_note else messages
     if last_note or not messages or messages[-1].get("role") == "assistant":
         return _alternate([*messages, {"role": "user", "content": last_note or PLACEHOLDER_LAST_TURN}], dialect)
     return messages
+
+
+def _append_notes_to_results(messages: Iterable[Message]) -> list[Message]:
+    """Put lines and marks between two steps after the first one's result. A user's turn there would need a made-up answer."""
+    turns: list[Message] = []
+    for role, group in groupby(messages, itemgetter("role")):
+        row = list(group)
+        if role == "user" and turns and turns[-1]["role"] == "tool" and _are_own_notes(row):
+            contents = [each["content"] for each in (turns[-1], *row) if each["content"]]
+            turns[-1] = {**turns[-1], "content": chat_messages.join_contents(contents)}
+        else:
+            turns += row
+    return turns
+
+
+def _are_own_notes(messages: Sequence[Message]) -> bool:
+    """A user's text that begins like one has its speaker before it."""
+    first, *others = (each["content"] if isinstance(each["content"], str) else "" for each in messages)
+    return first.startswith((GAP_MARKER, f"tool: {LINES_HEADING}")) and all(
+        text.startswith((GAP_MARKER, "tool: ")) for text in others
+    )
 
 
 def _alternate(messages: Iterable[Message], dialect: Dialect) -> list[Message]:

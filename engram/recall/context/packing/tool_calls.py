@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from engram.chat_formats.anthropic_blocks import has_unbound_thinking, strip_thinking
+from engram.chat_formats.anthropic_blocks import has_unbound_thinking, parse_call_arguments, strip_thinking
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, restore_sanitized
@@ -22,6 +22,8 @@ from engram.recall.context.packing.call_pairing import pair_calls_with_results, 
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.originals import read_item, replace_original
 from engram.recall.context.packing.provider_calls import pair_provider_calls
+from engram.recall.text.call_text import order_arguments
+from engram.recall.text.values import find_split_value
 
 PICTURE_TOKENS: Final = 1_000
 """Estimated tokens of an image or a file, about as APIs count them; the Base64 is not counted as text."""
@@ -208,7 +210,8 @@ def _shorten_content(value: Any, share: float) -> Any:
     if not isinstance(value, str) or len(value) <= SHORT_CHARACTERS:
         return value
     half = int(len(value) * share / 2)
-    return f"{value[:half]} {SHORT_OMISSION_MARK} {value[len(value) - half :]}"
+    head_end, tail_start = find_split_value(value, half).start, find_split_value(value, len(value) - half).stop
+    return f"{value[:head_end]} {SHORT_OMISSION_MARK} {value[tail_start:]}"
 
 
 ARGUMENTS_PREVIEW_CHARACTERS: Final = 200
@@ -258,5 +261,7 @@ def _format_tool_call(block: dict[str, object]) -> Iterator[str]:
     if block["type"] in {"tool_use", "server_tool_use", "mcp_tool_use"}:
         arguments = msgspec.json.encode(block.get("input") or {}).decode()
         if len(arguments) > ARGUMENTS_PREVIEW_CHARACTERS:
-            arguments = f"{arguments[:ARGUMENTS_PREVIEW_CHARACTERS]} {SHORT_OMISSION_MARK}"
+            arguments = msgspec.json.encode(order_arguments(parse_call_arguments(block.get("input")))).decode()
+            end = find_split_value(arguments, ARGUMENTS_PREVIEW_CHARACTERS).start
+            arguments = f"{arguments[:end]} {SHORT_OMISSION_MARK}"
         yield f"[called {block.get('name')}({arguments})]"
