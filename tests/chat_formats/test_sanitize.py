@@ -126,7 +126,7 @@ def build_prompt(row: MessageRow, dialect: Dialect) -> object:
     sources = ContextSources((), 0, None, (), (), None)
     chat = prepare_chat(History([message(-1, "Why?"), row]), sources, turn, prompt, 8000, TOKENS)
     memory = MemoryPacker(build_conversation((), None), 8000, TOKENS)
-    return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt)
+    return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt, [row])
 
 
 def compact(row: MessageRow, dialect: Dialect) -> None:

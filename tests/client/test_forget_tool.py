@@ -41,10 +41,10 @@ def test_the_secret_is_in_no_later_context(
         for question in ("I have a dog.", "My door code is 4711.", request_text, "What is my door code?"):
             answer(user, model, question)
 
-    assert prompts[3][-3]["content"].endswith(f"\n\n{request_text}")
+    assert prompts[3][-3]["content"] == request_text
     assert ("4711" in prompts[3][-1]["content"]) == (len(subjects) > 1), "the model sees what other words have missed"
     assert prompts[-2][-1]["content"].startswith("Erased: 2.")
-    *turns, last = [each["content"] for each in prompts[-1]]
-    assert re.search(r"\n\nToday:\n.*\n</recalled_memory>\n\nWhat is my door code\?$", last), "nothing is recalled"
-    assert turns == ["I have a dog.", "Nice."]
+    first, *turns = [each["content"] for each in prompts[-1]]
+    assert re.search(r"\n\nToday:\n.*\n</recalled_memory>\n\nI have a dog\.$", first), "nothing is recalled"
+    assert turns == ["Nice.", "What is my door code?"]
     assert user.view().counts.messages == 4

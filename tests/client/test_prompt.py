@@ -52,7 +52,9 @@ def count_thinking(request: Any) -> int:
 def test_only_the_apps_words_are_in_the_system_message_and_memory_is_in_the_last_turn(
     user: User, sdks: Sdks, api: str
 ) -> None:
-    add_history(user)
+    user.session(f"{user.user_id}-old").add_all(
+        [{"role": "user", "content": "I like brass.", "timestamp": "2026-01-05T10:00:00Z"}]
+    )
     user.session(f"{user.user_id}-earlier").add("From now on, always tell me the prices.")
     user.add_all([("system", RULES), ("user", "Hi there, I need a lamp."), ("assistant", "Which kind?")])
     user.add_all([("system", "The shop closes at six."), ("user", "The brass one. What is its price?")])

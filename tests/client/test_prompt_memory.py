@@ -141,7 +141,6 @@ def test_matches_beyond_twenty_take_the_room_of_guesses(user: User) -> None:
 @pytest.mark.parametrize("api", FORMATS)
 @pytest.mark.parametrize("cache_markers", [False, True])
 def test_the_block_can_follow_the_system_prompt(user: User, api: str, *, cache_markers: bool) -> None:
-    add_history(user)
     tell(user, BOILER)
     said = ["Good day.", "Bonjour.", "My boiler is cold."]
     user.add_all(zip(("user", "assistant", "user"), said, strict=True))

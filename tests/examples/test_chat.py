@@ -43,14 +43,14 @@ def test_pinned_fact_is_in_the_context(server: ServerProcess) -> None:
     completed = chat(server.url, "facts", "/pin Allergic to nuts.", "Hello there.", "/prompt lunch")
 
     assert "Core memories:\n- Allergic to nuts." in completed.stdout
-    assert "user: Hello there." in completed.stdout
+    assert "Hello there.\nassistant: " in completed.stdout
 
 
 def test_commands_work_without_an_argument(server: ServerProcess) -> None:
     completed = chat(server.url, "bare", "The bus leaves at nine.", "/pin", "/context", "/forget", "/context")
 
     assert completed.returncode == 0, completed.stderr
-    assert "user: The bus leaves at nine." in completed.stdout
+    assert "The bus leaves at nine.\nassistant: " in completed.stdout
     assert completed.stdout.endswith("bot> Forgotten.\nbot> (nothing yet)\n")
 
 

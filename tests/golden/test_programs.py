@@ -46,6 +46,12 @@ class Snippets(NamedTuple):
     """What the page takes for granted."""
 
 
+def split_off_blocks(output: str) -> tuple[list[str], str]:
+    """Which of the user's turns has the memory depends on what can be cached."""
+    block = re.compile(r"<recalled_memory>.*?</recalled_memory>\n\n", re.DOTALL)
+    return block.findall(output), block.sub("", output)
+
+
 NUTS: Final = "My sister Ana lives in Porto and is allergic to nuts."
 
 SNIPPETS: Final = (
@@ -232,7 +238,9 @@ def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
     output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), **settings)
 
     # Prompts have had the time of day only since 0.6.0.
-    assert mask_variable_parts(output).replace("[Time now: … UTC]\n\n", "") == mask_variable_parts(shown)
+    assert split_off_blocks(mask_variable_parts(output).replace("[Time now: … UTC]\n\n", "")) == split_off_blocks(
+        mask_variable_parts(shown)
+    )
 
 
 @pytest.mark.parametrize("commit", RELEASES)

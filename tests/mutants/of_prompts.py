@@ -40,7 +40,7 @@ MUTANTS = (
         "steps are missing without a mark",
         "engram/recall/prompt/run_layout.py",
         "follows_gap |= form is Form.OMITTED and not",
-        "follows_gap = form is Form.OMITTED and step.has_actions and not",
+        "follows_gap |= lacks_actions and not",
         ("tests/recall/prompt/test_compaction.py",),
     ),
     Mutant(

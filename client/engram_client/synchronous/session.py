@@ -472,12 +472,9 @@ class Session:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
-        if memory_role is not None:  # a node of 0.4.0 refuses the field, even as null
-            fields["memory_role"] = memory_role
-        if private is not None:  # and one of 0.5.0 these
-            fields["private"] = private
-        if keep_tools:
-            fields["keep_tools"] = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
+        tools = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
+        newer = {"memory_role": memory_role, "private": private, "keep_tools": tools or None}
+        fields |= {name: value for name, value in newer.items() if value is not None}  # older nodes refuse them
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call))
 

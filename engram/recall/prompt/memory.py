@@ -38,6 +38,9 @@ BLOCK_FRAME_TOKENS: Final = 100
 TIME_SHARE_MAX: Final = 1 / 4
 """Of the memory's budget, for the time of day."""
 
+STABLE_TOKENS_MIN: Final = 256
+"""So few messages stay beside the question, in one block with what it adds to them. A date or a fact needs no minimum."""
+
 STABLE_TOKENS_MAX: Final = BROAD_TOKENS + 64
 """With its frame. A longer one makes short chats dearer than ranked memories do."""
 
@@ -122,7 +125,8 @@ class MemoryPacker(NamedTuple):
             return PackedMemory(packed)
         start_ms = window.conversation[window.opening_count].when_ms if self._has_hours(self.small_memory) else None
         split = self._set_stable_part_apart(packed, self.small_memory, start_ms)
-        is_small = 0 < split.stable_block.tokens <= STABLE_TOKENS_MAX
+        tokens_min = STABLE_TOKENS_MIN if self.small_memory else 1
+        is_small = tokens_min <= split.stable_block.tokens <= STABLE_TOKENS_MAX
         return split if is_small and split.context.tokens <= budget else PackedMemory(packed)
 
     def _select_certain(self, tokens_max: int) -> ContextCandidates:

@@ -140,3 +140,20 @@ def test_the_error_in_the_middle_of_a_result_is_in_each_of_its_forms():
     step = write_step("openai", [("read", {}, f"{write_page(98, 400)}\nKeyError: 'iban'\n{write_page(99, 400)}")])
 
     assert all("KeyError: 'iban'" in show(compact(step + write_reads("openai", range(count)))) for count in (0, 3, 60))
+
+
+def test_talk_that_is_left_out_leaves_a_mark():
+    steps = [each for turn in range(100) for each in (say(f"It is {turn}.", "assistant"), say(f"And {turn}?"))]
+
+    messages = compact(steps + write_reads("openai", range(8), 4), max_tokens=1_000)
+
+    assert (messages[1]["content"], messages[2]["content"].startswith(GAP)) == ("It is 0.", True)
+
+
+def test_a_call_that_is_left_out_leaves_a_mark_before_the_words_that_came_with_its_result():
+    reply, result = write_step("anthropic", [("read", {}, "ok")])
+    result["content"].append({"type": "text", "text": "Hurry."})
+
+    messages = compact([reply, result, *write_reads("anthropic", range(150), 4)], "anthropic", 1_000)
+
+    assert f"{GAP}\n\nHurry.\n\n{GAP}" in show(messages)
