@@ -122,7 +122,7 @@ def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) 
         if len(prompts) <= 30:
             return write_step("openai", [("read_ledger", {"page": len(prompts)}, "")])[0]
         if len(prompts) == 31:
-            number = int(re.findall(r"Invoice 2-0[^#]*#(\d+)", str(prompts[-1]))[0])
+            number = int(re.findall(r"read_ledger\(page=2\) → #(\d+)", str(prompts[-1]))[0])
             return write_step("openai", [("read_message", {"number": each}, "") for each in (-1, 999, number)])[0]
         return {"role": "assistant", "content": "Done."}
 

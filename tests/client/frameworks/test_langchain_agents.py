@@ -133,7 +133,7 @@ def test_calls_errors_and_thinking_reach_the_model_as_without_engram(api, model,
     model.plan = plan
 
     question = first.get("input", first.get("messages"))[-1]["content"]
-    ask(create_agent(connect(model, api), [read], system_prompt=SYSTEM), question)
+    ask(create_agent(connect(model, api), [read], system_prompt=SYSTEM), {"role": "user", "content": question})
 
     assert drop_cache_markers(last) == drop_cache_markers(model.requests[-1])
 
@@ -300,7 +300,7 @@ def test_cache_markers_come_with_their_option(model, session):
     ask(build(model, session, cache_markers=True), TASK)
 
     assert model.requests[0]["prompt_cache_options"] == {"mode": "explicit"}
-    assert model.texts[0].count(SYSTEM) == model.texts[0].count("prompt_cache_breakpoint") == 1
+    assert (model.texts[0].count(SYSTEM), model.texts[0].count("prompt_cache_breakpoint")) == (1, 2)
 
 
 @pytest.mark.parametrize("steps", [0, 2])

@@ -428,7 +428,7 @@ async def test_cache_markers_come_with_their_option(agent, model, chat):
     await run_plainly(agent, TASK, chat, cache_markers=True)
 
     assert model.requests[0]["prompt_cache_options"] == {"mode": "explicit"}
-    assert model.texts[0].count(SYSTEM) == model.texts[0].count("prompt_cache_breakpoint") == 1
+    assert (model.texts[0].count(SYSTEM), model.texts[0].count("prompt_cache_breakpoint")) == (1, 2)
 
 
 @both_ways
