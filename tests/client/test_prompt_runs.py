@@ -307,6 +307,9 @@ def test_a_chat_that_fits_only_grows(chat: Session, api: str) -> None:
 
     assert all(is_extension(*pair) for pair in pairwise(prompts))
     assert all("cache" in str((each.get("input") or each["messages"])[-1]) for each in prompts)
+    assert [
+        "cache" in str(each) for each in prompts[-1].get("input") or prompts[-1]["messages"] if "4411" in str(each)
+    ] == [True]
 
 
 def test_a_long_memory_stays_when_the_run_is_compacted(user: User) -> None:

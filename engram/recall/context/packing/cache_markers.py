@@ -12,12 +12,14 @@ TEXT_TYPES: Final[Mapping[Dialect, str]] = {"openai": "text", "responses": "inpu
 def choose_marked_positions(messages: Sequence[Message], dialect: Dialect, *, last_turn_stays: bool) -> Sequence[int]:
     """Return the last two places up to which a later request begins like this one: one is read, the other written.
 
-    They are before each of the user's turns, and at the end while tools run or if the last turn stays as it is.
-    OpenAI takes no marker in a model's own message.
+    They are before each of the user's turns, and at the end while tools run. If the last turn stays as it is, they are
+    after those turns. OpenAI takes no marker in a model's own message.
     """
     turns = [at for at, each in enumerate(messages) if each.get("role") == "user" and not _has_results(each)]
+    if last_turn_stays:
+        return sorted({*turns, len(messages) - 1})[-2:]
     ends = [position - 1 for position in turns[1:]] if dialect == "anthropic" else turns[:-1]
-    if last_turn_stays or turns[-1] < len(messages) - 1:
+    if turns[-1] < len(messages) - 1:
         ends.append(len(messages) - 1)
     return ends[-2:]
 
