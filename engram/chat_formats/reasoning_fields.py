@@ -13,9 +13,14 @@ _BLANK: Final = " "
 _INDEPENDENT_ITEM_TYPES: Final = frozenset({"reasoning", "function_call", "custom_tool_call"})
 
 
+def strip_all_reasoning(reply: Message) -> Message:
+    """Return a reply without any thinking or reasoning, which only suits one without calls."""
+    return {key: value for key, value in strip_thinking(reply).items() if key not in REASONING_FIELDS}
+
+
 def strip_reasoning_fields(reply: Message) -> Message:
     """Return a reply without thinking or reasoning. Gemini's signatures stay, since it refuses a call without them."""
-    stripped = {key: value for key, value in strip_thinking(reply).items() if key not in REASONING_FIELDS}
+    stripped = strip_all_reasoning(reply)
     details = reply.get("reasoning_details") or ()
     if signatures := [each for each in details if str(each.get("format")).startswith("google")]:
         stripped["reasoning_details"] = signatures

@@ -117,6 +117,11 @@ class Chat(NamedTuple):
     kept_calls: Sequence[int] = ()
     """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
 
+    @property
+    def opening_end(self) -> int:
+        """The first ordinal after the app's words."""
+        return max((message.ordinal + 1 for message in self.opening), default=0)
+
 
 def prepare_chat(
     history: History,

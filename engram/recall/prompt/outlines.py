@@ -91,7 +91,10 @@ class Outliner:
         is_reasoning = is_reasoning_item(item)
         line = read_line_parts(message)
         kind = _classify(message, line)
-        tokens = 0 if is_reasoning else self.count(message)
+        stored_tokens = self.count(stored)
+        tokens = stored_tokens if message is stored else self.count(message)
+        if is_reasoning:
+            tokens = 0
         id_tokens = MADE_UP_ID_TOKENS * sum(not each.call_id for each in (*line.calls, *line.results))
 
         def count_form(form: MessageRow) -> int:
@@ -106,7 +109,7 @@ class Outliner:
             is_item=kind == "reply" and bool(read_item(message, "responses")),
             when_ms=message.when_ms,
             tokens=tokens + id_tokens,
-            reasoning_tokens=max(self.count(stored) - tokens, 0),
+            reasoning_tokens=max(stored_tokens - tokens, 0),
             shortened_tokens=min(count_form(shorten_action(message, self.tokens)), tokens) + id_tokens,
             line_tokens=line_tokens,
             outcome_tokens=self._count_line(message.ordinal, line, Detail.OUTCOME) - line_tokens,

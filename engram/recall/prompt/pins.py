@@ -23,10 +23,9 @@ EARLIER_SYSTEM_MESSAGES_MAX: Final = 16
 async def read_pin_candidates(reads: MessageReads, session: SessionRow, chat: Chat) -> list[MessageRow]:
     """Return the first request, and the system messages that are not part of the opening."""
     end = chat.messages[-1].ordinal
-    start = max((message.ordinal + 1 for message in chat.opening), default=0)
     requests = await reads.find_ordinals(session, end, list_requests)
     system = await reads.find_ordinals(session, chat.messages[0].ordinal, list_system_messages)
-    ordinals = [*requests[:1], *(each for each in system[-EARLIER_SYSTEM_MESSAGES_MAX:] if each >= start)]
+    ordinals = [*requests[:1], *(each for each in system[-EARLIER_SYSTEM_MESSAGES_MAX:] if each >= chat.opening_end)]
     earlier = await reads.messages_at([(session.session_key, each) for each in ordinals])
     return [*earlier, *(message for message in chat.messages if message.role == "system" and message.text)]
 

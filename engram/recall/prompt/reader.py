@@ -16,7 +16,7 @@ from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled, run_packing
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.budget import MemorySize, divide_budget, is_short
+from engram.recall.prompt.budget import MemorySize, Reservation, divide_budget, is_short
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.prompt.follow_ups import carry_memories
@@ -68,8 +68,9 @@ async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     reader = reader._replace(chat=chat)
 
     # 3. Recall, and fill the budget. A long chat is cut, and a long run is compacted.
-    is_run = needs_compaction(chat, divide_budget(chat, MemorySize(), chat.pins.tokens))
-    recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat())
+    estimate = divide_budget(chat, MemorySize(), chat.pins.tokens)
+    is_run = needs_compaction(chat, estimate)
+    recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat(estimate))
 
     # 4. Put all into the provider's format.
     build = partial(build_arguments, packed, turn.question, prompt, [*history.messages, *turn.replies])
@@ -107,11 +108,11 @@ class _PromptReader(NamedTuple):
         candidates = await read_pin_candidates(reads, self._session, chat)
         return chat._replace(pins=await self._run(partial(choose_pins, chat, candidates, self._outliner)))
 
-    async def pack_chat(self) -> tuple[Recalled, PackedPrompt]:
+    async def pack_chat(self, estimate: Reservation) -> tuple[Recalled, PackedPrompt]:
         """Return the prompt of a chat that is whole or cut, unless the memory or the replies call for compaction."""
         chat = self.chat
         # Recall what lies outside the likely window.
-        likely_start = find_window_start(chat, divide_budget(chat, MemorySize(), chat.pins.tokens))
+        likely_start = find_window_start(chat, estimate)
         recalled, packer = await self._recall(chat.messages[likely_start:], is_whole=likely_start == 0)
 
         # Give the chat the room that those memories leave. What that cuts from it can be recalled, too.

@@ -57,7 +57,7 @@ class ResultExcerpt(NamedTuple):
 def excerpt_result(result: str) -> ResultExcerpt:
     """Return the parts of a tool's output."""
     fields = _decode_fields(result)
-    text = "\n".join(f"{name}: {value}" if name else value for name, value in fields)
+    text = _join_fields(fields)
     failure = _find_failure(text)
     outputs = [value for _, value in fields if "\n" in value]
     end = _extract_end(outputs[-1], failure) if outputs else []
@@ -65,6 +65,15 @@ def excerpt_result(result: str) -> ResultExcerpt:
     quoted = {*iter_values("\n".join([*failure, *end]))}
     ids = (each for each in dict.fromkeys(iter_values(scanned)) if _is_id(each) and each not in quoted)
     return ResultExcerpt(clip(text, START_CHARACTERS), failure, list(islice(ids, IDS_MAX)), end)
+
+
+def extract_failure(result: str) -> list[str]:
+    """Return only the `failure` of that excerpt."""
+    return _find_failure(_join_fields(_decode_fields(result)))
+
+
+def _join_fields(fields: Sequence[tuple[str, str]]) -> str:
+    return "\n".join(f"{name}: {value}" if name else value for name, value in fields)
 
 
 def _decode_fields(result: str) -> list[tuple[str, str]]:

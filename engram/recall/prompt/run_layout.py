@@ -89,10 +89,9 @@ def _make_room_for_newest(run: Run, room: int, growth_tokens: int) -> Compaction
         tokens = newest.tokens_with_reasoning
     elif tokens > free_tokens:
         call_tokens = sum(each.tokens for each in newest.messages if each.kind == "reply")
-        has_real_calls = newest.has_actions and call_tokens < free_tokens
-        tokens = max(
-            int(free_tokens * CUT_STEP_SHARE), min(newest.shortened_tokens, free_tokens) if has_real_calls else 0
-        )
+        tokens = int(free_tokens * CUT_STEP_SHARE)
+        if newest.has_actions and call_tokens < free_tokens:  # else its calls become a line
+            tokens = max(tokens, min(newest.shortened_tokens, free_tokens))
     if not newest.has_actions:
         return Compaction(earlier, room - tokens)
     return Compaction(earlier, room - growth_tokens, limit=room - tokens)

@@ -39,16 +39,17 @@ def build_run_window(
     shortened: set[int] = set()
     omitted = [rows[each] for each in layout.omitted if each in rows]
     for group in layout.groups:
-        ordinal = group[0].message.ordinal
+        piece = group[0]
+        ordinal = piece.message.ordinal
         row, shown = rows.get(ordinal), messages.get(ordinal)
         if row is None or shown is row:
             continue
         if shown is None:
             omitted.append(row)
-        elif shown.text != row.text or (group[0].step.has_actions and shown.original != row.original):
-            tokens = sum(each.step.tokens for each in group) if group[0].line else outliner.count(row)
+        elif shown.text != row.text or (piece.step.has_actions and shown.original != row.original):
+            tokens = sum(each.step.tokens for each in group) if piece.line else outliner.count(row)
             left_out_tokens[ordinal] = max(tokens - outliner.count(shown), 1)
-            if shown.text != row.text or (group[0].form < Form.SHORTENED and group[0].step.has_actions):
+            if shown.text != row.text or (piece.form < Form.SHORTENED and piece.step.has_actions):
                 shortened.add(ordinal)
     ordinals = list(messages)
     after_gaps = (bisect_left(ordinals, group[0].message.ordinal) for group in layout.groups if group[0].follows_gap)

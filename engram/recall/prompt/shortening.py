@@ -21,7 +21,7 @@ from engram.recall.context.layout.truncation import shorten_text
 from engram.recall.context.packing.budget_fill import split_fairly
 from engram.recall.context.packing.call_pairing import strip_tool_results
 from engram.recall.context.packing.originals import replace_original
-from engram.recall.prompt.result_excerpts import excerpt_result
+from engram.recall.prompt.result_excerpts import excerpt_result, extract_failure
 from engram.recall.text.values import find_split_value, iter_values
 
 MARK: Final = "[… rest in #{number}]"
@@ -130,7 +130,7 @@ def _shorten_result(text: str) -> str:
 
 def _cut_result(text: str, tokens: int, tokens_max: int, count: Callable[[str], int]) -> str:
     ends = shorten_text(text, tokens, tokens_max, count).text
-    failure = excerpt_result(text).failure
+    failure = extract_failure(text)
     if all(line in ends for line in failure):
         return ends
     note = f"\n[it has: {' … '.join(failure)}]"

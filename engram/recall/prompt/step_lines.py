@@ -11,6 +11,7 @@ import msgspec
 
 from engram.chat_formats.anthropic_blocks import parse_call_arguments
 from engram.chat_formats.decoding import ToolCall, decode
+from engram.chat_formats.reasoning_fields import is_reasoning_item
 from engram.chat_formats.render import Message
 from engram.chat_formats.tool_use import list_calls, read_tool_ids
 from engram.inference.tokens import TokenCounter
@@ -154,7 +155,7 @@ def _read_item(message: MessageRow, item: Message) -> LineParts:
         result = result.mark_as_error()
     if message.role != "assistant":
         return LineParts(results=[result])
-    if item.get("type") == "reasoning":
+    if is_reasoning_item(item):
         return LineParts()
     name, arguments, _ = next(iter(list_calls(message)), ToolCall(str(item.get("type")), {}, None))
     call = Phrase(call_id, _format_call(name, arguments))

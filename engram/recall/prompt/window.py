@@ -79,8 +79,7 @@ def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
     if not messages or (chat.is_complete and not start):
         return Window(messages, chat.gaps, ())
     pinned = chat.pins.list_before(min(message.ordinal for message in messages))
-    opening_end = max((each.ordinal for each in chat.opening), default=-1)
-    ordinals = [opening_end, *(each.ordinal for each in pinned), messages[0].ordinal]
+    ordinals = [chat.opening_end - 1, *(each.ordinal for each in pinned), messages[0].ordinal]
     gaps = {*chat.gaps, *(later for earlier, later in pairwise(ordinals) if later > earlier + 1 or not pinned)}
     omitted = [message for message in chat.messages[:start] if message.ordinal not in ordinals]
     return Window(messages, gaps, omitted[-REPORTED_HITS_MAX:], pinned=pinned)
@@ -106,7 +105,7 @@ def find_first_ordinal(chat: Chat) -> int:
     """Return where a compacted window can begin: after the app's words, and within the operator's limit of messages."""
     if first := _apply_message_limit(chat, chat.turn_starts):
         return chat.messages[first].ordinal
-    return max((message.ordinal + 1 for message in chat.opening), default=0)
+    return chat.opening_end
 
 
 def take_latest_messages(chat: Chat) -> Sequence[MessageRow]:

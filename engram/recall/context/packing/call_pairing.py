@@ -14,6 +14,7 @@ import msgspec
 from engram.chat_formats.anthropic_blocks import Block
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.provider_tools import find_paused_dialect
+from engram.chat_formats.reasoning_fields import is_reasoning_item
 from engram.chat_formats.render import Dialect, Message
 from engram.chat_formats.tool_use import NO_IDS
 from engram.projections.primary.rows import MessageRow
@@ -165,9 +166,9 @@ def _is_whole_response(step: _Step, items: _Items, after_user: Collection[int]) 
     """Return whether no item of a response is missing, and no result."""
     first = step.messages[0].ordinal
     last = step.messages[-1].ordinal
-    if step.pending_call_ids or last - first + 1 != len(step.messages) or items[last].get("type") == "reasoning":
+    if step.pending_call_ids or last - first + 1 != len(step.messages) or is_reasoning_item(items[last]):
         return False
-    if items[first].get("type") == "reasoning" or first - 1 in items:
+    if is_reasoning_item(items[first]) or first - 1 in items:
         return True
     # A gap after the question is most likely a regenerated answer. Rely on that only where doubt would lose an item.
     return first in after_user and any(_needs_id(items[message.ordinal]) for message in step.messages)

@@ -13,7 +13,8 @@ from msgspec.structs import replace
 from engram.chat_formats.anthropic_blocks import has_unbound_thinking, parse_call_arguments, strip_thinking
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
-from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, restore_sanitized
+from engram.chat_formats.reasoning_fields import is_reasoning_item, strip_all_reasoning
+from engram.chat_formats.render import Dialect, Message, restore_sanitized
 from engram.chat_formats.tool_use import list_argument_fields, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
@@ -68,7 +69,7 @@ def prepare_for_chat_api(
         return candidates
     structure_max = max_tokens * STRUCTURE_SHARE
     messages = _drop_finished_thinking(candidates)
-    reasoning = [each for each in messages if read_item(each, dialect).get("type") == "reasoning"]
+    reasoning = [each for each in messages if is_reasoning_item(read_item(each, dialect))]
     large = {each.ordinal for each in reasoning if count_structure_tokens(each, dialect, count_tokens) > structure_max}
     paired = pair_calls_with_results(messages, count_tokens, dialect, large.difference(whole_ordinals))
     recent = {message.ordinal: message for message in paired.messages}
@@ -108,7 +109,7 @@ def prepare_for_chat_api(
 def _strip_reasoning(message: MessageRow) -> MessageRow:
     """Return a message without the model's reasoning, which APIs want back only with a tool call."""
     api_message = decode(message).sent
-    stripped = {key: value for key, value in strip_thinking(api_message).items() if key not in REASONING_FIELDS}
+    stripped = strip_all_reasoning(api_message)
     return message if stripped == api_message else replace_original(message, stripped)
 
 
@@ -210,7 +211,8 @@ def _shorten_content(value: Any, share: float) -> Any:
     if not isinstance(value, str) or len(value) <= SHORT_CHARACTERS:
         return value
     half = int(len(value) * share / 2)
-    head_end, tail_start = find_split_value(value, half).start, find_split_value(value, len(value) - half).stop
+    head_end = find_split_value(value, half).start
+    tail_start = find_split_value(value, len(value) - half).stop
     return f"{value[:head_end]} {SHORT_OMISSION_MARK} {value[tail_start:]}"
 
 
