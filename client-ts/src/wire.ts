@@ -700,6 +700,8 @@ export interface Context {
   messages?: Array<Turn> | null;
   /** Of a prompt: those of the provider's call. */
   arguments?: Record<string, unknown> | null;
+  /** With `memory_tool`: those in the prompt. */
+  look_ups?: Array<LookUpView> | null;
   /**
    * True: matches may be missing, because the embedder was unavailable and only words and times were compared,
    * because a part of a wide scope could not be searched, because files were not indexed yet, or because a text
@@ -827,6 +829,22 @@ export interface Turn {
   provider_specific_fields?: Record<string, unknown> | null;
   /** What Gemini needs back. */
   extra_content?: Record<string, unknown> | null;
+}
+
+/** A call of `search_memory` in a prompt, and its result, which is not stored. */
+export interface LookUpView {
+  /** The reply that has the call. */
+  message_id: string;
+  /** The call's id. */
+  call_id: string;
+  /** As the model sent them; broken JSON is under `input`. */
+  arguments: Record<string, unknown>;
+  /** The text that the model gets. */
+  result: string;
+  /** Its share of the conversation's tokens; 0 for a short notice. */
+  tokens: number;
+  /** The passages and messages in it. */
+  items: Array<Item>;
 }
 
 /** How a context came about. */
@@ -1028,6 +1046,11 @@ export interface SessionContextBody {
    * commas.
    */
   keep_tools?: Array<string> | null;
+  /**
+   * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
+   * prompt has the call's result.
+   */
+  memory_tool?: boolean | null;
   /** Whose sessions memories come from; with `user` also facts and standing instructions. */
   scope?: "agent" | "session" | "user" | null;
   /** False: omits the section `summaries`, which grows with the session. */
@@ -1103,6 +1126,11 @@ export interface PromptBody {
    * commas.
    */
   keep_tools?: Array<string> | null;
+  /**
+   * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
+   * prompt has the call's result.
+   */
+  memory_tool?: boolean | null;
 }
 
 /** The parameters of `GET /context`, and a few more. */
@@ -1171,6 +1199,11 @@ export interface ContextBody {
    * commas.
    */
   keep_tools?: Array<string> | null;
+  /**
+   * Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next
+   * prompt has the call's result.
+   */
+  memory_tool?: boolean | null;
   /** Only sessions of this agent. */
   agent_id?: string | null;
   /** Only sessions of this user. */

@@ -48,7 +48,7 @@ from engram_client.errors import (
     UnavailableError,
 )
 from engram_client.http.call import Page
-from engram_client.prompt import Prompt
+from engram_client.prompt import MEMORY_TOOL, Prompt
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
@@ -64,6 +64,7 @@ from engram_client.wire import Filter, NewMessage, NewStatement
 from engram_hooks.redaction import redact
 
 __all__ = [
+    "MEMORY_TOOL",
     "AsyncDocuments",
     "AsyncEngram",
     "AsyncEvents",

@@ -16,6 +16,7 @@ class PromptOptions(TypedDict, total=False):
     cache_markers: bool | None
     memory_role: Literal["user", "system"] | None
     keep_tools: Collection[str]
+    memory_tool: bool
     private: PrivateMode | None
     recall: RecallMode | None
     max_matches: int | None

@@ -751,6 +751,8 @@ class Context(Result, frozen=True, kw_only=True, omit_defaults=True):
     `context`."""
     arguments: dict[str, Any] | None = None
     """Of a prompt: those of the provider's call."""
+    look_ups: "list[LookUpView] | None" = None
+    """With `memory_tool`: those in the prompt."""
     degraded: bool = False
     """True: matches may be missing, because the embedder was unavailable and only words and times were compared,
     because a part of a wide scope could not be searched, because files were not indexed yet, or because a text could
@@ -854,6 +856,23 @@ class LeftOut(Result, frozen=True, kw_only=True, omit_defaults=True):
     """With `explain`: log index that it is known from."""
     excerpt: str | None = None
     """With `explain`: its first 300 characters."""
+
+
+class LookUpView(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """A call of `search_memory` in a prompt, and its result, which is not stored."""
+
+    message_id: str
+    """The reply that has the call."""
+    call_id: str
+    """The call's id."""
+    arguments: dict[str, Any] = {}
+    """As the model sent them; broken JSON is under `input`."""
+    result: str
+    """The text that the model gets."""
+    tokens: int
+    """Its share of the conversation's tokens; 0 for a short notice."""
+    items: "list[Item]" = []
+    """The passages and messages in it."""
 
 
 class ContextExplained(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1034,6 +1053,9 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    memory_tool: bool | None = None
+    """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
+    has the call's result."""
     scope: Scope | None = None
     """Whose sessions memories come from; with `user` also facts and standing instructions."""
     summaries: bool | None = None
@@ -1091,6 +1113,9 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    memory_tool: bool | None = None
+    """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
+    has the call's result."""
 
 
 class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -1144,6 +1169,9 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     keep_tools: list[str] | None = None
     """Of a prompt: the tools whose calls and results a long run keeps whole while they fit. In a URL, separate them by
     commas."""
+    memory_tool: bool | None = None
+    """Of a prompt: adds the tool `search_memory` to `arguments`, as `tools`. Add the model's reply, and the next prompt
+    has the call's result."""
     agent_id: str | None = None
     """Only sessions of this agent."""
     user_id: str | None = None

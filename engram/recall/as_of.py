@@ -12,7 +12,7 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.reader import ContextReader
 from engram.recall.context.short_term import NO_REDIS, ShortTermMemory
-from engram.recall.files.selection import PassageQuery, PassageSelection
+from engram.recall.files.selection import FileScope, PassageQuery, PassageSelection
 from engram.recall.search import SearchedPast, Searcher
 from engram.recall.search_types import SearchRequest, SearchResult
 from engram.util.clock import Clock, SystemClock
@@ -37,6 +37,10 @@ class AsOfSearcher:
     async def select_passages(self, sessions: Sequence[SessionRow], query: PassageQuery) -> PassageSelection:
         """Return the passages for a context, of the files that these sessions had."""
         return await self._searcher.select_passages(sessions, query, self._reads)
+
+    async def load_files(self, sessions: Sequence[SessionRow]) -> FileScope:
+        """Return all passages of the files that these sessions had."""
+        return await self._searcher.load_files(sessions, self._reads)
 
 
 class AsOfServices(NamedTuple):

@@ -3,7 +3,8 @@
 from collections.abc import Collection, Sequence
 
 from engram.chat_formats.decoding import ToolCall
-from engram.chat_formats.tool_use import list_calls, list_result_ids
+from engram.chat_formats.look_ups import list_app_calls
+from engram.chat_formats.tool_use import list_result_ids
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import visible_text
 from engram.recall.search_types import SearchRequest
@@ -18,12 +19,12 @@ def describe_hit(message: MessageRow, request: SearchRequest, labelled: Collecti
         return visible_text(message)
     if request.selector is not None:
         return describe_message(message, has_labels=message_key(message) in labelled)
-    return "\n".join(filter(None, [visible_text(message), _describe_without_secrets(list_calls(message))]))
+    return "\n".join(filter(None, [visible_text(message), _describe_without_secrets(list_app_calls(message))]))
 
 
 def describe_answered_calls(message: MessageRow, result: MessageRow) -> str:
     """Return the calls that a result answers, in its order; all, if their ids do not tell."""
-    calls = list_calls(message)
+    calls = list_app_calls(message)
     places = {call_id: place for place, call_id in enumerate(list_result_ids(result))}
     answered = sorted((call for call in calls if call.call_id in places), key=lambda call: places[call.call_id or ""])
     return _describe_without_secrets(calls if "" in places else answered)

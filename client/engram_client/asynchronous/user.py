@@ -246,6 +246,8 @@ class AsyncUser:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        memory_tool: bool = False,
+        tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
         max_tokens: int = 8000,
@@ -266,7 +268,7 @@ class AsyncUser:
         return await self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role, keep_tools=keep_tools, private=private,
+            memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private,
         )  # fmt: skip
 
     async def chat_context(

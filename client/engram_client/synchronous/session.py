@@ -435,6 +435,8 @@ class Session:
         system: str | None = None,
         cache_markers: bool | None = None,
         memory_role: Literal["user", "system"] | None = None,
+        memory_tool: bool = False,
+        tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
         max_tokens: int = 8000,
@@ -457,9 +459,8 @@ class Session:
         private messages are recalled: "never", "when_asked" (the default) or "always". A long run keeps the calls and results of
         the tools in `keep_tools` whole while they fit. The other options are those of `chat_context`.
 
-            chat.add(question)
-            reply = openai.chat.completions.create(model=MODEL, **chat.prompt()).choices[0].message
-            chat.add_all([reply])
+        `memory_tool=True` lets the model search the memory: add its reply, and the next prompt has the result. The arguments
+        then have `tools`, so pass your own as `tools` here.
 
         Raises:
             InvalidError: `system` takes more than three quarters of `max_tokens`.
@@ -472,11 +473,11 @@ class Session:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
-        tools = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
-        newer = {"memory_role": memory_role, "private": private, "keep_tools": tools or None}
-        fields |= {name: value for name, value in newer.items() if value is not None}  # older nodes refuse them
+        kept = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
+        newer = {"memory_role": memory_role, "private": private, "keep_tools": kept, "memory_tool": memory_tool}
+        fields |= {name: value for name, value in newer.items() if value}  # older nodes refuse them
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
-        return Prompt(self._transport.request(call))
+        return Prompt(self._transport.request(call), tools)
 
     def chat_context(
         self,

@@ -5,9 +5,9 @@ Nothing is folded for them. The rows of the read models are in log order, so the
 and from the present at the same moment.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from engram.disk.database import Connection
 from engram.events import Event, MessageEmbedded, WorkAbandoned
@@ -30,6 +30,7 @@ from engram.projections.primary.session_selection import SessionSelection
 from engram.projections.primary.turns import OrdinalQuery
 from engram.projections.state_machine.erasures import message_trace_subject
 from engram.projections.state_machine.state import first_slot, slot_log_index
+from engram.util.lru import LRU
 
 _UNRESOLVED_IN_RANGE: Final = """
 SELECT ordinal, message_id, slot FROM messages
@@ -161,6 +162,10 @@ class PastReads(SessionReads):
     ) -> Sequence[ResultT]:
         """Take the present's cached result: messages never change."""
         return await self.present.derive_from_messages(session, ordinals, derive)
+
+    def open_result_cache(self) -> LRU[Hashable, Any]:
+        """Take the present's: an erasure changes the past, too."""
+        return self.present.open_result_cache()
 
     async def record_row(self, session_key: int, name: str) -> RecordRow | None:
         """Return a record; None when it was not there, or was deleted since."""

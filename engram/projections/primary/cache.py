@@ -54,6 +54,9 @@ class ReadCache:
         self._from_messages: LRU[Hashable, tuple[int, object, Any]] = LRU(4 * bytes_max)
         """Values derived from messages, each with its session and version. A long run needs those of some 1 000 at each step."""
         self.session_lists: LRU[Hashable, SessionList] = LRU(2 * bytes_max)
+        self.results: LRU[Hashable, Any] = LRU(2 * bytes_max)
+        """Values that are derived from several sessions. `clear` replaces it, so a late value goes into the old one."""
+        self._bytes_max = bytes_max
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
@@ -114,6 +117,8 @@ class ReadCache:
         Lists of other sessions stay, and what was derived from their messages: it takes long to read them again.
         """
         self.generation += 1
+        self.results.clear()
+        self.results = LRU(2 * self._bytes_max)
         self._extracts.clear()
         self._derived.clear()
         for key in self._from_messages.find_keys(lambda entry: session_keys is None or entry[0] in session_keys):

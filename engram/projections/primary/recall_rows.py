@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from engram.chat_formats.tool_use import list_calls
+from engram.chat_formats.look_ups import list_app_calls
 from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.private_exchanges import mark_private_replies
@@ -13,7 +13,7 @@ ORDINAL_END: Final = 2**62
 
 def is_indexed(message: MessageRow) -> bool:
     """Return whether a message has a row in a recall index."""
-    return bool(message.text or list_calls(message))
+    return bool(message.text or list_app_calls(message))
 
 
 def recall_page(connection: Connection, session_key: int, first: int, end: int) -> list[MessageRow]:

@@ -63,6 +63,7 @@ def admit_candidates(
         utc_offset_min=sources.utc_offset_min,
         now_ms=inputs.now_ms,
         hours_from_ms=find_hours_start(inputs.now_ms, sources.utc_offset_min) if request.has_hours else None,
+        has_memory_tool=request.has_memory_tool,
         has_block=request.prompt is not None or request.format == "block",
     )
     candidates = _add_guesses(candidates, inputs, selection, notes, admission)

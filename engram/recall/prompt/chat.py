@@ -116,6 +116,7 @@ class Chat(NamedTuple):
     pins: Pins = Pins()
     kept_calls: Sequence[int] = ()
     """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
+    has_memory_tool: bool = False
 
     @property
     def opening_end(self) -> int:
@@ -143,7 +144,7 @@ def prepare_chat(
         opening += [message for message in stored if message.text]
         stored = []
     if prompt.system:
-        opening.insert(0, _build_system_message(prompt.system, sources, max_tokens, tokens))
+        opening.insert(0, _build_system_message(prompt, sources, max_tokens, tokens))
     opening_tokens = sum(count_messages(opening, {}, max_tokens, tokens))
 
     ordered, _ = move_resumed_turns(stored)
@@ -152,7 +153,7 @@ def prepare_chat(
     messages = [drop_thinking(message) for message in ordered if message.ordinal not in private]
 
     offsets = _measure_offsets(history)
-    conversation = build_conversation(messages, turn.question)
+    conversation = build_conversation(messages, turn.question, has_memory_tool=prompt.has_memory_tool)
     prepared = prepare_for_chat_api(conversation, max_tokens, tokens.count, prompt.format, offsets.keys())
     extra_tokens = Counter(prepared.structure_tokens)
     for ordinal in (*label_day_changes(messages, sources.utc_offset_min), *gaps):
@@ -170,10 +171,13 @@ def prepare_chat(
         gaps=gaps,
         room=max(max_tokens - min(opening_tokens, int(max_tokens * OPENING_SHARE)) - FRAME_TOKENS, 0),
         window_count=prompt.window_count or WINDOW_COUNT_MAX,
+        has_memory_tool=prompt.has_memory_tool,
     )
 
 
-def build_conversation(messages: Sequence[MessageRow], question: MessageRow | None) -> ContextCandidates:
+def build_conversation(
+    messages: Sequence[MessageRow], question: MessageRow | None, *, has_memory_tool: bool = False
+) -> ContextCandidates:
     """Return candidates that have nothing but these messages."""
     return ContextCandidates(
         recent=messages,
@@ -183,6 +187,7 @@ def build_conversation(messages: Sequence[MessageRow], question: MessageRow | No
         memories_max=0,
         similarity_threshold=None,
         has_block=True,
+        has_memory_tool=has_memory_tool,
     )
 
 
@@ -201,13 +206,17 @@ def count_messages(
     return list(map(count, messages))
 
 
-def _build_system_message(text: str, sources: ContextSources, max_tokens: int, tokens: TokenCounter) -> MessageRow:
+def _build_system_message(
+    prompt: PromptRequest, sources: ContextSources, max_tokens: int, tokens: TokenCounter
+) -> MessageRow:
+    text = prompt.system or ""
     session_key = 0 if sources.session is None else sources.session.session_key
     message = MessageRow(session_key, -1, "system", "system", None, text, tokens.count(text), None, 0, 0, {}, "done")
     cost = TokenCosts(tokens).count_line(format_turn_prefix(message), text)
     cost_max = int(max_tokens * OPENING_SHARE)
     if cost > cost_max:
-        raise InvalidError(f"system has {cost} tokens; it may have {cost_max}, three quarters of max_tokens")
+        budget = "what memory_tool leaves of max_tokens" if prompt.has_memory_tool else "max_tokens"
+        raise InvalidError(f"system has {cost} tokens; it may have {cost_max}, three quarters of {budget}")
     return message
 
 

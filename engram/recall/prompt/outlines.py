@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
 from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.reasoning_fields import (
     is_reasoning_item,
     needs_reasoning_item,
@@ -17,7 +18,7 @@ from engram.projections.primary.turns import is_request
 from engram.recall.context.layout.render import INDENT, format_turn_prefix
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.originals import read_item
-from engram.recall.context.packing.tool_calls import count_structure_tokens
+from engram.recall.context.packing.tool_calls import count_look_up_tokens, count_structure_tokens
 from engram.recall.prompt.shortening import drop_pictures, drop_reasoning, keep_words, shorten_action
 from engram.recall.prompt.step_lines import ARGUMENTS_CHARACTERS, Detail, LineParts, format_line, read_line_parts
 
@@ -61,6 +62,8 @@ class Outline(NamedTuple):
     is_reasoning: bool
     needs_reasoning: bool
     """Whether it is an item of reasoning, or one that is invalid without that."""
+    look_up_ids: tuple[str, ...] = ()
+    """Of the calls that need no stored result."""
     is_screenshot: bool = False
     """Whether it is a user's picture right after a result, which Chat Completions cannot have in the result itself."""
 
@@ -71,6 +74,7 @@ class Outliner:
 
     tokens: TokenCounter
     dialect: Dialect
+    has_memory_tool: bool = False
 
     def __call__(self, messages: Sequence[MessageRow]) -> list[Outline]:
         """Return the outline of each message."""
@@ -79,6 +83,8 @@ class Outliner:
     def count(self, message: MessageRow) -> int:
         """Return what a message costs in a prompt."""
         tokens = count_structure_tokens(message, self.dialect, self.tokens.count)
+        if self.has_memory_tool:
+            tokens += count_look_up_tokens(message, self.tokens.count)
         if message.text:
             tokens += TokenCosts(self.tokens).count_line(format_turn_prefix(message), message.text)
         if message.role == "assistant" and "_" in message.message_id and read_item(message, self.dialect):
@@ -122,6 +128,7 @@ class Outliner:
             has_complete_line=line.is_complete,
             is_reasoning=is_reasoning,
             needs_reasoning=needs_reasoning_item(item),
+            look_up_ids=tuple(call.call_id or "" for call in list_look_ups(message) if self.has_memory_tool),
         )
 
     def _count_line(self, ordinal: int, line: LineParts, detail: Detail) -> int:

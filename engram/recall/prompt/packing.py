@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.render import Dialect
 from engram.chat_formats.tool_use import read_tool_ids
 from engram.projections.primary.rows import MessageRow, message_key
@@ -174,7 +175,9 @@ class PromptPacker:
             each if each.ordinal in thinking_ordinals else tool_calls.drop_thinking(each) for each in self._replies
         ]
         ordinals = {reply.ordinal for reply in replies}
-        turn = build_conversation([self._turn.question, *replies], self._turn.question)
+        turn = build_conversation(
+            [self._turn.question, *replies], self._turn.question, has_memory_tool=self._chat.has_memory_tool
+        )
         turn = tool_calls.prepare_for_chat_api(turn, self._max_tokens, self._tokens.count, self._dialect, ordinals)
         return replace(turn, recent=[message for message in turn.recent if message.ordinal in ordinals])
 
@@ -194,9 +197,14 @@ def _total_by_step(replies: Sequence[MessageRow], costs: Sequence[int]) -> list[
     """Return what the replies cost each time that the model was called."""
     pairs = zip(pairwise(replies), accumulate(costs), strict=False)
     return [
-        *(total for (reply, later), total in pairs if later.role == "assistant" and reply.role != "assistant"),
+        *(total for (reply, later), total in pairs if later.role == "assistant" and ends_step(reply, later)),
         sum(costs),
     ]
+
+
+def ends_step(message: MessageRow, reply: MessageRow) -> bool:
+    """Return whether the model was called between a message and the reply after it. A look-up has no stored result."""
+    return message.role != "assistant" or (message.log_index != reply.log_index and bool(list_look_ups(message)))
 
 
 def _separate_late_results(replies: Sequence[MessageRow]) -> tuple[list[MessageRow], list[MessageRow]]:

@@ -40,6 +40,19 @@ STEPS_PER_MESSAGE: Final = 2
 """Laying out so many steps takes as long as packing a message."""
 
 
+class PromptDraft(NamedTuple):
+    """A prompt that is packed, but not yet in the provider's format."""
+
+    prompt: PromptRequest
+    steps: ContextSteps
+    recalled: Recalled
+    packed: PackedPrompt
+    question: MessageRow | None
+    stored: Sequence[MessageRow]
+    """The latest messages of the session."""
+    log_index: int
+
+
 async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
     """Return a context with the `arguments` of a call to a model.
 
@@ -48,10 +61,12 @@ async def read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: Pr
         InvalidError: The budget has no room for `system`, or for the question.
     """
     with decode_once():
-        return await _read_prompt(turns, request, prompt)
+        draft = await draft_prompt(turns, request, prompt)
+        return await finish_prompt(draft, draft.packed.window.conversation)
 
 
-async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> Context:
+async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> PromptDraft:
+    """Return the chat and what is recalled for it, within the budget; raises like `read_prompt`."""
     # 1. Go back to the question, so that each step of its turn gets the same beginning.
     turn, request, steps = await turns.find_turn_start(request)
     max_tokens = request.max_tokens
@@ -71,11 +86,17 @@ async def _read_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     estimate = divide_budget(chat, MemorySize(), chat.pins.tokens)
     is_run = needs_compaction(chat, estimate)
     recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat(estimate))
+    stored = [*history.messages, *turn.replies]
+    return PromptDraft(prompt, steps, recalled, packed, turn.question, stored, turns.log_index)
 
-    # 4. Put all into the provider's format.
-    build = partial(build_arguments, packed, turn.question, prompt, [*history.messages, *turn.replies])
-    arguments = await run_packing(build, max_tokens, len(packed.window.conversation))
-    return replace(steps.build_response(recalled, packed.join()), arguments=arguments, index=turns.log_index)
+
+async def finish_prompt(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
+    """Return the response, with `conversation` and the memory in the provider's format."""
+    sent = draft.packed._replace(window=replace(draft.packed.window, conversation=conversation))
+    build = partial(build_arguments, sent, draft.question, draft.prompt, draft.stored)
+    arguments = await run_packing(build, draft.recalled.inputs.request.max_tokens, len(conversation))
+    context = draft.steps.build_response(draft.recalled, draft.packed.join())
+    return replace(context, arguments=arguments, index=draft.log_index)
 
 
 async def _load_sources(steps: ContextSteps, request: ContextRequest) -> ContextSources:
@@ -196,7 +217,7 @@ class _PromptReader(NamedTuple):
 
     @property
     def _outliner(self) -> Outliner:
-        return Outliner(self.steps.tokens, self.prompt.format)
+        return Outliner(self.steps.tokens, self.prompt.format, self.prompt.has_memory_tool)
 
     @property
     def _session(self) -> SessionRow:

@@ -50,7 +50,8 @@ class Step:
     def is_paired(self) -> bool:
         """Whether its results answer its own calls, and all of them."""
         call_ids = {call.call_id for each in self.messages for call in each.line.calls}
-        return call_ids == {result.call_id for each in self.messages for result in each.line.results}
+        result_ids = {result.call_id for each in self.messages for result in each.line.results}
+        return call_ids == result_ids.union(*(each.look_up_ids for each in self.messages))
 
     def format_day(self, utc_offset_min: int) -> str:
         """Return the day on which it ended."""
@@ -124,7 +125,8 @@ def _to_screenshot(request: Outline, captions: set[str]) -> Outline:
 
 def _continues(step: Step, outline: Outline) -> bool:
     if outline.kind == "reply":
-        return outline.is_item and step.messages[-1].is_item
+        follows_look_up = step.messages[-1].look_up_ids and step.is_paired and not outline.line.calls
+        return outline.is_item and step.messages[-1].is_item and not follows_look_up
     return (outline.kind == "result" or bool(outline.line.results)) and step.messages[0].kind == "reply"
 
 

@@ -24,12 +24,9 @@ from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow, Selection
-from engram.recall.search_types import SearchHit
+from engram.recall.search_types import ANY_QUERY, SearchHit
 
 UNLIMITED: Final = sys.maxsize
-
-ANY_QUERY: Final = "memory"
-"""A search needs a query, although its ranking is not used."""
 
 
 async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequence[SearchHit] | None:

@@ -11,6 +11,7 @@ import msgspec
 
 from engram.chat_formats.anthropic_blocks import parse_call_arguments
 from engram.chat_formats.decoding import ToolCall, decode
+from engram.chat_formats.look_ups import MEMORY_TOOL
 from engram.chat_formats.reasoning_fields import is_reasoning_item
 from engram.chat_formats.render import Message
 from engram.chat_formats.tool_use import list_calls, read_tool_ids
@@ -108,6 +109,8 @@ def format_line(number: int, parts: Sequence[LineParts], detail: Detail = Detail
     ordered: Sequence[Phrase | None] = results
     if len(by_id) == len(results) and "" not in by_id:
         ordered = [*(by_id.pop(call.call_id, None) for call in calls), *by_id.values()]
+    elif len(results) < len(calls):
+        calls.sort(key=_is_look_up)
     pairs = (_join_pair(call, result, detail) for call, result in zip_longest(calls, ordered))
     words = [each.words for each in parts]
     if detail is Detail.NONE:  # without a call, the words are the action
@@ -142,7 +145,13 @@ def _to_output(message: MessageRow, text: str, tokens: TokenCounter) -> MessageR
     )
 
 
+def _is_look_up(call: Phrase) -> bool:
+    return call.text.startswith(f"{MEMORY_TOOL}(")
+
+
 def _join_pair(call: Phrase | None, result: Phrase | None, detail: Detail) -> str:
+    if call and result and _is_look_up(call) and result.text == _quote(""):  # a placeholder, and not what it found
+        return call.text
     text = call.text if call else ""
     return f"{text} → {result.format(detail)}".lstrip() if result else text
 

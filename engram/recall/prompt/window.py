@@ -11,6 +11,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import list_app_calls
 from engram.chat_formats.tool_use import list_calls
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import speaker_role
@@ -95,10 +97,17 @@ def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     action_costs = [
         chat.tokens_from[position] - chat.tokens_from[position + 1]
         for position, message in enumerate(chat.messages)
-        if speaker_role(message) == "tool" or list_calls(message)
+        if _is_action(message, chat)
     ]
     has_many = len(action_costs) > len(chat.messages) * RUN_SHARE_MIN
     return has_many or sum(action_costs) > chat.tokens_from[0] * RUN_SHARE_MIN
+
+
+def _is_action(message: MessageRow, chat: Chat) -> bool:
+    """Look-ups, and a framework's empty results for them, do not make a chat a run."""
+    if speaker_role(message) == "tool":
+        return not chat.has_memory_tool or bool(message.text) or decode(message).has_media
+    return bool(list_app_calls(message) if chat.has_memory_tool else list_calls(message))
 
 
 def find_first_ordinal(chat: Chat) -> int:

@@ -70,7 +70,7 @@ class WindowPacker(NamedTuple):
         messages, question = window.messages, self.question
         if question is not None:  # as it is shown
             question = next((each for each in messages if each.ordinal == question.ordinal), None)
-        conversation = build_conversation(messages, question)
+        conversation = build_conversation(messages, question, has_memory_tool=self.chat.has_memory_tool)
         candidates = replace(
             conversation,
             task=[*window.pinned, *conversation.task],

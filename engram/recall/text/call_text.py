@@ -20,9 +20,10 @@ import msgspec
 from engram.chat_formats.anthropic_blocks import list_parts
 from engram.chat_formats.block_copies import strip_block_copies
 from engram.chat_formats.decoding import ToolCall
+from engram.chat_formats.look_ups import list_app_calls
 from engram.chat_formats.parse import join_texts
 from engram.chat_formats.render import restore_sanitized
-from engram.chat_formats.tool_use import list_calls, list_result_blocks, list_result_ids
+from engram.chat_formats.tool_use import list_result_blocks, list_result_ids
 from engram.errors import InvalidError
 from engram.limits import TEXT_BYTES_MAX
 from engram.projections.primary.rows import MessageRow
@@ -54,7 +55,7 @@ _ENCODED_DATA: Final = re.compile(r"(?:data:[^,]{0,200}+,)?[A-Za-z0-9+/=_-]{2000
 def describe_message(message: MessageRow, *, has_labels: bool = False) -> str:
     """Return the visible text of a message, and then its calls. With `has_labels`, a call and its result share a label."""
     text = visible_text(message)
-    if calls := describe_calls(list_calls(message), has_labels=has_labels):
+    if calls := describe_calls(list_app_calls(message), has_labels=has_labels):
         return f"{text}\n{calls}" if text else calls
     return _label_results(message, text) if has_labels and not has_user_text(message) else text
 

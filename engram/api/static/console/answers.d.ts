@@ -127,6 +127,7 @@ export interface Context {
   system?: string | null;
   messages?: Turn[] | null;
   arguments?: Record<string, unknown> | null;
+  look_ups?: LookUpView[] | null;
   degraded?: boolean;
   explain?: ContextExplained | null;
 }
@@ -151,6 +152,7 @@ export interface ContextBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  memory_tool?: boolean | null;
   agent_id?: string | null;
   user_id?: string | null;
   conversation?: string | null;
@@ -803,6 +805,15 @@ export interface Login {
   key: string;
 }
 
+export interface LookUpView {
+  message_id: string;
+  call_id: string;
+  arguments: Record<string, unknown>;
+  result: string;
+  tokens: number;
+  items: Item[];
+}
+
 export interface Me {
   mode: "keyed" | "off" | "open" | "optional";
   tenant: string;
@@ -1121,6 +1132,7 @@ export interface PromptBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  memory_tool?: boolean | null;
 }
 
 export interface PutOp {
@@ -1296,6 +1308,7 @@ export interface SessionContextBody {
   memory_role?: "system" | "user" | null;
   private?: "always" | "never" | "when_asked" | null;
   keep_tools?: string[] | null;
+  memory_tool?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
   summaries?: boolean | null;
   same_agent?: boolean | null;

@@ -59,6 +59,14 @@ class Admission:
         """Yield what may be shown of the guesses."""
         return filter(None, (self._admit_group("guess", guess) for guess in guesses))
 
+    def admit_looked_up(self, groups: Iterable[Guess]) -> Iterator[Guess]:
+        """Yield what may be shown of the matches of a look-up."""
+        return filter(None, (self._admit_group("match", group) for group in groups))
+
+    def admit_unasked_passage(self, passage: ContextPiece) -> str | None:
+        """Return the text of a passage that the user's question has not brought."""
+        return self._admit_piece(Line("guessed_passage", passage.text), passage).text
+
     def admit_repeats(self, lead: SearchHit, repeats: Iterable[Guess]) -> Iterator[Guess]:
         """Yield what may be shown of the repeats of a memory. They have as much to do with the question as that."""
         for repeat in repeats:

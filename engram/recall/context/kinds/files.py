@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.layout.render import (
@@ -33,6 +33,7 @@ from engram.recall.context.selection.query import ContextQuery
 from engram.recall.files.index import FileDetails
 from engram.recall.files.relevance import GUESSES_TOKENS_MAX
 from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
+from engram.recall.search_types import Passage
 from engram.recall.text.date_parsing import MINUTE_MS
 
 FILES_TOKENS_MAX: Final = 2_000
@@ -76,6 +77,7 @@ class _PassagePiece(NamedTuple):
     day: str
     needed_count: int
     """With fewer passages of its file, a notice counts them. A strict context needs only those that fit, unless the file is named."""
+    has_reference: bool
 
 
 class _PassageSection(ListSection, frozen=True, kw_only=True):
@@ -236,18 +238,28 @@ def _build_pieces(selection: PassageSelection, inputs: ContextInputs) -> Iterato
             chosen = each._replace(passage=passage, details=FileDetails())
         needs_whole_file = inputs.request.recall != "strict" or each.file_key in selection.named_files
         needed_count = chosen.details.passage_count if needs_whole_file else counts[each.file_key]
-        yield _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, day, needed_count)
+        has_reference = inputs.request.has_memory_tool and not selection.lists_files
+        yield _PassagePiece(passage.text, passage.tokens, passage.log_index, chosen, day, needed_count, has_reference)
 
 
 def _format_prefix(piece: _PassagePiece) -> str:
-    passage = piece.chosen.passage
-    parts = [passage.file, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)]
+    return format_passage_prefix(piece.chosen.passage, has_reference=piece.has_reference)
+
+
+def format_passage_prefix(passage: Passage, *, has_reference: bool) -> str:
+    """Return where a passage is from. Its reference is the name of its file, with its number there."""
+    name = f"{passage.file}#{passage.line_id.rpartition('-')[2]}" if has_reference else passage.file
+    parts = [name, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)]
     source = ", ".join(filter(None, parts))
     return f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters
 
 
 def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
-    session, passage = piece.chosen.session, piece.chosen.passage
+    return build_passage_item(piece.chosen.session, piece.chosen.passage, piece.text, is_guess=piece.chosen.is_guess)
+
+
+def build_passage_item(session: SessionRow, passage: Passage, text: str, *, is_guess: bool = False) -> Item:
+    """Return the item of a passage that is shown as `text`."""
     return Item(
         id=passage.line_id,
         tokens=passage.tokens,
@@ -258,8 +270,8 @@ def _build_item(piece: _PassagePiece, _session_id: str) -> Item:
         page=passage.page,
         heading=passage.heading,
         headings=passage.headings or None,
-        text=piece.text,
+        text=text,
         user_id=session.user_id,
         agent_id=session.agent_id,
-        guess=piece.chosen.is_guess,
+        guess=is_guess,
     )

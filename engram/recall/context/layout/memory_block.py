@@ -42,6 +42,11 @@ def build_memory_block(
     return MemoryBlock(join_sections([of_user.text, of_app.text]), of_user.tokens + of_app.tokens)
 
 
+def escape_tags(text: str) -> str:
+    """Return a text that can neither open nor close a block."""
+    return _TAG_START.sub("&lt;", text)
+
+
 def _enclose(opening: str, sections: Sequence[TextSection], costs: TokenCosts, notices: Sequence[str]) -> MemoryBlock:
     text, escapes = _TAG_START.subn("&lt;", join_sections(section.text for section in sections))
     if not text:

@@ -4,7 +4,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, islice
 from typing import Final
 
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
@@ -59,6 +59,23 @@ class PassageFinder:
         pieces = [(f"{SHORT_OMISSION_MARK} " if n and n - 1 not in chosen else "") + chosen[n] for n in sorted(chosen)]
         reaches_end = len(searched) == len(text) and chosen.get(len(sentences) - 1) == sentences[-1]
         return "".join(pieces).rstrip() + ("" if reaches_end else f" {SHORT_OMISSION_MARK}")
+
+    def locate_words(self, text: str, length: int) -> int:
+        """Return the position from which `length` characters have most of the question's words; 0 if there are none."""
+        lowered = text[: max(self._characters_left, BEGINNING_CHARACTERS)].lower()
+        self._characters_left -= len(lowered)
+        weights = self._word_weights
+        found = sorted(
+            (position, word)
+            for word in weights
+            for position in islice(_find_word_positions(word, lowered), OCCURRENCES_MAX)
+        )
+
+        def weigh(start: int) -> float:
+            within = found[bisect_right(found, (start, "")) : bisect_right(found, (start + length, ""))]
+            return sum(weights[word] for word in sorted({word for _, word in within}))
+
+        return max((position for position, _ in found), key=weigh, default=0)
 
     @cached_property
     def _word_weights(self) -> Mapping[str, float]:

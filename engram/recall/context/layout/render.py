@@ -129,13 +129,21 @@ def format_time_of_day(at_ms: int, utc_offset_min: int = 0) -> str:
     return f"{hours:02}:{minutes:02}"
 
 
-def format_memory_prefix(message: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None) -> str:
-    """Return the prefix of a memory: its day, perhaps its time, and its speaker."""
+def format_reference(message: MessageRow) -> str:
+    """Return what the model calls a message in a look-up. An id would cost five times the tokens."""
+    return f"#{message.session_key}:{message.ordinal}"
+
+
+def format_memory_prefix(
+    message: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None, *, has_reference: bool = False
+) -> str:
+    """Return the prefix of a memory: its day, perhaps its time and its reference, and its speaker."""
     days = (message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS
     time = f" {format_time_of_day(message.when_ms, utc_offset_min)}" if has_hour(message, hours_from_ms) else ""
-    if message.name is None and message.original is None and not time:
+    reference = f" {format_reference(message)}" if has_reference else ""
+    if message.name is None and message.original is None and not (time or reference):
         return _format_plain_prefix(days, message.role)
-    return f"- [{_format_epoch_day(days)}{time}] {format_speaker(message)}: "
+    return f"- [{_format_epoch_day(days)}{time}{reference}] {format_speaker(message)}: "
 
 
 def format_continuation_prefix(message: MessageRow) -> str:
@@ -205,7 +213,11 @@ def format_timestamp(at_ms: int) -> str:
 
 
 def build_memories_section(
-    messages: Iterable[MessageRow], utc_offset_min: int = 0, hours_from_ms: int | None = None
+    messages: Iterable[MessageRow],
+    utc_offset_min: int = 0,
+    hours_from_ms: int | None = None,
+    *,
+    has_references: bool = False,
 ) -> TextSection:
     """Return the section of the memories, in the order given: one that continues the one above it has no date."""
     lines: list[Line] = []
@@ -215,7 +227,7 @@ def build_memories_section(
         prefix = (
             format_continuation_prefix(message)
             if is_continued
-            else format_memory_prefix(message, utc_offset_min, hours_from_ms)
+            else format_memory_prefix(message, utc_offset_min, hours_from_ms, has_reference=has_references)
         )
         lines.append((prefix, message.text))
         earlier = message

@@ -111,11 +111,16 @@ class BudgetAllocation:
         earlier, later = self.memories.get((key, ordinal - 1)), self.memories.get((key, ordinal + 1))
         clock = self.candidates.utc_offset_min, self.candidates.hours_from_ms
         is_continued = earlier is not None and is_continuation(message, earlier, *clock)
-        prefix = format_continuation_prefix(message) if is_continued else format_memory_prefix(message, *clock)
+        has_reference = self.candidates.has_memory_tool
+        prefix = (
+            format_continuation_prefix(message)
+            if is_continued
+            else format_memory_prefix(message, *clock, has_reference=has_reference)
+        )
         cost = self.costs.count_line(prefix, message.text + self.get_fold_note((key, ordinal)))
         if later is not None and is_continuation(later, message, *clock):
             cost += self.costs.count_prefix(format_continuation_prefix(later))
-            cost -= self.costs.count_prefix(format_memory_prefix(later, *clock))
+            cost -= self.costs.count_prefix(format_memory_prefix(later, *clock, has_reference=has_reference))
         return cost + (0 if self.memories else self.costs.count_heading(MEMORIES_HEADING))
 
     def turn_cost(self, message: MessageRow) -> int:

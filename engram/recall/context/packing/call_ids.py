@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import MEMORY_TOOL
 from engram.chat_formats.render import Message
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.packing.originals import replace_original
@@ -37,6 +38,8 @@ def _add_ids_to_step(reply: MessageRow, later: Sequence[MessageRow]) -> Iterator
     results = {message.ordinal: decode(message).sent for message in later if message.role == "tool"}
     answered_ids = {result.get("tool_call_id") for result in results.values()}
     open_calls = [call for call in calls if call["id"] not in answered_ids]
+    if len(results) < len(calls):  # an app runs only its own tools
+        open_calls.sort(key=lambda call: _get_tool_name(call) == MEMORY_TOOL)
     for message in later:
         result = results.get(message.ordinal, {})
         if open_calls and result.get("role") == "tool" and result.get("tool_call_id") in unclear_ids:

@@ -13,6 +13,7 @@ import msgspec
 
 from engram.chat_formats.anthropic_blocks import Block
 from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.reasoning_fields import is_reasoning_item
 from engram.chat_formats.render import Dialect, Message
@@ -65,10 +66,13 @@ def pair_calls_with_results(
     count_tokens: Callable[[str], int],
     dialect: Dialect = "openai",
     left_out_ordinals: Collection[int] = (),
+    *,
+    has_memory_tool: bool = False,
 ) -> PairedMessages:
     """Return `messages` without what an API would refuse, with results immediately after their calls.
 
-    If a result cannot be shown, the user's own text in the same message is kept.
+    If a result cannot be shown, the user's own text in the same message is kept. With `has_memory_tool`, a look-up
+    needs no result yet.
     """
     kept = add_missing_call_ids([message for message in messages if message.ordinal not in left_out_ordinals])
     items = {message.ordinal: read_item(message, dialect) for message in kept}
@@ -76,6 +80,10 @@ def pair_calls_with_results(
     accepted: list[MessageRow] = []
     groups: list[frozenset[int]] = []
     for step in _match_results_to_calls(kept, items, count_tokens):
+        if has_memory_tool:
+            step.pending_call_ids.difference_update(
+                call.call_id for each in step.messages for call in list_look_ups(each)
+            )
         if not step.is_response:
             shown = _complete_message(step, count_tokens)
         elif _is_whole_response(step, items, after_user):

@@ -99,6 +99,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
 
     has_block: bool = False
     """Whether all but the conversation goes into the memory block."""
+    has_memory_tool: bool = False
+    """Whether memories have references, and look-ups get their results after packing."""
 
     # A prompt packs its window and its memory one after the other.
     reserved_tokens: int = 0

@@ -221,7 +221,12 @@ def _lacks_matches(allocation: BudgetAllocation) -> bool:
 
 def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:
     """Return the section of these memories, with a notice if it has guesses."""
-    section = build_memories_section([hit.message for hit in hits], candidates.utc_offset_min, candidates.hours_from_ms)
+    section = build_memories_section(
+        [hit.message for hit in hits],
+        candidates.utc_offset_min,
+        candidates.hours_from_ms,
+        has_references=candidates.has_memory_tool,
+    )
     if any(hit.reason == "guess" for hit in hits):
         return section._replace(heading=section.heading + LINE_JOINER + GUESSES_NOTICE)
     return section

@@ -12,7 +12,6 @@ from engram.events import Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.layout.render import (
-    build_memories_section,
     format_memory_prefix,
     format_timestamp,
     join_sections,
@@ -22,7 +21,7 @@ from engram.recall.context.layout.sections import ListSection, SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.packing.chat_messages import Turn, build_anthropic_messages, build_openai_messages
-from engram.recall.context.packing.packing import REASONS_BY_RULE, OmissionReason, PackedContext
+from engram.recall.context.packing.packing import REASONS_BY_RULE, OmissionReason, PackedContext, render_memories
 from engram.recall.context.short_term import ShortTermStore
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
@@ -137,7 +136,7 @@ def explain_candidates(
         message_key(message): prefix
         for message, (prefix, _) in zip(
             messages,
-            build_memories_section(messages, candidates.utc_offset_min, candidates.hours_from_ms).lines,
+            render_memories(packed.memories, candidates).lines,
             strict=True,
         )
     }
@@ -236,6 +235,17 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
 
 
+class LookUpView(msgspec.Struct, frozen=True, kw_only=True):
+    """A call of `search_memory` in a prompt, and its result, which is not stored."""
+
+    message_id: Annotated[str, Meta(description="the reply that has the call")]
+    call_id: Annotated[str, Meta(description="the call's id")]
+    arguments: Annotated[dict[str, Any], Meta(description="as the model sent them; broken JSON is under `input`")]
+    result: Annotated[str, Meta(description="the text that the model gets")]
+    tokens: Annotated[int, Meta(description="its share of the conversation's tokens; 0 for a short notice")]
+    items: Annotated[list[Item], Meta(description="the passages and messages in it")]
+
+
 class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API.
 
@@ -281,6 +291,7 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         | None
     ) = None
     arguments: Annotated[dict[str, Any], Meta(description="of a prompt: those of the provider's call")] | None = None
+    look_ups: Annotated[list[LookUpView], Meta(description="with `memory_tool`: those in the prompt")] | None = None
     degraded: Annotated[
         bool,
         Meta(
@@ -335,7 +346,7 @@ def _build_response_sections(packed: PackedContext, session_id: str) -> list[Par
             for section, tokens in zip(packed.sections, section_tokens, strict=True)
             if section.rows or section.name in required_sections
         ),
-        Part(name="memories", tokens=memories, items=list(map(_build_memory_item, packed.memories))),
+        Part(name="memories", tokens=memories, items=list(map(build_memory_item, packed.memories))),
         Part(name="conversation", tokens=conversation, items=conversation_items),
     ]
 
@@ -386,7 +397,8 @@ def _build_piece_item(section: ListSection, row: ContextPiece, session_id: str) 
     return item
 
 
-def _build_memory_item(hit: SearchHit) -> Item:
+def build_memory_item(hit: SearchHit) -> Item:
+    """Return the item of a recalled message."""
     item = build_message_item(
         hit.message,
         hit.session.session_id,

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from engram.chat_formats.anthropic_blocks import has_unbound_thinking, parse_call_arguments, strip_thinking
 from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.reasoning_fields import is_reasoning_item, strip_all_reasoning
 from engram.chat_formats.render import Dialect, Message, restore_sanitized
@@ -38,6 +39,9 @@ _SIGNATURE_IN_ID: Final = re.compile(r'("[\w-]{0,100}?)__thought__[A-Za-z0-9+/=_
 """LiteLLM appends a copy of Gemini's signature to the id of a call. The model does not get that copy."""
 
 _THINKING: Final = re.compile('"(?:thinking"|redacted_thinking"|anthropic-claude)')
+
+LOOK_UP_TOKENS: Final = 36
+"""The JSON of a result without its id, and a notice of up to 16 tokens."""
 
 STRUCTURE_SHARE: Final = 1 / 4
 """Share of the budget: if the parts other than text of a message cost more, they are left out."""
@@ -71,7 +75,9 @@ def prepare_for_chat_api(
     messages = _drop_finished_thinking(candidates)
     reasoning = [each for each in messages if is_reasoning_item(read_item(each, dialect))]
     large = {each.ordinal for each in reasoning if count_structure_tokens(each, dialect, count_tokens) > structure_max}
-    paired = pair_calls_with_results(messages, count_tokens, dialect, large.difference(whole_ordinals))
+    paired = pair_calls_with_results(
+        messages, count_tokens, dialect, large.difference(whole_ordinals), has_memory_tool=candidates.has_memory_tool
+    )
     recent = {message.ordinal: message for message in paired.messages}
     grouped = frozenset[int]().union(*paired.groups)
     structures: dict[int, int] = {}
@@ -85,6 +91,8 @@ def prepare_for_chat_api(
             if tokens > structure_max and message.ordinal not in whole_ordinals:
                 message = reduce_structure(message)
                 tokens = count_structure_tokens(message, dialect, count_tokens)
+        if candidates.has_memory_tool:
+            tokens += count_look_up_tokens(message, count_tokens)
         if tokens or message.ordinal in structures:
             structures[message.ordinal] = tokens
         return message
@@ -180,6 +188,12 @@ def count_structure_tokens(message: MessageRow, dialect: Dialect, count_tokens: 
     signature_tokens = sum(map(len, signatures)) // SIGNATURE_CHARACTERS_PER_TOKEN
     plain = _SIGNATURE.sub('""', signed) if signatures else signed
     return (count_tokens(plain) if plain else 0) + signature_tokens + PICTURE_TOKENS * (attachments.media + pictures)
+
+
+def count_look_up_tokens(message: MessageRow, count_tokens: Callable[[str], int]) -> int:
+    """Return what the results of a reply's look-ups cost if each is a short notice."""
+    call_ids = ((call.call_id or "").partition("__thought__")[0] for call in list_look_ups(message))
+    return sum(LOOK_UP_TOKENS + count_tokens(call_id) for call_id in call_ids)
 
 
 def to_api_messages(message: MessageRow, dialect: Dialect, left_out_tokens: int) -> Iterator[Message]:

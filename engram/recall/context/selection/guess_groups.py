@@ -35,13 +35,17 @@ class Guess(NamedTuple):
 
 def group_guesses(hits: Sequence[SearchHit]) -> Iterator[Guess]:
     """Yield the guesses among selected hits, except for those that say nothing."""
+    return (guess for guess in group_hits(hits) if not _says_nothing(guess.lead, guess.request))
+
+
+def group_hits(hits: Sequence[SearchHit]) -> Iterator[Guess]:
+    """Yield each hit that has no anchor, with its request and its corrections."""
     for lead, others in _group_by_anchor(hits):
         request = next((hit for hit in others if hit.message.ordinal < lead.message.ordinal), None)
         later = [hit for hit in others if hit is not request]
         if lead.message.role != "assistant" and not is_bare_yes_or_no(lead.message.text):
             request = None  # the user's words stay, even if the question before them is withheld
-        if not _says_nothing(lead, request):
-            yield Guess(lead, request, _take_corrections(lead, later))
+        yield Guess(lead, request, _take_corrections(lead, later))
 
 
 def cut_guess(guess: Guess, finder: PassageFinder, count_tokens: Callable[[str], int]) -> list[SearchHit]:

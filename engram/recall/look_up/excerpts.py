@@ -1,0 +1,42 @@
+"""Cuts a text to the places that a look-up is about, between words and never within a value. Pure."""
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
+from engram.recall.text.values import find_split_value
+
+WORD_CHARACTERS_MAX: Final = 24
+CHARACTERS_PER_TOKEN_MAX: Final = 16
+
+
+def cut_around(text: str, positions: Sequence[int], length: int) -> str:
+    """Return about `length` characters around each of the ascending positions, with marks for the rest."""
+    pieces: list[str] = []
+    end = 0
+    for position in positions:
+        start = max(min(position - length // 4, len(text) - length), 0)
+        stop = _find_cut(text, start + length)
+        if start > end + WORD_CHARACTERS_MAX:
+            pieces.append(f" {SHORT_OMISSION_MARK} ")
+            end = max(_find_cut(text, start), end)
+        pieces.append(text[end:stop].rstrip())
+        end += len(pieces[-1])
+    return "".join(pieces).strip() + (f" {SHORT_OMISSION_MARK}" if text[end:].strip() else "")
+
+
+def find_end(text: str, start: int, tokens_max: int, count_tokens: Callable[[str], int]) -> int:
+    """Return up to where a text fits from `start` on."""
+    end = _find_cut(text, start + CHARACTERS_PER_TOKEN_MAX * max(tokens_max, 0))
+    while end > start and (tokens := count_tokens(text[start:end])) > tokens_max:
+        length = (end - start) * tokens_max // tokens - WORD_CHARACTERS_MAX
+        end = _find_cut(text, start + length) if length > 0 else start
+    return max(end, start)
+
+
+def _find_cut(text: str, position: int) -> int:
+    """Return the start of the word or value at a position; near the end of the text, that end."""
+    if position + WORD_CHARACTERS_MAX > len(text):
+        return len(text)
+    space = max(text.rfind(each, max(position - WORD_CHARACTERS_MAX, 0), position) for each in " \n")
+    return find_split_value(text, position if space < 0 else space + 1).start

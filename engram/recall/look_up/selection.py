@@ -1,0 +1,180 @@
+"""Selects the messages of a look-up from the indexes, before any text is read. Pure."""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from itertools import islice
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from engram.projections.primary.rows import MessageKey
+from engram.recall.context.selection.exchanges import select_partners
+from engram.recall.context.selection.guess_ranking import (
+    USER_CHARACTERS,
+    add_neighbours,
+    mark_eligible_rows,
+    rank_guesses,
+)
+from engram.recall.context.selection.memory_selection import READ_TERMS_MAX
+from engram.recall.context.selection.relevance import find_relevant_matches
+from engram.recall.index.session import IS_PRIVATE, IS_UNREADABLE, OFF_THE_RECORD
+from engram.recall.look_up.arguments import LookUp
+from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
+from engram.recall.ranking.rank import Booleans, Numbers, top_k_positions
+from engram.recall.ranking.relevance_score import compute_shared_rarity, compute_speaker_penalties
+from engram.recall.ranking.timeline import Timeline
+from engram.recall.text.date_parsing import MINUTE_MS
+from engram.recall.text.query_cues import identify_speaker
+from engram.util.clock import DAY_MS
+
+RANKED_MAX: Final = 1_000
+"""A query has at most so many matches."""
+
+GUESS_TOKENS: Final = 8_000
+"""Guesses follow the matches, enough for a few results."""
+
+NEIGHBOURS: Final = (0, 1, -1, 2, -2)
+"""A message is read with these, in the order in which they get room."""
+
+_EPOCH: Final = date(1970, 1, 1)
+
+
+@dataclass
+class Ranking:
+    """All messages that a look-up finds: the matches, and then any guesses. An offset is a position in it."""
+
+    size: int = 0
+    match_count: int = 0
+    positions: dict[MessageKey, int] = field(default_factory=dict)
+    """Of those that are read."""
+    shown_positions: Sequence[int] = ()
+    """Of the matches that the model has."""
+    end: int = 0
+    """The position from which on none is read."""
+    has_speaker: bool = True
+
+
+@dataclass
+class SearchSelector:
+    """Selects the messages of a search or a list, and records their `ranking`."""
+
+    look_up: LookUp
+    own_sessions: Collection[int]
+    shown: Collection[MessageKey]
+    ignored: Collection[MessageKey]
+    """Neither shown nor counted."""
+    with_exact: Collection[MessageKey]
+    utc_offset_min: int
+    count: int
+    has_guesses: bool
+    shows_private: bool
+    ranking: Ranking = field(default_factory=Ranking)
+
+    def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
+        """Return the rows to read."""
+        timeline = candidates.timeline
+        hidden = IS_UNREADABLE | OFF_THE_RECORD | (0 if self.shows_private else IS_PRIVATE)
+        is_visible = timeline.session_mask(self.own_sessions) & (timeline.frame.exchange_flags & hidden == 0)
+        is_visible &= ~_mark(timeline, self.ignored)
+        by_speaker = is_visible & self._mark_speaker(timeline)
+        rows, match_count = self._rank(candidates, by_speaker & self._mark_filtered(timeline))
+        is_shown = _mark(timeline, self.shown)[rows]
+        unseen = np.flatnonzero(~is_shown)
+        unseen = unseen[unseen >= self.look_up.offset]
+        read_count = 1 + int(timeline.term_counts[rows[unseen[: self.count]]].cumsum().searchsorted(READ_TERMS_MAX))
+        read = unseen[:read_count]
+        self.ranking = Ranking(
+            size=len(rows),
+            match_count=match_count,
+            positions={timeline.find_key(rows.item(position)): position for position in read.tolist()},
+            shown_positions=np.flatnonzero(is_shown[:match_count]).tolist(),
+            end=int(next(islice(unseen, read_count, None), len(rows))),
+            has_speaker=bool(by_speaker.any()),
+        )
+        matches = rows[read[read < match_count]].tolist()
+        return _propose(matches, rows[read[read >= match_count]].tolist(), timeline, is_visible)
+
+    def _mark_speaker(self, timeline: Timeline) -> Booleans:
+        frame = timeline.frame
+        match self.look_up.speaker or ("user" if self.look_up.is_list else ""):
+            case "":
+                return np.ones_like(timeline.by_user)
+            case "user":
+                return timeline.by_user
+            case "assistant":
+                return frame.by_assistant | frame.has_call
+            case "tool":
+                return frame.has_call | ~(timeline.by_user | frame.by_assistant)
+            case name:
+                return timeline.speaker_mask(identify_speaker(name, "", "user"))
+
+    def _mark_filtered(self, timeline: Timeline) -> Booleans:
+        look_up = self.look_up
+        marked = _mark(timeline, self.with_exact) if look_up.exact else np.ones_like(timeline.by_user)
+        days = (timeline.frame.whens_ms + self.utc_offset_min * MINUTE_MS) // DAY_MS
+        if look_up.since:
+            marked &= days >= (look_up.since - _EPOCH).days
+        if look_up.until:
+            marked &= days <= (look_up.until - _EPOCH).days
+        return marked
+
+    def _rank(self, candidates: RankedCandidates, is_eligible: Booleans) -> tuple[Numbers, int]:
+        """Return the rows in their order, and how many of them match. Repeats stay, since a total needs them."""
+        rows = np.flatnonzero(is_eligible)
+        if not (self.look_up.query and len(rows)):
+            oldest_first = rows[candidates.timeline.frame.whens_ms[rows].argsort(kind="stable")]
+            return oldest_first if self.look_up.since else oldest_first[::-1], len(rows)
+        scope, query = candidates.scope, candidates.query
+        if not self.look_up.exact:
+            rows = rows[top_k_positions(scope.scores[rows], RANKED_MAX)]
+        fits = candidates.fits.compute(rows)
+        if self.look_up.speaker in {"", "user"}:
+            fits -= compute_speaker_penalties(scope, query, rows)
+        order = np.argsort(-fits, kind="stable")
+        if self.look_up.exact:
+            return rows[order], len(rows)
+        columns = rows, fits, np.zeros(len(rows), np.bool_), compute_shared_rarity(scope, query)[rows]
+        ranked = list(map(Candidate, *(column[order].tolist() for column in columns)))
+        found = find_relevant_matches(candidates._replace(ranked=ranked), is_personal=True)
+        matches = list(dict.fromkeys(match.row for match in found))
+        may_guess = is_eligible & mark_eligible_rows(candidates, self.own_sessions)
+        may_guess[matches] = False
+        tokens = GUESS_TOKENS if self.has_guesses and may_guess.any() else 0
+        guesses = rank_guesses(candidates, may_guess, tokens, looks_ahead=False, shows_private=True)
+        return np.array([*matches, *(guess.row for guess in guesses)], np.intp), len(matches)
+
+
+def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[SelectedRow]:
+    """Return the row of a message, and its neighbours."""
+    timeline = candidates.timeline
+    rows = [
+        row + distance
+        for row in timeline.find_rows([key])
+        for distance in NEIGHBOURS
+        if row + distance in timeline.find_session_rows(row)
+    ]
+    return _propose(rows, (), timeline, timeline.by_user)
+
+
+def _mark(timeline: Timeline, keys: Iterable[MessageKey]) -> Booleans:
+    marked = np.zeros_like(timeline.by_user)
+    marked[timeline.find_rows(keys)] = True
+    return marked
+
+
+def _propose(
+    matches: Sequence[int], guesses: Sequence[int], timeline: Timeline, may_correct: Booleans
+) -> Selection[SelectedRow]:
+    """Return the rows with those that they need. None has a fit, for which admission would show its secrets."""
+
+    def lead(rows: Sequence[int], reason: RecallReason) -> list[SelectedRow]:
+        return [SelectedRow(row, reason, None, USER_CHARACTERS) for row in rows]
+
+    selection = Selection(
+        matches=add_neighbours(lead(matches, "match"), timeline, may_correct),
+        guesses=add_neighbours(lead(guesses, "guess"), timeline, may_correct),
+        partners=select_partners(lead([*matches, *guesses], "match"), timeline),
+    )
+    return selection.refill(replace(each, fit=0.0) for each in selection.flatten())
