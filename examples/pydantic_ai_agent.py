@@ -8,10 +8,10 @@ python examples/pydantic_ai_agent.py
 import asyncio
 import os
 
-from pydantic_ai import Agent, ModelRequest
+from pydantic_ai import Agent
 
 from engram_client import AsyncEngram
-from engram_client.pydantic_ai import load, save
+from engram_client.pydantic_ai import EngramCapability
 
 agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}", instructions="Answer briefly.")
 
@@ -19,12 +19,7 @@ agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}", instructions=
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = client.session(f"ann-{day}", user_id="ann")
-    # Pydantic AI builds the prompt itself, from the whole history, so it gets only a block of memories.
-    recalled = await client.user("ann").context(
-        question, conversation=f"ann-{day}", format="block", today=True, max_tokens=2000
-    )
-    result = await agent.run(f"{recalled}\n\n{question}", message_history=await load(session))
-    await save(session, [ModelRequest.user_text_prompt(question), *result.new_messages()[1:]])
+    result = await agent.run(question, capabilities=[EngramCapability(session, max_tokens=16_000)])
     return str(result.output)
 
 

@@ -1,38 +1,98 @@
-"""Message history for Pydantic AI's agents.
+"""Memory and a budget for Pydantic AI's agents: `Agent(model, capabilities=[EngramCapability(session)])`.
 
-result = await agent.run(text, message_history=await load(session))
-await save(session, result.new_messages())
+* The model sees the session, so a run needs no `message_history`, except to resume deferred calls. An empty session
+  stores that history; any other takes only its unanswered end. Do not call `save` as well.
+* A step is stored before the next call of the model, or when the run has succeeded. Later changes to a stored message
+  are not seen. A question is stored once if it comes again before any reply.
+* What other capabilities add to a request is passed on, outside the budget, and is not stored.
+* The `content` of a `ToolReturn` becomes part of the tool's result, since it is not the user's.
+* Thinking and a provider's own parts are sent back only with tool calls.
+* It replaces compaction, and a history that the provider keeps, as with `openai_previous_response_id`.
+
+For only a history, without memories or a budget:
+
+    result = await agent.run(text, message_history=await load(session))
+    await save(session, result.new_messages())
 """
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from copy import copy
+from typing import Any, Self, Unpack
 
-from pydantic_ai.messages import (
-    ModelMessage,
-    ModelMessagesTypeAdapter,
-    ModelRequest,
-    ModelResponse,
-    TextPart,
-    ToolReturnPart,
-    UserPromptPart,
-)
+from pydantic_ai import AgentRunResult, RunContext
+from pydantic_ai.capabilities import AbstractCapability, WrapRunHandler
+from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter
+from pydantic_ai.models import ModelRequestContext
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
+from engram_client.chat_history import ChatHistory, is_standalone
 from engram_client.client_types import check_client_type
 from engram_client.errors import DeniedError
-from engram_client.wire import Role
+from engram_client.prompt_options import PromptOptions, check_prompt_options
+from engram_client.pydantic_ai_messages import FRAMEWORK, decode_entry, encode_message
+from engram_client.pydantic_ai_run import PromptedRun
 
-FRAMEWORK: Final = "pydantic_ai"
+
+class EngramCapability(AbstractCapability[Any]):
+    """Stores an agent's messages, and gives its model the session's `prompt` in their place.
+
+    The run's own history stays whole. Nothing is kept between runs, so one agent can serve many users.
+    """
+
+    _run: PromptedRun
+    """Only the copy that `for_run` returns has it."""
+
+    def __init__(
+        self, session: AsyncSession | Callable[[RunContext[Any]], AsyncSession], **options: Unpack[PromptOptions]
+    ) -> None:
+        """`session`: the conversation, or a function that finds it in a run's `ctx.deps`. `options`: as in `prompt`."""
+        if not hasattr(AbstractCapability, "prepare_model_request"):
+            raise ImportError('EngramCapability needs a newer Pydantic AI: pip install "pydantic-ai-slim>=2.82"')
+        check_prompt_options(options)
+        if not callable(session):
+            _check_session(session)
+        self._session = session
+        self._options = options
+
+    async def for_run(self, ctx: RunContext[Any]) -> Self:
+        """Return a copy that serves one run."""
+        session = _check_session(self._session(ctx)) if callable(self._session) else self._session
+        capability = copy(self)
+        capability._run = PromptedRun(session, self._options)  # noqa: SLF001 - of this class
+        return capability
+
+    async def before_node_run(self, ctx: RunContext[Any], *, node: Any) -> Any:
+        """Note the messages that wait for the next request."""
+        self._run.note_enqueued(ctx)
+        return node
+
+    async def prepare_model_request(
+        self, ctx: RunContext[Any], request_context: ModelRequestContext
+    ) -> ModelRequestContext:
+        """Store what is new, and return the request with the prompt. What this hook changes stays out of the history."""
+        return await self._run.build_request(ctx, request_context)
+
+    async def wrap_run(self, ctx: RunContext[Any], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
+        """Store the final answer, after the hooks that may reject it."""
+        result = await handler()
+        await self._run.finish(ctx, result.all_messages())
+        return result
+
+
+def _check_session(session: object) -> AsyncSession:
+    check_client_type(AsyncSession, session)
+    if not isinstance(session, AsyncSession):
+        raise TypeError(f'session is {session!r:.200}; it takes one such as `engram.user("ann").session("ann-task")`')
+    return session
 
 
 async def load(session: AsyncSession, *, latest: int | None = None) -> list[ModelMessage]:
     """Return the messages of a session for `message_history`: all, or the newest, oldest first."""
     check_client_type(AsyncSession, session)
     if latest is not None and all(map(is_standalone, messages := await session.latest(latest))):
-        return list(map(_decode_entry, ChatHistory(FRAMEWORK, messages).entries))
+        return list(map(decode_entry, ChatHistory(FRAMEWORK, messages).entries))
     entries = ChatHistory(FRAMEWORK, await session.messages().all()).entries
-    return list(map(_decode_entry, entries if latest is None else entries[-latest:]))
+    return list(map(decode_entry, entries if latest is None else entries[-latest:]))
 
 
 async def save(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
@@ -44,7 +104,7 @@ async def save(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
     # Messages have timestamps, so equal ones are the same, and not something that was said twice.
     stored = set(map(_dump_json, existing))
     await session.add_all(
-        each for message in messages if _dump_json(message) not in stored for each in _encode_message(message)
+        each for message in messages if _dump_json(message) not in stored for each in encode_message(message)
     )
 
 
@@ -52,44 +112,10 @@ async def replace(session: AsyncSession, messages: Sequence[ModelMessage]) -> No
     """Make `messages` the history: `result.all_messages()` after a history processor. What is taken out stays searchable."""
     check_client_type(AsyncSession, session)
     await session.add_all(
-        ChatHistory(FRAMEWORK, await session.messages().all()).plan_replacement(
-            messages, _decode_entry, _encode_message
-        )
+        ChatHistory(FRAMEWORK, await session.messages().all()).plan_replacement(messages, decode_entry, encode_message)
     )
 
 
 def _dump_json(message: ModelMessage) -> bytes:
     data: bytes = ModelMessagesTypeAdapter.dump_json([message])
     return data
-
-
-def _encode_message(message: ModelMessage) -> list[Json]:
-    [value] = ModelMessagesTypeAdapter.dump_python([message], mode="json")
-    return to_engram_messages(FRAMEWORK, value, role=_infer_role(message), text="\n".join(_extract_texts(message)))
-
-
-def _infer_role(message: ModelMessage) -> Role:
-    if isinstance(message, ModelResponse):
-        return "assistant"
-    return "user" if any(isinstance(part, UserPromptPart) for part in message.parts) else "tool"
-
-
-def _extract_texts(message: ModelMessage) -> Iterator[str]:
-    """Yield the texts, without instructions and thoughts."""
-    for part in message.parts:
-        if isinstance(part, TextPart):
-            yield part.content
-        elif isinstance(part, ToolReturnPart):
-            yield part.model_response_str()
-        elif isinstance(part, UserPromptPart):
-            pieces = [part.content] if isinstance(part.content, str) else part.content
-            yield from (piece for piece in pieces if isinstance(piece, str))
-
-
-def _decode_entry(entry: HistoryEntry) -> ModelMessage:
-    message, original = entry
-    if original is not None:
-        return ModelMessagesTypeAdapter.validate_python([original])[0]
-    if message.role == "assistant":
-        return ModelResponse(parts=[TextPart(message.content)])
-    return ModelRequest(parts=[UserPromptPart(message.content)])

@@ -116,6 +116,7 @@ class WorkingModel:
             "encrypted_content": f"thought {number}",
         }
         response = {"id": f"resp_{number}", "object": "response", "status": "completed", "output": [reasoning, *items]}
+        response |= {"created_at": 1, "model": body["model"]}
         if body.get("stream"):
             return f"data: {json.dumps({'type': 'response.completed', 'response': response})}\n\n"
         return response
@@ -132,6 +133,7 @@ class WorkingModel:
             ]
         choice = {"index": 0, "delta" if body.get("stream") else "message": message, "finish_reason": "stop"}
         response = {"id": f"chatcmpl_{number}", "created": 1, "model": body["model"], "choices": [choice]}
+        response["object"] = "chat.completion.chunk" if body.get("stream") else "chat.completion"
         return f"data: {json.dumps(response)}\n\ndata: [DONE]\n\n" if body.get("stream") else response
 
     def answer_as_claude(self, body: Json) -> Json:

@@ -1,0 +1,266 @@
+"""Stores a run of Pydantic AI, and gives its model the node's prompt. `EngramCapability` is its entry."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import takewhile
+from typing import Any, Final
+
+from pydantic_ai import RunContext
+from pydantic_ai.messages import (
+    CachePoint,
+    InstructionPart,
+    ModelMessage,
+    ModelRequest,
+    ModelResponse,
+    SystemPromptPart,
+    TextContent,
+    ToolReturnPart,
+    UserPromptPart,
+)
+from pydantic_ai.models import ModelRequestContext
+
+from engram_client.asynchronous.session import AsyncSession
+from engram_client.chat_history import ChatHistory
+from engram_client.prompt_options import PromptOptions
+from engram_client.pydantic_ai_messages import (
+    CONVERSATION_PARTS,
+    FRAMEWORK,
+    TurnDecoder,
+    decode_entry,
+    encode_for_prompt,
+    join_texts,
+    split_requests,
+)
+
+_EARLIER_MESSAGES_MAX: Final = 50
+"""So many are read when a run begins: to recognize its input, and for the thinking of earlier runs."""
+
+
+class PromptedRun:
+    """Knows how much of a run is stored. It counts from the last stored reply, since a hook may trim or rewrite the history."""
+
+    def __init__(self, session: AsyncSession, options: PromptOptions) -> None:
+        self._session = session
+        self._options = options
+        self._has_begun = False
+        self._earlier: Sequence[ModelMessage] = ()
+        self._stored_replies: set[object] = set()
+        self._stored_request_count = 0
+        """The parts that are stored after the last reply."""
+        self._enqueued: list[object] = []
+
+    def note_enqueued(self, ctx: RunContext[Any]) -> None:
+        """Note what the user says in mid-run. Once it is in a request, it looks like a tool's content."""
+        for pending in ctx.pending_messages or ():
+            self._enqueued += [part.content for part in _list_user_parts(pending.messages)]
+
+    async def build_request(self, ctx: RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
+        """Store what is new in `request`, and return it with the prompt for its messages."""
+        history, additions = _split_additions(request.messages, ctx.messages)
+        history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
+        await self._store(history, ctx.run_id)
+        opening = _list_opening(history)
+        instructions = request.model_request_parameters.instruction_parts or []
+        system = "\n\n".join(part.content for part in [*opening, *instructions]).strip()
+        options = self._options.copy()
+        if _is_claude(request) and options.get("cache_markers") is None:
+            options["cache_markers"] = True
+        prompt = await self._session.prompt(system=system or None, **options)
+        turns = list(prompt["messages"])
+        if turns[0]["role"] == "system":
+            request = _add_instructions(request, join_texts(turns.pop(0)["content"]).replace(system, "", 1).strip())
+        marker = _choose_marker(request)
+        if options.get("cache_markers"):
+            request = _enable_caching(request, marker)
+        messages = TurnDecoder([*self._earlier, *history], marker).decode(turns)
+        return replace(request, messages=[*_restore_framework_parts(messages, history), *additions])
+
+    async def finish(self, ctx: RunContext[Any], history: Sequence[ModelMessage]) -> None:
+        """Store the end of a run. A question that never reached the model may have been rejected, and is left out."""
+        history = [_attach_tool_content(message, ctx.run_id, [ctx.prompt, *self._enqueued]) for message in history]
+        if self._has_begun or not any(_has_question(each) for each in history if each.run_id == ctx.run_id):
+            await self._store(history, ctx.run_id)
+
+    async def _store(self, history: Sequence[ModelMessage], run_id: str | None) -> None:
+        messages = list(split_requests(history))
+        if self._has_begun:
+            new = self._find_new_steps(messages, run_id)
+        else:
+            entries = ChatHistory(FRAMEWORK, await self._session.latest(_EARLIER_MESSAGES_MAX)).all_entries
+            self._earlier = list(
+                split_requests(decode_entry(each) for each in entries if each.message.role != "system")
+            )
+            new = _find_input(messages, self._earlier) if self._earlier else _prepend(_list_opening(history), messages)
+        await self._session.add_all(piece for message in new for piece in encode_for_prompt(message))
+        self._has_begun = True
+        self._stored_replies.update(_identify(each) for each in messages if isinstance(each, ModelResponse))
+        self._stored_request_count = len(_list_unanswered(messages))
+
+    def _find_new_steps(self, messages: Sequence[ModelMessage], run_id: str | None) -> list[ModelMessage]:
+        def follows_stored_reply(message: ModelMessage) -> bool:
+            return _is_request(message) or (
+                message.run_id in {run_id, None} and _identify(message) not in self._stored_replies
+            )
+
+        latest = list(takewhile(follows_stored_reply, reversed(messages)))[::-1]
+        request_count = len(list(takewhile(_is_request, latest)))
+        return latest[min(request_count, self._stored_request_count) :]
+
+
+def _attach_tool_content(message: Any, run_id: str | None, user_contents: Sequence[object]) -> Any:
+    """Move what tools show the model, `ToolReturn.content`, into their results.
+
+    Pydantic AI sends it as the user's words. Stored so, a web page would be remembered as the user's, and could ask for a secret.
+    """
+    results = [part for part in message.parts if isinstance(part, ToolReturnPart)]
+    shown = [part for part in message.parts if isinstance(part, UserPromptPart) and part.content not in user_contents]
+    if not (results and shown and message.run_id == run_id):
+        return message
+    others = [part for part in message.parts if part not in results and part not in shown]
+    for part in shown:
+        # Only their times connect the two.
+        distances = [abs(result.timestamp - part.timestamp) for result in results]
+        position = distances.index(min(distances))
+        items = [part.content] if isinstance(part.content, str) else part.content
+        added = [
+            item.content if isinstance(item, TextContent) else item
+            for item in items
+            if not isinstance(item, CachePoint)
+        ]
+        results[position] = replace(results[position], content=[*results[position].content_items(), *added])
+    return replace(message, parts=[*results, *others])
+
+
+def _find_input(messages: Sequence[ModelMessage], stored: Sequence[ModelMessage]) -> list[ModelMessage]:
+    """Return the unanswered end of `messages`, as far as the session lacks it."""
+    unanswered = _list_unanswered(messages)
+    last_reply = messages[: len(messages) - len(unanswered)][-1:]
+    is_resumed = bool(unanswered) and not any(map(_has_question, unanswered))
+    if is_resumed and last_reply and not _has_calls_of(stored, last_reply[0]):  # a tool has failed its run
+        return [*last_reply, *unanswered]
+    stored_keys = list(map(_identify, _list_unanswered(stored)))
+    return [message for message in unanswered if _identify(message) not in stored_keys]
+
+
+def _has_calls_of(stored: Sequence[ModelMessage], reply: ModelMessage) -> bool:
+    """A front end that sends a reply back keeps the ids of its calls, but not its time."""
+    return _list_call_ids(reply) in [_list_call_ids(each) for each in stored if isinstance(each, ModelResponse)]
+
+
+def _list_call_ids(message: ModelMessage) -> list[str]:
+    return [part.tool_call_id for part in message.parts if hasattr(part, "tool_call_id") and part.tool_call_id]
+
+
+def _identify(message: ModelMessage) -> object:
+    """Return what a message of `split_requests` shares with its copies."""
+    if isinstance(message, ModelResponse):
+        return (message.timestamp, *_list_call_ids(message))
+    return _list_call_ids(message) or encode_for_prompt(message)[0]["content"]
+
+
+def _is_request(message: ModelMessage) -> bool:
+    return isinstance(message, ModelRequest)
+
+
+def _has_question(message: ModelMessage) -> bool:
+    return any(isinstance(part, UserPromptPart) for part in message.parts)
+
+
+def _list_unanswered(messages: Sequence[ModelMessage]) -> list[ModelMessage]:
+    return list(takewhile(_is_request, reversed(messages)))[::-1]
+
+
+def _list_opening(history: Sequence[ModelMessage]) -> list[Any]:
+    """Return the parts of an agent's `system_prompt`. Pydantic AI adds them only to an empty history."""
+    parts = (part for message in history for part in message.parts)
+    return list(takewhile(lambda part: isinstance(part, SystemPromptPart), parts))
+
+
+def _prepend(parts: Sequence[Any], messages: Sequence[Any]) -> list[ModelMessage]:
+    if not (parts and messages and _is_request(messages[0])):
+        return list(messages)
+    return [replace(messages[0], parts=[*parts, *messages[0].parts]), *messages[1:]]
+
+
+def _split_additions(
+    messages: Sequence[Any], history: Sequence[ModelMessage]
+) -> tuple[Sequence[ModelMessage], Sequence[ModelMessage]]:
+    """Return a request's messages apart from what only this request has: a paused reply, or another hook's remarks."""
+    if isinstance(messages[-1], ModelResponse):
+        return messages[:-1], messages[-1:]
+    # A hook may also have rewritten the question, so only number and age tell.
+    own_count = len(_list_user_parts(history))
+    added = sorted(_list_user_parts(messages), key=lambda part: part.timestamp)[own_count:]
+    if not added:
+        return messages, ()
+    kept = [replace(each, parts=[part for part in each.parts if part not in added]) for each in messages]
+    return kept, [ModelRequest(added)]
+
+
+def _list_user_parts(messages: Sequence[ModelMessage]) -> list[UserPromptPart]:
+    return [part for each in _list_unanswered(messages) for part in each.parts if isinstance(part, UserPromptPart)]
+
+
+def _restore_framework_parts(messages: Sequence[Any], history: Sequence[ModelMessage]) -> list[ModelMessage]:
+    """Return a prompt's messages with the parts that are not stored, such as the news that a tool has been revealed.
+
+    Each follows the result or the latest question that it came with. If the prompt lacks that, it goes to the beginning.
+    """
+    positions: dict[str, int] = {}
+    question_position = 0
+    for position, message in enumerate(messages):
+        match message.parts:
+            case [ToolReturnPart(tool_call_id=call_id), *_]:
+                positions[call_id] = position
+            case [UserPromptPart()]:
+                question_position = position
+    opening = _list_opening(history)
+    last_question = next(filter(_has_question, reversed(history)), None)
+    restored = list(messages)
+    position = 0
+    for message in filter(_is_request, history):
+        if call_ids := _list_call_ids(message):
+            position = max(position, *(positions.get(each, 0) for each in call_ids))
+        elif message is last_question:
+            position = question_position
+        if parts := [
+            part for part in message.parts if not isinstance(part, CONVERSATION_PARTS) and part not in opening
+        ]:
+            restored[position] = replace(restored[position], parts=[*restored[position].parts, *parts])
+    return _prepend(opening, restored)
+
+
+def _add_instructions(request: ModelRequestContext, text: str) -> ModelRequestContext:
+    """Add what the node has put beside the app's: a stored system prompt, or the memory with `memory_role="system"`."""
+    if not text:
+        return request
+    parameters = request.model_request_parameters
+    parts = [*(parameters.instruction_parts or ()), InstructionPart(text, dynamic=True)]
+    return replace(request, model_request_parameters=replace(parameters, instruction_parts=parts))
+
+
+def _is_claude(request: ModelRequestContext) -> bool:
+    return bool(request.model.system == "anthropic")
+
+
+def _merge_settings(request: ModelRequestContext) -> dict[str, Any]:
+    return {**(request.model.settings or {}), **(request.model_settings or {})}
+
+
+def _choose_marker(request: ModelRequestContext) -> CachePoint:
+    """Claude refuses a marker that lasts longer than an earlier one, so these last as long as the app's at the end."""
+    settings = _merge_settings(request)
+    retentions = [settings.get(name) for name in ("cache", "anthropic_cache", "anthropic_cache_messages")]
+    retentions = [each.get("retention") if isinstance(each, dict) else each for each in retentions]
+    return CachePoint(ttl="1h" if "1h" in retentions or "12h" in retentions else "5m")
+
+
+def _enable_caching(request: ModelRequestContext, marker: CachePoint) -> ModelRequestContext:
+    """Mark the instructions, too. A model ignores the settings of other providers."""
+    settings: Any = {
+        "anthropic_cache_instructions": marker.ttl,
+        "openai_cache_instructions": True,
+        "openai_prompt_cache_options": {"mode": "explicit"},
+        **_merge_settings(request),
+    }
+    return replace(request, model_settings=settings)
