@@ -1,4 +1,4 @@
-"""`--compare`: a model answers each question from engram's prompt, from plain top-k with as many tokens, and from the whole history.
+"""`--compare`: a model answers from engram's prompt, with and without look-ups, from top-k with as many tokens, and from the whole history.
 
 The model has the same instructions each time, and the judge is not told the source of an answer.
 """
@@ -18,9 +18,10 @@ from benchmarks.quality import cost, servers
 from benchmarks.quality.benchmark import Benchmark
 from benchmarks.quality.client import ServerError
 from benchmarks.quality.data import BenchmarkQuestion, Haystack, InvalidDatasetError, Turn
+from benchmarks.quality.look_ups import LookUpLoop
 from benchmarks.quality.models import ChatModel, Usage
 from benchmarks.quality.qa import QaRun
-from benchmarks.quality.results import QaResult
+from benchmarks.quality.results import LookUps, QaResult
 from benchmarks.quality.run import LONG_AGO, collect_answer, create_progress
 from benchmarks.recall.plain_contexts import PlainContexts
 from benchmarks.recall.prompt_client import PromptClient
@@ -33,13 +34,17 @@ from engram.inference.tokens import TokenCounter
 PROMPT: Final = "prompt"
 TOP_K: Final = "top-k"
 WHOLE_HISTORY: Final = "whole history"
-SOURCES: Final = (PROMPT, TOP_K, WHOLE_HISTORY)
+LOOK_UPS: Final = "prompt and look-ups"
+SINGLE_CALL_SOURCES: Final = (PROMPT, TOP_K, WHOLE_HISTORY)
+SOURCES: Final = (*SINGLE_CALL_SOURCES, LOOK_UPS)
 
 SYSTEM: Final = """Answer the question at the end of the user's message from the earlier conversations that it shows. Be brief. \
 Turn a time such as "last week" into a date, by the date of its message. You may draw conclusions. If nothing points to an answer, \
 reply exactly: I don't know"""
 
 ESTIMATED_PROMPT_TOKENS: Final = 3_000
+ESTIMATED_LOOK_UP_TOKENS: Final = 2_000
+"""The estimate assumes one look-up for each question."""
 
 
 class ComparisonRun(QaRun):
@@ -60,6 +65,8 @@ class ComparisonRun(QaRun):
             for question in set(questions).intersection(haystack.questions):
                 tokens = whole_tokens if question.kind == WHOLE_HISTORY else ESTIMATED_PROMPT_TOKENS
                 usage += cost.estimate_answers([question], tokens)
+                if question.kind == LOOK_UPS:
+                    usage += cost.estimate_answers([question], tokens + ESTIMATED_LOOK_UP_TOKENS)
         return usage
 
     def _answer_all(self) -> None:
@@ -70,15 +77,28 @@ class ComparisonRun(QaRun):
             closing(self._open_model("answers")) as model,
             servers.connect_to_server(self._options, settings) as memory,
         ):
-            answer = partial(self._answer_turn, model)
             for number, haystack in enumerate(self._benchmark.haystacks):
                 if questions := [each for each in haystack.questions if each in unanswered]:
                     history = _History(PromptClient(memory.url), f"user-{number}", haystack, self._tokens)
                     with create_progress(Console(stderr=True)) as progress:
                         for question in progress.track(questions, description=f"asking {haystack.name}"):
-                            turn = history.build_turn(question.kind, question.text)
-                            self._results.add(collect_answer(answer, question, turn, context_ms=0))
+                            self._results.add(self._ask(model, history, question))
                             self._results.flush()
+
+    def _ask(self, model: ChatModel, history: "_History", question: BenchmarkQuestion) -> QaResult:
+        if question.kind != LOOK_UPS:
+            turn = history.build_turn(question.kind, question.text)
+            return collect_answer(partial(self._answer_turn, model), question, turn, context_ms=0)
+        loop = history.create_loop()
+        result = collect_answer(partial(self._answer_with_look_ups, model, loop), question, "", context_ms=0)
+        result.look_ups = loop.look_ups
+        return result
+
+    def _answer_with_look_ups(self, model: ChatModel, loop: LookUpLoop, question: BenchmarkQuestion, _turn: str) -> str:
+        try:
+            return loop.answer(question.text, model.complete_with_tools)
+        finally:
+            self._ledger.save("answers", model.usage)
 
     def _answer_turn(self, model: ChatModel, _question: BenchmarkQuestion, turn: str) -> str:
         messages = [ChatMessage(role="system", content=SYSTEM), ChatMessage(role="user", content=turn)]
@@ -89,10 +109,20 @@ class ComparisonRun(QaRun):
             f"- Data: `{self._options.dataset.name}`; model: `{self._options.llm_model}`",
             f"- Prompts and answers: `{self._results.path.name}`",
         ]
-        for source in SOURCES:
+        for source in SINGLE_CALL_SOURCES:
             tokens = self._tokens.count_all([row.context for row in rows if row.question_type == source])
             lines.append(f"- Mean tokens, {source}: {fmean(tokens):.0f}")
-        return lines
+        return lines + self._describe_look_ups([row.look_ups for row in rows if isinstance(row.look_ups, LookUps)])
+
+    def _describe_look_ups(self, loops: Sequence[LookUps]) -> list[str]:
+        # The other sources are counted without the instructions, too.
+        tokens = [[each - self._tokens.count(SYSTEM) for each in loop.prompt_tokens] for loop in loops]
+        once, summed = fmean(each[-1] for each in tokens), fmean(map(sum, tokens))
+        calls = [loop.calls for loop in loops if loop.calls]
+        return [
+            f"- Mean tokens, {LOOK_UPS}: {once:.0f} in the last call of the model, {summed:.0f} in all calls",
+            f"- Look-ups: {sum(calls)}, for {len(calls)} of {len(loops)} questions; calls of the model: {sum(map(len, tokens))}",
+        ]
 
 
 class _History:
@@ -113,6 +143,10 @@ class _History:
         texts = [turn.text for turn in haystack.turns]
         self._plain = PlainContexts(texts, tokens.count_all(self._lines), list(self._model.embed(texts)))
         client.wait_for_vectors()
+
+    def create_loop(self) -> LookUpLoop:
+        """Return the loop for one question of this user."""
+        return LookUpLoop(self._client, self._user_id, self._now, SYSTEM)
 
     def build_turn(self, source: str, question: str) -> str:
         """Return the user's turn: what a source has for a question, and the question."""

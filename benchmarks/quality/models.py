@@ -5,7 +5,9 @@ import asyncio
 import os
 import sys
 import time
-from typing import Literal, NamedTuple
+from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
+from typing import Any, Literal, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
@@ -13,6 +15,7 @@ import msgspec
 from benchmarks.quality.client import ServerError
 from benchmarks.quality.interruption import Interruption
 from benchmarks.quality.options import PUBLIC_LLM_URL, Price
+from benchmarks.quality.tool_calls import Reply, ToolChat
 from engram.cli.commands.learn import BUSY_PATIENCE_FACTOR
 from engram.inference.chat import ChatError, ChatRequest, TokenUsage
 from engram.inference.remote.chat import DEADLINE_S, PROBE_MESSAGES, RemoteChat
@@ -25,6 +28,10 @@ WAIT_S = 0.5
 WAIT_S_MAX = 60.0
 
 Step = Literal["notes", "answers", "judging"]
+
+ReplyT = TypeVar("ReplyT")
+Sender = Callable[[TokenUsage], Coroutine[None, None, ReplyT]]
+"""Sends a request once, and adds its tokens to the argument."""
 
 OPTION_PREFIXES: dict[Step, str] = {"notes": "notes", "answers": "llm", "judging": "judge"}
 
@@ -105,12 +112,9 @@ class ChatModel:
             clock=SystemClock(),
             is_foreign=endpoint.base_url != PUBLIC_LLM_URL,
         )
-        self._chat = RemoteChat(
-            connection,
-            model=endpoint.model,
-            service_name=f"the model for {step} ({endpoint.label})",
-            deadline_s=max(options.timeout_secs, DEADLINE_S),
-        )
+        name, deadline_s = f"the model for {step} ({endpoint.label})", max(options.timeout_secs, DEADLINE_S)
+        self._chat = RemoteChat(connection, model=endpoint.model, service_name=name, deadline_s=deadline_s)
+        self._tool_chat = ToolChat(connection, model=endpoint.model, service_name=name, deadline_s=deadline_s)
         self._busy_s_max = BUSY_PATIENCE_FACTOR * options.llm_patience_secs
         self._interruption = interruption
         self._runner = asyncio.Runner()
@@ -127,8 +131,15 @@ class ChatModel:
             ChatError: The server works, but has no reply to this request.
             ServerError: It fails on any request, as with a wrong key, or stays busy.
         """
+        return self._complete(partial(self._chat.complete, request))
+
+    def complete_with_tools(self, arguments: Mapping[str, Any]) -> Reply:
+        """Return the reply to the `arguments` of a prompt, which may be tool calls. Waits and raises like `complete`."""
+        return self._complete(partial(self._tool_chat.complete, arguments))
+
+    def _complete(self, send: Sender[ReplyT]) -> ReplyT:
         try:
-            return self._retry(request, TRIES_MAX)
+            return self._retry(send, TRIES_MAX)
         except ChatError as error:
             if error.kind not in {"cut", "useless"}:
                 self._check_server()
@@ -136,16 +147,16 @@ class ChatModel:
 
     def _check_server(self) -> None:
         try:
-            self._retry(ChatRequest(PROBE_MESSAGES), 1)
+            self._retry(partial(self._chat.complete, ChatRequest(PROBE_MESSAGES)), 1)
         except ChatError as error:
             raise ServerError(str(error)) from None
 
-    def _retry(self, request: ChatRequest, tries_left: int) -> str:
+    def _retry(self, send: Sender[ReplyT], tries_left: int) -> ReplyT:
         wait_s, until_s = WAIT_S, time.perf_counter() + self._busy_s_max
         while True:
             self._interruption.check()
             try:
-                return self._call(request)
+                return self._call(send)
             except ChatError as error:
                 if error.kind != "busy":
                     tries_left -= 1
@@ -158,9 +169,9 @@ class ChatModel:
             self._interruption.pause(pause_s)
             wait_s = min(2 * wait_s, WAIT_S_MAX)
 
-    def _call(self, request: ChatRequest) -> str:
+    def _call(self, send: Sender[ReplyT]) -> ReplyT:
         tokens = TokenUsage()
         try:
-            return self._runner.run(self._chat.complete(request, tokens))
+            return self._runner.run(send(tokens))
         finally:
             self.usage += Usage(int(tokens.total > 0), tokens.input, tokens.output)

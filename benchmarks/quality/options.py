@@ -194,7 +194,7 @@ def _add_judged_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--compare",
         action="store_true",
-        help="answer from a default `prompt`, from plain top-k and from the whole history; needs --judge and --start-engram",
+        help="answer from a `prompt` with and without look-ups, plain top-k and the whole history; needs --judge and --start-engram",
     )
     for prefix in ("notes", "judge"):
         group.add_argument(f"--{prefix}-model", help="default: --llm-model")

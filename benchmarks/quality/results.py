@@ -97,6 +97,16 @@ class Verdict(msgspec.Struct, kw_only=True):
     reason: str = ""
 
 
+class LookUps(msgspec.Struct, kw_only=True):
+    """What a model did with `search_memory` for one question."""
+
+    calls: int = 0
+    prompt_tokens: list[int] = []
+    """For each call of the model, as the node counts them: with the tool's definition and the results so far."""
+    messages: list[dict[str, object]] = []
+    """Of the last prompt, which has all calls and their results."""
+
+
 class QaResult(msgspec.Struct, kw_only=True):
     """A question of a QA run."""
 
@@ -112,6 +122,8 @@ class QaResult(msgspec.Struct, kw_only=True):
     verdict: Verdict | None = None
     verdict_error: str | None = None
     """Why the judge gave no verdict."""
+    look_ups: LookUps | msgspec.UnsetType = msgspec.UNSET
+    """Takes the place of `context` where the model was offered the tool."""
 
 
 ResultT = TypeVar("ResultT", RetrievalResult, QaResult)

@@ -3,7 +3,8 @@
 import json
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 from urllib.request import Request, urlopen
@@ -60,22 +61,33 @@ class PromptClient:
                 time.sleep(1)
 
     def ask(self, user_id: str, now: datetime, turns: Sequence[Json], **options: object) -> Prompt:
-        """Return the prompt of a new chat, which is then deleted, so that no later request recalls it.
+        """Return the prompt of a new chat, which is then deleted."""
+        with self.open_chat(user_id, now, turns) as session_id:
+            return _parse_prompt(*self.fetch_prompt(session_id, now, **options))
+
+    @contextmanager
+    def open_chat(self, user_id: str, now: datetime, turns: Sequence[Json]) -> Iterator[str]:
+        """Yield the id of a new chat, which is then deleted, so that no later request recalls it."""
+        session_id = uuid4().hex
+        self.write(session_id, user_id, now, turns)
+        try:
+            yield session_id
+        finally:
+            self.call("DELETE", f"/sessions/{session_id}")
+
+    def fetch_prompt(self, session_id: str, began: datetime, **options: object) -> tuple[Json, float]:
+        """Return the response with a chat's prompt, and the seconds that it took.
 
         Raises:
             TimeoutError: Every try was degraded, so a figure would not be that of a working node.
         """
-        session_id, body = uuid4().hex, {"now": (now + PROMPT_DELAY).isoformat(), **options}
-        self.write(session_id, user_id, now, turns)
-        try:
-            for _ in range(TRIES_MAX):
-                started_s = time.perf_counter()
-                response = json.loads(self.call("POST", f"/sessions/{session_id}/prompt", body))
-                if not response.get("degraded"):
-                    return _parse_prompt(response, time.perf_counter() - started_s)
-                time.sleep(1)
-        finally:
-            self.call("DELETE", f"/sessions/{session_id}")
+        body = {"now": (began + PROMPT_DELAY).isoformat(), **options}
+        for _ in range(TRIES_MAX):
+            started_s = time.perf_counter()
+            response = json.loads(self.call("POST", f"/sessions/{session_id}/prompt", body))
+            if not response.get("degraded"):
+                return response, time.perf_counter() - started_s
+            time.sleep(1)
         raise TimeoutError(f"a prompt was degraded in {TRIES_MAX} tries: leave the recall model a free core")
 
 

@@ -81,9 +81,11 @@ def test_a_comparison_gives_top_k_as_many_tokens_and_tells_the_judge_no_source(t
 
     accuracy = json.loads((tmp_path / "locomo_qa_metrics.json").read_text())["accuracy"]
     prompt, top_k, whole = TokenCounter().count_all(models.prompts[:3])
-    assert (codes, len(models.prompts)) == ([0, 0, 2], 12)
-    assert [(accuracy[each]["correct"], accuracy[each]["wrong"]) for each in SOURCES] == [(1, 1)] * 3
+    assert (codes, len(models.prompts)) == ([0, 0, 2], 16)
+    assert [(accuracy[each]["correct"], accuracy[each]["wrong"]) for each in SOURCES] == [(1, 1)] * 4
     assert prompt - 50 < top_k <= prompt < whole
     assert models.prompts[0].startswith("<recalled_memory>")
-    assert {request["messages"][0]["content"] for request in models.requests[:6]} == {SYSTEM}
-    assert not any(source in case for case in models.prompts[6:] for source in SOURCES)
+    assert {request["messages"][0]["content"] for request in models.requests[:8] if "tools" not in request} == {SYSTEM}
+    assert not any(source in case for case in models.prompts[8:] for source in SOURCES)
+    assert models.requests[3]["messages"][0]["content"].startswith(SYSTEM)
+    assert "Look-ups: 0, for 0 of 2 questions" in (tmp_path / "locomo_qa_summary.md").read_text()
