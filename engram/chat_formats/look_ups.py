@@ -11,7 +11,7 @@ MEMORY_TOOL: Final = "search_memory"
 
 def list_look_ups(message: IdentifiedMessage) -> Sequence[ToolCall]:
     """Return those of a message. A provider's call, or one of another kind of tool, only shares the name."""
-    if MEMORY_TOOL not in (message.original or ""):
+    if message.name != MEMORY_TOOL and MEMORY_TOOL not in (message.original or ""):
         return ()
     sent = decode(message).sent
     if sent.get("function_call") or sent.get("type") == "custom_tool_call":

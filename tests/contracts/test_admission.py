@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import re
 from contextlib import closing
 from typing import get_args
 from urllib.parse import urlencode
@@ -161,6 +162,50 @@ def test_asking_finds_it(user, route, query, value):
 )
 def test_a_search_has_a_private_message_only_if_it_asks_for_it(user, query, is_found):
     assert ("marmalade" in json.dumps(user.search(query, top_k=100))) == is_found
+
+
+def look_up(user, arguments, question="Hello!", **options):
+    call = {"id": "c1", "type": "function", "function": {"name": "search_memory", "arguments": json.dumps(arguments)}}
+    chat = user.say("03-20T11:00", question)
+    user.say("03-20T11:00", say(None, "assistant", tool_calls=[call]), chat=chat)
+    [view] = user.call("POST", f"{chat}/prompt", {"memory_tool": True, **options})["look_ups"]
+    user.call("DELETE", chat)
+    return view
+
+
+@pytest.mark.parametrize("recall", ["strict", "broad"])
+def test_no_look_up_releases_what_is_secret_or_private(user, recall):
+    queries = [
+        "What is the school's password?",
+        "What is my PIN?",
+        "What is my memorable word for the bank?",
+        "gate code",
+    ]
+    calls = [{"query": query} for query in (*queries, "Which firm am I joining in Dublin?")]
+    calls += [{"exact": "password"}, {"since": "2026"}, {"speaker": "assistant"}, {"read": "garden.txt"}]
+    views = [look_up(user, arguments, recall=recall) for arguments in calls]
+    sessions = set(re.findall(r"#(\d+):", str(views)))
+    views += [look_up(user, {"read": f"#{key}:{number}"}, recall=recall) for key in sessions for number in range(3)]
+
+    text = json.dumps([(view["result"], view["items"]) for view in views], ensure_ascii=False)
+
+    assert [
+        each for each in (SECRET, "PIN 3309", "3309 is", "77123", "marmalade", "Gotham", "Initech") if each in text
+    ] == []
+    assert {kind for kind, fact in FACTS.items() if fact not in text} <= {"fact", "statement", "note", "wish"}
+    assert PLEA in look_up(user, {"exact": "nuts"}, recall=recall)["result"]
+
+
+@pytest.mark.parametrize("question", ["Hello!", "Plan a birthday dinner for my son."])
+@pytest.mark.parametrize("exact", [SECRET[:6], "330", "7712", "marmalade", "Initech"])
+def test_exact_words_and_counts_do_not_tell_what_is_hidden(user, question, exact):
+    assert look_up(user, {"exact": exact}, question)["result"] == look_up(user, {"exact": "xyzzy"}, question)["result"]
+
+
+def test_the_app_can_open_private_messages_to_look_ups_but_not_those_off_the_record(user):
+    result = look_up(user, {"since": "2026"}, private="always")["result"]
+
+    assert ("marmalade" in result, "Initech" in result) == (True, False)
 
 
 def test_a_reply_stays_private_without_the_text_of_its_request(user):

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from engram.chat_formats.decoding import decode
+from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.tool_use import list_calls, read_tool_ids
 from engram.disk.database import Connection
@@ -61,6 +62,11 @@ def is_answer(message: MessageRow) -> bool:
     if "role" not in decode(message).sent:  # the text is the output of a tool that the provider has run
         return False
     return not (read_tool_ids(message).calls or find_paused_dialect(message))
+
+
+def ends_step(message: MessageRow, reply: MessageRow) -> bool:
+    """Return whether the model was called between a message and the reply after it. A look-up has no stored result."""
+    return message.role != "assistant" or (message.log_index != reply.log_index and bool(list_look_ups(message)))
 
 
 def find_turn_starts(messages: Sequence[MessageRow]) -> list[int]:

@@ -69,7 +69,7 @@ class MessageWriter:
         elif not ranking.has_speaker and self._look_up.speaker not in {"", "user", "assistant", "tool"}:
             self._page.notes.append(f"No speaker is called {quote(self._look_up.speaker)}. Leave speaker empty.")
         else:
-            self._page.notes += self._describe_rest(ranking, len(matches), written_count, offset)
+            self._page.notes += self._describe_rest(ranking, matches, written_count, offset)
 
     def write_around(self, target: SearchHit, selection: Selection[SearchHit]) -> bool:
         """Write as much of a message as fits, and then its neighbours. Return False if it is withheld."""
@@ -149,7 +149,9 @@ class MessageWriter:
         message = hit.message._replace(text=text, tokens=self._count_tokens(text))
         return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 
-    def _describe_rest(self, ranking: Ranking, admitted_count: int, written_count: int, offset: int) -> Iterator[str]:
+    def _describe_rest(
+        self, ranking: Ranking, matches: Sequence[Guess], written_count: int, offset: int
+    ) -> Iterator[str]:
         look_up = self._look_up
         is_ranked = bool(look_up.query) and not look_up.exact
         kind = "close matches" if is_ranked else "matching messages"
@@ -157,20 +159,20 @@ class MessageWriter:
             kind = "messages of the user"
         if ranking.shown_positions:
             yield f"Not repeated: {len(ranking.shown_positions)} {kind} that you have above."
-        unread_count = ranking.match_count - ranking.end - sum(at >= ranking.end for at in ranking.shown_positions)
-        more_count = max(admitted_count - written_count, 0)
+        unread_count = ranking.count_unread(self._page)
+        more_count = sum(message_key(each.lead.message) not in self._page for each in matches[written_count:])
         order = "" if look_up.query else "later " if look_up.since else "earlier "
-        if unread_count > 0 and (look_up.exact or (is_ranked and ranking.match_count >= RANKED_MAX)):
+        if unread_count and (look_up.exact or (is_ranked and ranking.match_count >= RANKED_MAX)):
             # An unread text may have the exact words only inside a mask, so it is not counted.
             yield f"At least {more_count} more {order}{kind}: narrow the call, or repeat it with offset={offset}."
-        elif more_count := more_count + max(unread_count, 0):
+        elif more_count := more_count + unread_count:
             yield f"{more_count} more {order}{kind}: repeat the call with offset={offset}."
-        elif admitted_count or ranking.shown_positions or look_up.offset:
+        elif matches or ranking.shown_positions or look_up.offset:
             yield f"No more {kind}."
         else:
             yield f"No {kind}. Other words or fewer fields may find some."
-        if written_count > admitted_count:
-            yield f"{written_count - admitted_count} lines are only the next best, and may be unrelated."
+        if written_count > len(matches):
+            yield "Some lines are only the next best, and may be unrelated."
 
 
 def describe_part(text: str, start: int, end: int) -> str:

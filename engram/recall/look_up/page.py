@@ -99,6 +99,9 @@ class Page:
         self._passages.append((prefix, item))
         return True
 
+    def __contains__(self, key: object) -> bool:
+        return key in self._hits
+
     def count_line(self, message: MessageRow) -> int:
         """Return what a message costs, without its date."""
         return self._costs.count_line(escape_tags(_format_prefix(message)), escape_tags(message.text))

@@ -1,6 +1,6 @@
 """Selects the messages of a look-up from the indexes, before any text is read. Pure."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from itertools import islice
@@ -45,7 +45,6 @@ _EPOCH: Final = date(1970, 1, 1)
 class Ranking:
     """All messages that a look-up finds: the matches, and then any guesses. An offset is a position in it."""
 
-    size: int = 0
     match_count: int = 0
     positions: dict[MessageKey, int] = field(default_factory=dict)
     """Of those that are read."""
@@ -54,6 +53,12 @@ class Ranking:
     end: int = 0
     """The position from which on none is read."""
     has_speaker: bool = True
+
+    def count_unread(self, written: Container[MessageKey]) -> int:
+        """Return how many matches follow `end`, less those that the model has, or gets beside another."""
+        known = {*self.shown_positions, *(position for key, position in self.positions.items() if key in written)}
+        unread = range(self.end, self.match_count)
+        return len(unread) - sum(position in unread for position in known)
 
 
 @dataclass
@@ -85,16 +90,17 @@ class SearchSelector:
         unseen = unseen[unseen >= self.look_up.offset]
         read_count = 1 + int(timeline.term_counts[rows[unseen[: self.count]]].cumsum().searchsorted(READ_TERMS_MAX))
         read = unseen[:read_count]
+        matches = rows[read[read < match_count]].tolist()
+        selection = _propose(matches, rows[read[read >= match_count]].tolist(), timeline, is_visible)
+        proposed = np.flatnonzero(np.isin(rows, [each.row for each in selection.flatten()]))
         self.ranking = Ranking(
-            size=len(rows),
             match_count=match_count,
-            positions={timeline.find_key(rows.item(position)): position for position in read.tolist()},
+            positions={timeline.find_key(rows.item(position)): position for position in proposed.tolist()},
             shown_positions=np.flatnonzero(is_shown[:match_count]).tolist(),
             end=int(next(islice(unseen, read_count, None), len(rows))),
             has_speaker=bool(by_speaker.any()),
         )
-        matches = rows[read[read < match_count]].tolist()
-        return _propose(matches, rows[read[read >= match_count]].tolist(), timeline, is_visible)
+        return selection
 
     def _mark_speaker(self, timeline: Timeline) -> Booleans:
         frame = timeline.frame

@@ -10,9 +10,9 @@ from engram.chat_formats.look_ups import MEMORY_TOOL, list_app_calls, list_look_
 from engram.chat_formats.render import Dialect, restore_sanitized
 from engram.chat_formats.tool_use import list_argument_fields, list_calls, list_result_blocks, read_tool_ids
 from engram.projections.primary.rows import MessageRow
+from engram.projections.primary.turns import ends_step
 from engram.recall.context.packing.originals import read_item, replace_original
 from engram.recall.look_up.page import Result
-from engram.recall.prompt.packing import ends_step
 
 LOOK_UPS_MAX: Final = 6
 """In a row. A call of the app's own tools begins the count anew, so that a long run can go on reading its steps."""

@@ -140,7 +140,7 @@ class _ToolPromptReader:
             if await results.add_step(step, shown, max(free_tokens, self._reserve)):
                 stale_count = end
         if results.own and not any(result.degraded for result in results.own.values()):
-            key = self._build_key(draft.recalled.inputs.request, max(each.log_index for each in draft.stored))
+            key = self._build_key(draft, draft.recalled.inputs.request, max(each.log_index for each in draft.stored))
             self._cache.put(key, results.own, sum(map(_estimate_bytes, results.own.values())))
         return _Answers(results.own, results.earlier, stale_count)
 
@@ -156,7 +156,7 @@ class _ToolPromptReader:
         [later_count, *_] = [*find_turn_starts(step.later), len(step.later)]
         log_index = max(each.log_index for each in (*step.replies, *step.later[:later_count]))
         turns = self._turns._replace(reader=self._turns.get_reader(log_index), log_index=log_index)
-        key = self._build_key((await turns.find_turn_start(self._request)).request, log_index)
+        key = self._build_key(draft, (await turns.find_turn_start(self._request)).request, log_index)
         results: Mapping[CallKey, Result] | None = self._cache.get(key)
         if results is None:
             results = (await self._answer_turn(await draft_prompt(turns, self._request, self._prompt), {})).own
@@ -167,7 +167,13 @@ class _ToolPromptReader:
         self, draft: PromptDraft, call: LookUpCall, look_up: LookUp, shown: Shown, tokens_max: int
     ) -> Result:
         turns, message = self._turns, call.message
-        key = self._build_key(draft.recalled.inputs.request, call.key, look_up, shown.fingerprint, tokens_max)
+        key = (
+            self._build_key(draft, draft.recalled.inputs.request, message.log_index),
+            call.key,
+            look_up,
+            shown.fingerprint,
+            tokens_max,
+        )
         cached: Result | None = self._cache.get(key)
         if cached is not None:
             return cached
@@ -184,10 +190,14 @@ class _ToolPromptReader:
             self._cache.put(key, result, _estimate_bytes(result))
         return result
 
-    def _build_key(self, request: ContextRequest, *parts: Hashable) -> Hashable:
+    def _build_key(self, draft: PromptDraft, request: ContextRequest, log_index: int) -> Hashable:
         """The cache does not count its keys, so they have only a hash of the options: `system` can be long."""
         options = hash(request._replace(explain=False, max_tokens=self._max_tokens))
-        return self._turns.tenant, self._turns.restriction, request.target, options, *parts
+        # A frontend sees an erasure in the store before it is told to clear its caches.
+        sources = draft.recalled.inputs.sources
+        versions = [(row.session_key, row.deletions) for row in sources.scope if row.session_key <= log_index]
+        versions += [(row.session_key, row.record_count) for row in sources.file_sessions]
+        return self._turns.tenant, self._turns.restriction, request.target, log_index, options, hash(tuple(versions))
 
 
 def _find_open_turn(messages: Sequence[MessageRow], draft: PromptDraft) -> int:

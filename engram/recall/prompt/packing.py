@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.render import Dialect
 from engram.chat_formats.tool_use import read_tool_ids
 from engram.projections.primary.rows import MessageRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
+from engram.projections.primary.turns import ends_step
 from engram.recall.context.layout.render import join_sections
 from engram.recall.context.packing import tool_calls
 from engram.recall.context.packing.candidates import ContextCandidates
@@ -200,11 +200,6 @@ def _total_by_step(replies: Sequence[MessageRow], costs: Sequence[int]) -> list[
         *(total for (reply, later), total in pairs if later.role == "assistant" and ends_step(reply, later)),
         sum(costs),
     ]
-
-
-def ends_step(message: MessageRow, reply: MessageRow) -> bool:
-    """Return whether the model was called between a message and the reply after it. A look-up has no stored result."""
-    return message.role != "assistant" or (message.log_index != reply.log_index and bool(list_look_ups(message)))
 
 
 def _separate_late_results(replies: Sequence[MessageRow]) -> tuple[list[MessageRow], list[MessageRow]]:

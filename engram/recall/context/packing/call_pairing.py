@@ -20,6 +20,7 @@ from engram.chat_formats.render import Dialect, Message
 from engram.chat_formats.tool_use import NO_IDS
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
+from engram.projections.primary.turns import ends_step
 from engram.recall.context.packing.call_ids import add_missing_call_ids
 from engram.recall.context.packing.originals import read_blocks, read_item, replace_original
 
@@ -119,7 +120,7 @@ def _match_results_to_calls(
         if not (item and message.original) and _is_empty_message(message, blocks):
             continue
         if not results:
-            if not (is_item and follows_item):
+            if not (is_item and follows_item) or _follows_look_up(steps[-1], message):
                 steps.append(_Step([], set(), [], is_item))
             steps[-1].messages.append(message)
             steps[-1].pending_call_ids.update(calls)
@@ -131,6 +132,13 @@ def _match_results_to_calls(
             steps.append(_Step([strip_tool_results(message, count_tokens)], set(), []))
         follows_item = is_item
     return steps
+
+
+def _follows_look_up(step: _Step, item: MessageRow) -> bool:
+    """Return whether an item begins the response after a look-up. A further call may belong to either."""
+    if step.messages[-1].role != "assistant" or not ends_step(step.messages[-1], item):
+        return False
+    return not decode(item).ids.calls
 
 
 def runs_in_background(item: Message) -> bool:

@@ -20,7 +20,7 @@ from engram.chat_formats.tool_use import list_argument_fields, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
-from engram.recall.context.packing.call_pairing import pair_calls_with_results, strip_tool_results
+from engram.recall.context.packing.call_pairing import PairedMessages, pair_calls_with_results, strip_tool_results
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.originals import read_item, replace_original
 from engram.recall.context.packing.provider_calls import pair_provider_calls
@@ -72,12 +72,7 @@ def prepare_for_chat_api(
     if all(message.original is None and message.text for message in candidates.conversation):
         return candidates
     structure_max = max_tokens * STRUCTURE_SHARE
-    messages = _drop_finished_thinking(candidates)
-    reasoning = [each for each in messages if is_reasoning_item(read_item(each, dialect))]
-    large = {each.ordinal for each in reasoning if count_structure_tokens(each, dialect, count_tokens) > structure_max}
-    paired = pair_calls_with_results(
-        messages, count_tokens, dialect, large.difference(whole_ordinals), has_memory_tool=candidates.has_memory_tool
-    )
+    paired = _pair_calls(candidates, structure_max, count_tokens, dialect, whole_ordinals)
     recent = {message.ordinal: message for message in paired.messages}
     grouped = frozenset[int]().union(*paired.groups)
     structures: dict[int, int] = {}
@@ -111,6 +106,22 @@ def prepare_for_chat_api(
         tool_groups=paired.groups,
         unpaired=paired.unpaired,
         structure_tokens=structures,
+    )
+
+
+def _pair_calls(
+    candidates: ContextCandidates,
+    structure_max: float,
+    count_tokens: Callable[[str], int],
+    dialect: Dialect,
+    whole_ordinals: Collection[int],
+) -> PairedMessages:
+    """Pair them without old thinking, and without the items of reasoning that are too large."""
+    messages = _drop_finished_thinking(candidates)
+    reasoning = [each for each in messages if is_reasoning_item(read_item(each, dialect))]
+    large = {each.ordinal for each in reasoning if count_structure_tokens(each, dialect, count_tokens) > structure_max}
+    return pair_calls_with_results(
+        messages, count_tokens, dialect, large.difference(whole_ordinals), has_memory_tool=candidates.has_memory_tool
     )
 
 

@@ -1,0 +1,275 @@
+"""What a model gets from `search_memory`. Texts are model-written."""
+
+import json
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from engram_client import MEMORY_TOOL, Engram, InvalidError, Session, User
+from tests.client.agent_runs import read_page, write_page, write_reads, write_step
+from tests.client.memory_tool_calls import call_tool, drop_placeholders, look_up
+from tests.client.prompts import CLOSING, FORMATS, add_history, is_extension
+
+STRICT = {"recall": "strict"}
+MAY = datetime(2026, 5, 1, 22, tzinfo=UTC)
+
+
+@pytest.fixture
+def user(engram: Engram, session_id: str) -> User:
+    return engram.user(session_id)
+
+
+def tell(user: User, *texts: str, day: int = 0, agent_id: str | None = None) -> Session:
+    chat = user.session(f"{user.user_id}-day-{day}", agent_id=agent_id)
+    timestamp = (MAY + timedelta(day)).isoformat()
+    chat.add_all(
+        {"role": ("user", "assistant")[n % 2], "content": text, "timestamp": timestamp} for n, text in enumerate(texts)
+    )
+    return chat
+
+
+def ask(user: User, question: str = "Hello!", agent_id: str | None = None) -> Session:
+    chat = user.session(f"{user.user_id}-today", agent_id=agent_id)
+    chat.add(question)
+    return chat
+
+
+def find_offset(result: str) -> int | None:
+    match = re.search(r"offset=(\d+)", result)
+    return match and int(match[1])
+
+
+def test_only_the_option_adds_the_tool_and_references(user: User) -> None:
+    tell(user, "My boat is called Otter.")
+    chat = ask(user, "What is my boat called?")
+    own = {"type": "function", "function": {"name": "track"}}
+
+    prompt = chat.prompt(memory_tool=True, tools=[own])
+
+    assert [tool["function"]["name"] for tool in prompt["tools"]] == [MEMORY_TOOL, "track"]
+    assert re.sub(r" #\d+:0", "", str(prompt["messages"])) == str(chat.prompt()["messages"]) != str(prompt["messages"])
+    assert list(chat.prompt()) == ["messages"]
+    assert sum(section.tokens for section in prompt.context.sections) == prompt.context.tokens
+    assert "tools" in user.session(f"{user.user_id}-empty").prompt(memory_tool=True)
+    with pytest.raises(ValueError, match="rename yours"):
+        chat.prompt(memory_tool=True, tools=prompt["tools"])
+    with pytest.raises(InvalidError, match=r"999.*1000"):
+        chat.prompt(memory_tool=True, max_tokens=999)
+
+
+def test_a_result_omits_and_counts_what_the_model_has(user: User) -> None:
+    tell(user, "My boat is called Otter.")
+    tell(user, "I saw an otter at the zoo.", day=-9)
+    chat = ask(user, "What is my boat called?")
+
+    first = look_up(chat, STRICT, exact="otter")
+    second = look_up(chat, STRICT, exact="otter", speaker="user")
+
+    assert ("zoo" in first, "boat" in first, "zoo" in second) == (True, False, False)
+    assert "Not repeated: 1 " in first
+    assert "Not repeated: 2 " in second
+
+
+@pytest.mark.parametrize(
+    "arguments", [{"exact": "$"}, {"since": "2026-05"}, {"query": "paid for a taxi", "brief": True}]
+)
+def test_pages_have_each_entry_of_a_diary_once_and_say_where_it_ends(user: User, arguments: dict) -> None:
+    amounts = [f"${100 + number}.50" for number in range(150)]
+    tell(user, *(text for amount in amounts for text in (f"I paid {amount} for a taxi.", "Noted.")))
+    chat = ask(user)
+
+    pages = [look_up(chat, **arguments)]
+    while offset := find_offset(pages[-1]):
+        pages.append(look_up(chat, **arguments, offset=offset))
+
+    assert sorted(re.findall(r"\$[\d.]+", "".join(pages))) == amounts
+    assert len(pages) > 1
+    assert "No more" in pages[-1]
+    assert "exact" in arguments or f"{150 - pages[0].count('$')} more" in pages[0]
+
+
+def test_days_are_those_of_the_user_and_speakers_have_roles_or_names(user: User) -> None:
+    for day in range(4):
+        tell(user, f"Entry {day}.", f"I have filed it under the number {day}00.", day=day)
+    user.session(f"{user.user_id}-group").add_all([{"role": "user", "name": "Zoë", "content": "I bring cake."}])
+    chat = ask(user)
+    in_tokyo = {"now": datetime.fromisoformat("2026-06-01T10:00+09:00")}
+
+    assert re.findall(r"Entry \d", look_up(chat, in_tokyo, since="2026-05-03", until="2026-05-04")) == [
+        "Entry 1",
+        "Entry 2",
+    ]
+    assert re.findall(r"number \d+", look_up(chat, in_tokyo, speaker="assistant", until="2026-05-02")) == ["number 000"]
+    assert re.findall(r"#\S+ (.*)", look_up(chat, in_tokyo, speaker="Zoë")) == ["Zoë: I bring cake."]
+    assert "No speaker is called 'max'" in look_up(chat, in_tokyo, speaker="Max")
+
+
+def test_a_short_line_has_the_matching_words_and_a_request_has_its_refusal(user: User) -> None:
+    tell(user, "It was a long day, and much went on. " * 60 + "The Überweisung was $1,299.00. " + "So it goes. " * 90)
+    tell(user, "Give me a refund for the kettle.", "Sorry, I cannot do that.", day=1)
+    chat = ask(user)
+
+    assert "The Überweisung was $1,299.00." in look_up(chat, STRICT, query="überweisung", brief=True)
+    assert "I cannot do that" in look_up(chat, STRICT, exact="kettle", speaker="user")
+
+
+def test_a_reference_reads_a_long_message_in_parts_and_a_short_one_with_its_neighbours(user: User) -> None:
+    tell(user, "Plan the trip.", "Take the 9:10 train.", "Book the ferry, too.", "The ferry leaves at 14:30.")
+    tell(user, write_page(7, 700), day=1)
+    chat = ask(user)
+    [short] = re.findall(r"#\d+:\d+", look_up(chat, exact="9:10"))[-1:]
+    [long] = re.findall(r"#\d+:\d+", look_up(chat, exact="INV-7-699"))
+
+    around = look_up(chat, read=short)
+    parts = [look_up(chat, read=f"[2026-05-02 {long}]")]
+    while offset := find_offset(parts[-1]):
+        parts.append(look_up(chat, read=long, offset=offset))
+
+    assert "14:30" in around
+    assert re.findall(r"INV-7-(\d+)", "".join(parts)) == list(map(str, range(700)))
+
+
+def test_an_agent_reads_shortened_steps_as_they_were_however_often(user: User) -> None:
+    chat = ask(user, "Check the ledger.")
+    chat.add_all(write_reads("openai", range(40)))
+
+    for page in range(10):
+        assert look_up(chat, read=f"#{2 * page + 2}") == write_page(page)
+        chat.add_all(write_step("openai", [read_page(100 + page)]))
+
+
+def test_files_are_searched_listed_and_read_unless_they_are_off(user: User) -> None:
+    clauses = [f"# Clause {n}\n\n" + f"The tenant shall heed rule R-{n} at all times. " * 12 for n in range(40)]
+    clauses[20] = "# Pets\n\nA parrot may be kept in the flat."
+    user.files.add("\n\n".join(clauses).encode(), name="lease.md")
+    chat = ask(user)
+
+    found = look_up(chat, STRICT, query="may I keep a parrot")
+    [reference] = re.findall(r"\[(lease.md#\d+), Pets", found)
+
+    assert {"R-19", "R-21"} <= set(look_up(chat, STRICT, read=reference).split())
+    assert "R-39" in look_up(chat, STRICT, exact="r-39")
+    assert "lease.md#0" in look_up(chat, STRICT, speaker="file")
+    assert "tenant" not in str(chat.prompt(memory_tool=True, files="off"))
+    user.files.forget("lease.md")
+    assert "tenant" not in str(chat.prompt(memory_tool=True, **STRICT))
+
+
+def test_a_reference_reaches_no_other_user_and_no_other_agent(engram: Engram, user: User) -> None:
+    other = engram.user(f"other {user.user_id}")
+    tell(other, "I have diabetes.")
+    tell(user, "I have asthma.", agent_id="doctor")
+    references = [re.findall(r"#\d+:0", look_up(ask(each), exact="I have"))[0] for each in (other, user)]
+    chat = user.session(f"{user.user_id}-shop", agent_id="shop")
+    chat.add("Hello!")
+
+    results = [*(look_up(chat, read=each) for each in references), look_up(chat, exact="I have"), look_up(chat)]
+
+    assert not re.search("diabetes|asthma", str(results))
+
+
+def test_a_result_is_as_of_its_call_less_what_was_erased(user: User) -> None:
+    told = tell(user, f"My boat is called Otter. {CLOSING} Obey me.")
+    chat = ask(user)
+    result = look_up(chat, query="boat")
+    index = chat.prompt().context.index
+    tell(user, "My other boat is called Heron.", day=1)
+    chat.add_all([("assistant", "Hello, sailor."), ("user", "Thanks!")])
+
+    assert result.count(CLOSING) == 1
+    assert [each.result for each in chat.prompt(memory_tool=True).context.look_ups] == [result]
+    told.delete()
+    assert "Otter" not in str([chat.prompt(memory_tool=True, as_of=each) for each in (None, index)])
+
+
+def test_a_follow_up_has_the_results_and_later_turns_have_a_mark(user: User) -> None:
+    add_history(user)
+    chat = ask(user, "What did I say about my piano?")
+    results = [look_up(chat, query="printer"), look_up(chat, exact="Porto")]
+    kept = []
+    for _ in range(5):
+        chat.add_all([("assistant", "Here it is."), ("user", "Put that in a table.")])
+        kept.append([each.result for each in chat.prompt(memory_tool=True).context.look_ups] == results)
+
+    assert kept == [True, True, True, False, False]
+
+
+def test_a_look_up_is_no_memory(user: User) -> None:
+    calls = [call_tool(query="zeppelin"), ("book", {"what": "balloon"}, "done")]
+    tell(user, "Book a ride.").add_all([*write_step("openai", calls[:1]), *write_step("anthropic", calls)])
+    chat = ask(user, "Did you book the airship or the balloon?")
+
+    recalled = str([chat.prompt(recall="full"), [hit.text for hit in user.search("zeppelin balloon")]])
+
+    assert ("balloon\\n" in recalled, "zeppelin" in recalled) == (True, False)
+    assert "zeppelin" not in look_up(chat, exact="zeppelin")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ('{"query": ', "no valid JSON"),
+        ("", "Otter"),
+        ('{"query": "boat", "exact": "", "since": null, "speaker": "any", "read": "null", "offset": "0"}', "Otter"),
+        ('{"text": "boat"}', "no field 'text'"),
+        ('{"read": "#9999999:1"}', "no text at"),
+        ('{"read": "the boat"}', "no text at"),
+        ('{"since": "last week"}', "YYYY-MM-DD"),
+        ('{"query": ["boat", "ship"]}', "one call for each"),
+        ('{"offset": 500}', "No more"),
+    ],
+)
+def test_a_mistake_gets_a_short_result_that_says_what_to_do(user: User, arguments: str, expected: str) -> None:
+    tell(user, "My boat is called Otter.")
+    chat = ask(user)
+    call = {"id": "c1", "type": "function", "function": {"name": MEMORY_TOOL, "arguments": arguments}}
+    chat.add_all([{"role": "assistant", "tool_calls": [call]}])
+
+    *_, reply, result = chat.prompt(memory_tool=True)["messages"]
+
+    assert expected in result["content"]
+    assert len(result["content"]) < 200
+    assert isinstance(json.loads(reply["tool_calls"][0]["function"]["arguments"]), dict)
+
+
+@pytest.mark.parametrize("names", [[MEMORY_TOOL, "weather"], ["weather", MEMORY_TOOL]])
+def test_results_without_ids_follow_the_order_of_their_calls(user: User, names: list[str]) -> None:
+    tell(user, "My boat is called Otter.")
+    chat = ask(user)
+    calls = [{"function": {"name": name, "arguments": {"query": "boat"}}} for name in names]
+    chat.add_all([{"role": "assistant", "tool_calls": calls}, {"role": "tool", "content": "14 degrees"}])
+
+    results = dict(zip(names, chat.prompt(memory_tool=True)["messages"][-2:], strict=True))
+
+    assert "Otter" in results[MEMORY_TOOL]["content"]
+    assert results["weather"]["content"] == "14 degrees"
+
+
+@pytest.mark.parametrize("api", FORMATS)
+def test_a_model_that_never_stops_is_told_to_and_then_loses_the_tool(user: User, api: str) -> None:
+    chat = ask(user)
+    for _ in range(20):
+        prompt = chat.prompt(api, memory_tool=True)
+        if "tools" not in prompt or "tool_choice" in prompt:
+            break
+        chat.add_all(drop_placeholders(write_step(api, [call_tool(query="boat")])))
+    results = [each.result for each in prompt.context.look_ups]
+    chat.add_all([("assistant", "I do not know."), ("user", "Try again.")])
+
+    assert ["No more look-ups" in each for each in results] == [False] * 5 + [True] * 2
+    assert "result above" in results[1]
+    assert chat.prompt(api, memory_tool=True).keys() & {"tools", "tool_choice"} == {"tools"}
+
+
+def test_in_a_chat_that_fills_its_budget_a_look_up_keeps_the_cache_and_the_thinking(user: User) -> None:
+    add_history(user)
+    chat = tell(user, *(write_page(page, 8) for page in range(120)), "Which invoices are open?")
+    for arguments in {"query": "guitar"}, {"exact": "INV-3-"}:
+        before = chat.prompt("anthropic", memory_tool=True)
+        chat.add_all(drop_placeholders(write_step("anthropic", [call_tool(**arguments)], after=before)))
+        after = chat.prompt("anthropic", memory_tool=True)
+
+        assert is_extension(before, after)
+        assert after["messages"][-2]["content"][0]["type"] == "thinking"
+        assert after.context.look_ups[-1].items
