@@ -41,17 +41,26 @@ RENDER = """async (text) => {
   return element.innerHTML;
 }"""
 
-MEASURE = """async (unit) => {
+COUNT_INSERTIONS = """async (text) => {
   const { renderMarkdown } = await import("./console/markdown.js");
-  const measure = (length, times) => Math.min(...[1, 2, 3].map(() => {
-    const text = unit.repeat(length / unit.length) + "\\u0000";
-    const start = performance.now();
-    for (let time = 0; time < times; time++) renderMarkdown(text);
-    return performance.now() - start;
-  }));
-  return [measure(1500, 32), measure(48000, 1)];
+  const observer = new MutationObserver(() => {});
+  const createElement = document.createElement.bind(document);
+  document.createElement = (tag) => {
+    const element = createElement(tag);
+    observer.observe(element, { childList: true, attributeFilter: ["dir"] });
+    return element;
+  };
+  renderMarkdown(text);
+  delete document.createElement;
+  const directed = new Set();
+  const counts = { before: 0, after: 0 };
+  for (const { type, target, addedNodes } of observer.takeRecords()) {
+    if (type === "attributes") directed.add(target);
+    else if (target.dir === "auto") counts[directed.has(target) ? "after" : "before"] += addedNodes.length;
+  }
+  return counts;
 }"""
-"""Return the milliseconds for 32 short texts, and for one that is as long as all of them."""
+"""Return how many children were inserted into elements before and after these got dir="auto"."""
 
 
 @pytest.fixture(scope="module")
@@ -113,35 +122,11 @@ def test_markdown_becomes_these_elements_and_other_text_stays(page: Page) -> Non
     assert [page.evaluate(RENDER, text) for text in UNCHANGED] == [f"<p>{text}</p>" for text in UNCHANGED]
 
 
-def test_rendering_takes_linear_time(page: Page) -> None:
+def test_an_element_gets_its_children_before_its_direction(page: Page) -> None:
+    """The other order takes quadratic time in Chromium. `benchmarks.speed.bench_markdown` measures the time."""
     open_screen(page, "")
-    units = [
-        "*",
-        " *a",
-        "**a ",
-        "**a *",
-        " _a",
-        "`",
-        "~",
-        "~~a ",
-        "[",
-        "[a](",
-        "[a](b(c)",
-        "http://(",
-        "http://.",
-        " ",
-        "> ",
-        "- ",
-        "- a\n  ",
-        "|",
-        "|-\n",
-        "\n",
-    ]
 
-    for unit in units:
-        # A busy machine can slow one side of a measurement, but quadratic time shows in each.
-        times_ms = (page.evaluate(MEASURE, unit) for _ in range(5))
+    counts = page.evaluate(COUNT_INSERTIONS, f"{ANSWER}\n\n{'~~a ' * 100}")
 
-        assert any(long_ms < 8 * short_ms + 200 for short_ms, long_ms in times_ms), (
-            f"{unit!r}: quadratic time would be 32 times as long"
-        )
+    assert counts["before"] > 100
+    assert counts["after"] == 0
