@@ -11,12 +11,12 @@ from engram.projections.state_machine.state import first_slot
 
 _SCAN: Final = r"""
 SELECT m.session_key, m.ordinal FROM json_each(?1) s
-CROSS JOIN messages m ON m.session_key = s.value AND +m.slot < ?2
+CROSS JOIN messages m ON m.session_key = s.value AND +m.slot < ?2 AND (NOT ?6 OR m.role = 'user')
 CROSS JOIN contents c ON c.slot = m.slot
-WHERE (c.text LIKE ?3 ESCAPE '\' AND ' ' || c.text GLOB ?4)
+WHERE (c.text LIKE ?3 ESCAPE '\' AND (instr(c.text, ?5) OR ' ' || c.text GLOB ?4))
 OR (c.original LIKE ?3 ESCAPE '\' AND m.role = 'assistant' AND replace(c.original, '\n', ' ') GLOB ?4)
 """
-"""`LIKE` is much faster, but knows neither where words begin nor the case of letters beyond ASCII."""
+"""Only `GLOB` knows where words begin, and the case of letters beyond ASCII. It is slow, so the others go first."""
 
 
 def needs_word_start(text: str) -> bool:
@@ -25,14 +25,14 @@ def needs_word_start(text: str) -> bool:
 
 
 def find_messages_with(
-    connection: Connection, horizon: int, session_keys: Sequence[int], text: str
+    connection: Connection, horizon: int, session_keys: Sequence[int], text: str, *, only_users: bool = False
 ) -> list[MessageKey]:
     """Return the messages whose words or calls have a text, in any case."""
     like = "".join(map(_to_like, text))
     glob = "".join(map(_to_glob, text))
     start = "[^A-Za-z]" if needs_word_start(text) else ""
     values = msgspec.json.encode(session_keys).decode(), first_slot(horizon + 1), f"%{like}%", f"*{start}{glob}*"
-    return connection.execute(_SCAN, values).fetchall()
+    return connection.execute(_SCAN, (*values, f" {text}", only_users)).fetchall()
 
 
 def list_variants(character: str) -> str:

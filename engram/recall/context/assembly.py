@@ -49,7 +49,7 @@ def admit_candidates(
         hits=hits,
         reserve=memories[len(hits) :],
         guess_tokens=inputs.guess_tokens,
-        long_answer_tokens=request.guess_tokens,
+        long_answer_tokens=0 if request.has_short_block else request.guess_tokens,
         unrelated=[*uninformative, *request.without.filter_hits(selection.unrelated)] if request.explain else [],
         question_message=None if inputs.question is None else inputs.question.message,
         memories_max=recall.memories_max,

@@ -49,7 +49,9 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
     async def summaries(self, session_key: int, *, limit: int, descending: bool) -> Sequence[SummaryRow]:
         """Return summaries of a session in the order of the conversation, or from its end."""
 
-    async def find_messages_with(self, session_keys: Sequence[int], text: str, /) -> Sequence[MessageKey]:
+    async def find_messages_with(
+        self, session_keys: Sequence[int], text: str, /, *, only_users: bool
+    ) -> Sequence[MessageKey]:
         """Return the messages that contain a text."""
 
     def open_result_cache(self) -> LRU[Hashable, Any]:

@@ -42,6 +42,16 @@ class LookUp(NamedTuple):
         return not (self.query or self.exact or self.read)
 
     @property
+    def is_overview(self) -> bool:
+        """Whether it is a list that spans its whole period, however little of that fits."""
+        return self.is_list and self.brief
+
+    @property
+    def is_ranked(self) -> bool:
+        """Whether what matches is a matter of degree."""
+        return bool(self.query) and not self.exact
+
+    @property
     def pattern(self) -> re.Pattern[str]:
         """Finds `exact`; without that, it matches any text."""
         start = "(?<![A-Za-z])" if needs_word_start(self.exact) else ""

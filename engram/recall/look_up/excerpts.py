@@ -9,14 +9,16 @@ from engram.recall.text.values import find_split_value
 WORD_CHARACTERS_MAX: Final = 24
 CHARACTERS_PER_TOKEN_MAX: Final = 16
 
+_SENTENCE_ENDS: Final = (". ", "? ", "! ", "\n", "。")
+
 
 def cut_around(text: str, positions: Sequence[int], length: int) -> str:
     """Return about `length` characters around each of the ascending positions, with marks for the rest."""
     pieces: list[str] = []
     end = 0
     for position in positions:
-        start = max(min(position - length // 4, len(text) - length), 0)
-        stop = _find_cut(text, start + length)
+        start = _find_sentence_start(text, position, length)
+        stop = _find_cut(text, max(start + length, position + length // 2))
         if start > end + WORD_CHARACTERS_MAX:
             pieces.append(f" {SHORT_OMISSION_MARK} ")
             end = max(_find_cut(text, start), end)
@@ -32,6 +34,15 @@ def find_end(text: str, start: int, tokens_max: int, count_tokens: Callable[[str
         length = (end - start) * tokens_max // tokens - WORD_CHARACTERS_MAX
         end = _find_cut(text, start + length) if length > 0 else start
     return max(end, start)
+
+
+def _find_sentence_start(text: str, position: int, length: int) -> int:
+    """Go back to it if it is near, since a "never" or an "if" stands there."""
+    earliest = position - length * 2 // 3
+    if earliest <= 0:
+        return 0
+    starts = [found + len(end) for end in _SENTENCE_ENDS if (found := text.rfind(end, earliest, position)) >= 0]
+    return max(starts, default=position - length // 3)
 
 
 def _find_cut(text: str, position: int) -> int:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from engram.projections.primary.rows import message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.layout.passage_extraction import PassageFinder
+from engram.recall.context.layout.render import format_reference
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.selection.guess_groups import Guess, group_guesses, group_hits
 from engram.recall.context.selection.memories import cut_to_passage
@@ -20,11 +21,17 @@ from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit
 from engram.recall.text.values import join_lines
 
-BRIEF_CHARACTERS: Final = 150
+BRIEF_CHARACTERS: Final = 180
 ANSWER_CHARACTERS: Final = 400
 USER_CHARACTERS: Final = 800
-NEXT_CHARACTERS: Final = 4_000
+NEXT_CHARACTERS: Final = 1_600
 """Of the message after one that is read. In the memory block, an answer has only the reference of its request."""
+
+GUESSES_TOKENS: Final = 900
+"""Guesses fill a result up to this size. They often have what a request only implies."""
+
+REFERENCES_MAX: Final = 12
+"""So many matches that the model has are named, so that it can check a total."""
 
 LEAST_CHARACTERS: Final = 50
 CHARACTERS_PER_TOKEN: Final = 3
@@ -56,9 +63,14 @@ class MessageWriter:
         """Write the best messages that fit, and say what follows them."""
         matches = [each for each in self._admit(selection.matches) if self._pattern.search(each.lead.message.text)]
         length = self._choose_length(len(matches))
+        shown_note = self._describe_shown(ranking)
+        self._page.free_tokens -= self._count_tokens(shown_note)
+        unused_tokens = self._page.free_tokens - GUESSES_TOKENS
         written_count = 0
         offset = ranking.end
         for group in chain(matches, self._admission.admit_guesses(group_guesses(selection.guesses))):
+            if group.lead.reason == "guess" and self._page.free_tokens <= unused_tokens:
+                break
             lengths = (length,) if written_count else (length, BRIEF_CHARACTERS, LEAST_CHARACTERS)
             if not any(self._add_group(group, each) for each in lengths):
                 offset = ranking.positions[message_key(group.lead.message)]
@@ -69,7 +81,9 @@ class MessageWriter:
         elif not ranking.has_speaker and self._look_up.speaker not in {"", "user", "assistant", "tool"}:
             self._page.notes.append(f"No speaker is called {quote(self._look_up.speaker)}. Leave speaker empty.")
         else:
-            self._page.notes += self._describe_rest(ranking, matches, written_count, offset)
+            self._page.notes += filter(
+                None, [shown_note, *self._describe_rest(ranking, matches, written_count, offset)]
+            )
 
     def write_around(self, target: SearchHit, selection: Selection[SearchHit]) -> bool:
         """Write as much of a message as fits, and then its neighbours. Return False if it is withheld."""
@@ -85,7 +99,7 @@ class MessageWriter:
         for neighbour in () if self._look_up.offset else neighbours:
             is_answer = neighbour is neighbours[0] and target.message.role != neighbour.lead.message.role != "user"
             if not (is_answer and self._add_group(neighbour, NEXT_CHARACTERS)):
-                self._add_group(neighbour, ANSWER_CHARACTERS)
+                self._add_group(neighbour, BRIEF_CHARACTERS)
         return True
 
     def _admit(self, hits: Sequence[SearchHit]) -> Iterator[Guess]:
@@ -93,7 +107,7 @@ class MessageWriter:
 
     def _choose_length(self, match_count: int) -> int:
         """Without a query all matches count alike, so they share the room."""
-        if self._look_up.query and not self._look_up.exact:
+        if self._look_up.is_ranked:
             return BRIEF_CHARACTERS if self._look_up.brief else USER_CHARACTERS
         share = CHARACTERS_PER_TOKEN * self._page.free_tokens // max(match_count, 1)
         return min(max(share, BRIEF_CHARACTERS), USER_CHARACTERS)
@@ -140,7 +154,7 @@ class MessageWriter:
         elif self._look_up.query and length >= ANSWER_CHARACTERS:
             return cut_to_passage(hit, length, self._finder, self._count_tokens)
         else:
-            excerpt = cut_around(text, [self._finder.locate_words(text, length // 2)], length)
+            excerpt = cut_around(text, [self._finder.locate_words(text, length)], length)
         return self._replace_text(hit, excerpt if length >= ANSWER_CHARACTERS else join_lines(excerpt))
 
     def _replace_text(self, hit: SearchHit, text: str) -> SearchHit:
@@ -149,30 +163,48 @@ class MessageWriter:
         message = hit.message._replace(text=text, tokens=self._count_tokens(text))
         return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 
+    def _describe_shown(self, ranking: Ranking) -> str:
+        count = len(ranking.shown)
+        if not count or self._look_up.offset:
+            return ""
+        note = f"Not repeated: {count} {_name_matches(self._look_up)} that you have above"
+        if not self._look_up.exact or count > REFERENCES_MAX:
+            return f"{note}."
+        return f"{note} ({' '.join(map(format_reference, sorted(ranking.shown)))})."
+
     def _describe_rest(
         self, ranking: Ranking, matches: Sequence[Guess], written_count: int, offset: int
     ) -> Iterator[str]:
         look_up = self._look_up
-        is_ranked = bool(look_up.query) and not look_up.exact
-        kind = "close matches" if is_ranked else "matching messages"
-        if look_up.is_list and not look_up.speaker:
-            kind = "messages of the user"
-        if ranking.shown_positions:
-            yield f"Not repeated: {len(ranking.shown_positions)} {kind} that you have above."
+        kind = _name_matches(look_up)
         unread_count = ranking.count_unread(self._page)
         more_count = sum(message_key(each.lead.message) not in self._page for each in matches[written_count:])
-        order = "" if look_up.query else "later " if look_up.since else "earlier "
-        if unread_count and (look_up.exact or (is_ranked and ranking.match_count >= RANKED_MAX)):
+        rest = f"more {kind}{_locate_rest(look_up)}"
+        if unread_count and (look_up.exact or (look_up.is_ranked and ranking.match_count >= RANKED_MAX)):
             # An unread text may have the exact words only inside a mask, so it is not counted.
-            yield f"At least {more_count} more {order}{kind}: narrow the call, or repeat it with offset={offset}."
+            yield f"At least {more_count} {rest}: narrow the call, or repeat it with offset={offset}."
         elif more_count := more_count + unread_count:
-            yield f"{more_count} more {order}{kind}: repeat the call with offset={offset}."
-        elif matches or ranking.shown_positions or look_up.offset:
+            yield f"{more_count} {rest}: repeat the call with offset={offset}."
+        elif matches or ranking.shown or look_up.offset:
             yield f"No more {kind}."
         else:
             yield f"No {kind}. Other words or fewer fields may find some."
         if written_count > len(matches):
             yield "Some lines are only the next best, and may be unrelated."
+
+
+def _name_matches(look_up: LookUp) -> str:
+    if look_up.is_list and not look_up.speaker:
+        return "messages of the user"
+    return "close matches" if look_up.is_ranked else "matching messages"
+
+
+def _locate_rest(look_up: LookUp) -> str:
+    if look_up.query:
+        return ""
+    if look_up.is_overview:
+        return " between these, which are a sample of the whole period"
+    return " after these" if look_up.since else " before these"
 
 
 def describe_part(text: str, start: int, end: int) -> str:

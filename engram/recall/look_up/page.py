@@ -15,7 +15,7 @@ from engram.recall.context.packing.response import build_memory_item
 from engram.recall.search_types import SearchHit
 from engram.recall.text.masking import MASK
 
-FRAME_TOKENS: Final = 110
+FRAME_TOKENS: Final = 90
 """For the tags, and the notes after them."""
 
 PassageKey = tuple[int, str]
@@ -133,4 +133,4 @@ class Page:
 
 
 def _format_prefix(message: MessageRow) -> str:
-    return f"{render.format_reference(message)} {render.format_speaker(message)}: "
+    return f"{render.format_reference(message_key(message))} {render.format_speaker(message)}: "

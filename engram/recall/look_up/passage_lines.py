@@ -94,7 +94,7 @@ def write_passages(
             continue
         text = admitted
         if look_up.brief or look_up.is_list:
-            start = match.start() if look_up.exact else finder.locate_words(text, BRIEF_CHARACTERS // 2)
+            start = match.start() if look_up.exact else finder.locate_words(text, BRIEF_CHARACTERS)
             text = cut_around(text, [start], BRIEF_CHARACTERS)
         tokens = count_tokens(text)
         item = replace(

@@ -137,7 +137,9 @@ class _LookUpReader(NamedTuple):
         with_exact: Sequence[MessageKey] = ()
         if look_up.exact:
             reads = self.source.steps.loader.reads
-            with_exact = await reads.find_messages_with(list(sources.own_session_keys), look_up.exact)
+            with_exact = await reads.find_messages_with(
+                list(sources.own_session_keys), look_up.exact, only_users=look_up.speaker == "user"
+            )
             pattern = look_up.pattern
             ignored |= {key for key in self.shown.whole if not pattern.search(self.shown.texts[key])}
         is_part_enough = look_up.is_list or (look_up.brief and not look_up.exact)

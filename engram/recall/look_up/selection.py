@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from engram.projections.primary.rows import MessageKey
 from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.guess_ranking import (
+    SUBSTANCE_TERMS,
     USER_CHARACTERS,
     add_neighbours,
     mark_eligible_rows,
@@ -35,8 +36,10 @@ RANKED_MAX: Final = 1_000
 GUESS_TOKENS: Final = 8_000
 """Guesses follow the matches, enough for a few results."""
 
-NEIGHBOURS: Final = (0, 1, -1, 2, -2)
+NEIGHBOURS: Final = (0, 1, -1, 2)
 """A message is read with these, in the order in which they get room."""
+
+GOLDEN_RATIO: Final = (1 + 5**0.5) / 2
 
 _EPOCH: Final = date(1970, 1, 1)
 
@@ -48,7 +51,7 @@ class Ranking:
     match_count: int = 0
     positions: dict[MessageKey, int] = field(default_factory=dict)
     """Of those that are read."""
-    shown_positions: Sequence[int] = ()
+    shown: dict[MessageKey, int] = field(default_factory=dict)
     """Of the matches that the model has."""
     end: int = 0
     """The position from which on none is read."""
@@ -56,7 +59,7 @@ class Ranking:
 
     def count_unread(self, written: Container[MessageKey]) -> int:
         """Return how many matches follow `end`, less those that the model has, or gets beside another."""
-        known = {*self.shown_positions, *(position for key, position in self.positions.items() if key in written)}
+        known = {*self.shown.values(), *(position for key, position in self.positions.items() if key in written)}
         unread = range(self.end, self.match_count)
         return len(unread) - sum(position in unread for position in known)
 
@@ -95,8 +98,8 @@ class SearchSelector:
         proposed = np.flatnonzero(np.isin(rows, [each.row for each in selection.flatten()]))
         self.ranking = Ranking(
             match_count=match_count,
-            positions={timeline.find_key(rows.item(position)): position for position in proposed.tolist()},
-            shown_positions=np.flatnonzero(is_shown[:match_count]).tolist(),
+            positions=_locate(rows, proposed, timeline),
+            shown=_locate(rows, np.flatnonzero(is_shown[:match_count]), timeline),
             end=int(next(islice(unseen, read_count, None), len(rows))),
             has_speaker=bool(by_speaker.any()),
         )
@@ -131,6 +134,8 @@ class SearchSelector:
         rows = np.flatnonzero(is_eligible)
         if not (self.look_up.query and len(rows)):
             oldest_first = rows[candidates.timeline.frame.whens_ms[rows].argsort(kind="stable")]
+            if self.look_up.is_overview:
+                return _spread(oldest_first, candidates.timeline), len(rows)
             return oldest_first if self.look_up.since else oldest_first[::-1], len(rows)
         scope, query = candidates.scope, candidates.query
         if not self.look_up.exact:
@@ -162,6 +167,17 @@ def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[Se
         if row + distance in timeline.find_session_rows(row)
     ]
     return _propose(rows, (), timeline, timeline.by_user)
+
+
+def _spread(rows: Numbers, timeline: Timeline) -> Numbers:
+    """Order rows so that the first of them, however many, lie evenly among all. Those that say little come last."""
+    is_short = timeline.term_counts[rows] < SUBSTANCE_TERMS
+    spread: Numbers = rows[np.lexsort((np.arange(len(rows)) * GOLDEN_RATIO % 1, is_short))]
+    return spread
+
+
+def _locate(rows: Numbers, positions: Numbers, timeline: Timeline) -> dict[MessageKey, int]:
+    return {timeline.find_key(rows.item(position)): position for position in positions.tolist()}
 
 
 def _mark(timeline: Timeline, keys: Iterable[MessageKey]) -> Booleans:

@@ -31,6 +31,8 @@ LABEL_TOKENS: Final = 9
 
 PREFIX_TOKENS: Final = 3
 
+CALLS_SHARE: Final = 1 / 12
+
 WINDOW_COUNT_MAX: Final = 10_000
 """Stands for `SHORT_TERM_COUNT` where that is not set, to bound the work for a very large budget."""
 
@@ -117,6 +119,11 @@ class Chat(NamedTuple):
     kept_calls: Sequence[int] = ()
     """The ordinals of the replies that call a tool which the app wants kept, also after the question."""
     has_memory_tool: bool = False
+
+    @property
+    def call_tokens(self) -> int:
+        """What a turn's first prompt leaves for the model's look-ups themselves, so that these move nothing."""
+        return int(self.room * CALLS_SHARE) if self.has_memory_tool else 0
 
     @property
     def opening_end(self) -> int:

@@ -10,9 +10,10 @@ from functools import reduce
 from typing import Final
 
 from engram.recall.look_up.arguments import ArgumentError, LookUp, parse_look_up
+from engram.recall.look_up.definition import LOOK_UPS_MAX
 from engram.recall.look_up.message_lines import NO_ROOM
 from engram.recall.look_up.page import Result, Shown
-from engram.recall.prompt.look_up_steps import LOOK_UPS_MAX, CallKey, LookUpCall, ModelStep
+from engram.recall.prompt.look_up_steps import CallKey, LookUpCall, ModelStep
 
 RESULT_TOKENS_MIN: Final = 250
 ERROR_TOKENS: Final = 60

@@ -12,10 +12,8 @@ from engram.chat_formats.tool_use import list_argument_fields, list_calls, list_
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.turns import ends_step
 from engram.recall.context.packing.originals import read_item, replace_original
+from engram.recall.look_up.definition import LOOK_UPS_MAX
 from engram.recall.look_up.page import Result
-
-LOOK_UPS_MAX: Final = 6
-"""In a row. A call of the app's own tools begins the count anew, so that a long run can go on reading its steps."""
 
 NOT_KEPT: Final = Result("(No longer shown. Call again if you need it.)", 0)
 """It takes no room: `count_look_up_tokens` has it."""

@@ -83,13 +83,14 @@ class MemoryPacker(NamedTuple):
     """All other messages of the user, if they are few."""
     stored_tokens: int = 0
     """`MemorySize.stored`."""
+    is_short: bool = False
+    """`ContextRequest.has_short_block`."""
 
     def measure(self, room: int) -> MemorySize:
         """Return the sizes of its parts, up to the memory's share of a room."""
         tokens_max = int(room * MEMORY_SHARE_MAX)
         certain = self._select_certain(tokens_max)
-        sections = replace(certain, hits=(), reserve=(), long_answers=(), carried=CarriedMemories())
-        section_tokens = self._measure(sections, tokens_max)
+        section_tokens = self._measure(_drop_messages(certain), tokens_max)
         match_tokens = self._measure(certain, tokens_max) - section_tokens
         return MemorySize(section_tokens, match_tokens, _count_answers(certain), self.stored_tokens)
 
@@ -120,7 +121,7 @@ class MemoryPacker(NamedTuple):
         return any(has_hour(hit.message, self.candidates.hours_from_ms) for hit in memories)
 
     def _pack_blocks(self, window: PackedContext, budget: int) -> PackedMemory:
-        packed = self._pack(self.candidates, window.conversation, budget)
+        packed = self._pack(self.candidates, window.conversation, self._limit(budget))
         if self.small_memory is None or len(window.conversation) == window.opening_count:
             return PackedMemory(packed)
         start_ms = window.conversation[window.opening_count].when_ms if self._has_hours(self.small_memory) else None
@@ -128,6 +129,12 @@ class MemoryPacker(NamedTuple):
         tokens_min = STABLE_TOKENS_MIN if self.small_memory else 1
         is_small = tokens_min <= split.stable_block.tokens <= STABLE_TOKENS_MAX
         return split if is_small and split.context.tokens <= budget else PackedMemory(packed)
+
+    def _limit(self, budget: int) -> int:
+        if not self.is_short or self.stored_tokens <= BROAD_TOKENS:
+            return budget
+        message_tokens = BROAD_TOKENS + self.candidates.carried.extra_tokens
+        return min(self._measure(_drop_messages(self.candidates), budget) + message_tokens, budget)
 
     def _select_certain(self, tokens_max: int) -> ContextCandidates:
         candidates = self.candidates
@@ -194,6 +201,10 @@ class MemoryPacker(NamedTuple):
             omitted=[each for each in packed.omitted if each.section != "memories" or each.message_key not in hits],
         )
         return PackedMemory(context, stable_block, start_ms)
+
+
+def _drop_messages(candidates: ContextCandidates) -> ContextCandidates:
+    return replace(candidates, hits=(), reserve=(), long_answers=(), guesses=(), carried=CarriedMemories())
 
 
 def _choose_note_time(window: PackedContext, now_ms: int) -> int:

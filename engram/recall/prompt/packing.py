@@ -163,7 +163,8 @@ class PromptPacker:
         window = self._windows.pack(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
         unused_tokens = self._max_tokens - window.tokens
         has_results = any(speaker_role(message) == "tool" for message in window.conversation)
-        budget = unused_tokens - leave_for_replies(self._chat.room, unused_tokens, has_results=has_results)
+        reply_tokens = leave_for_replies(self._chat.room, unused_tokens, has_results=has_results)
+        budget = unused_tokens - max(reply_tokens, self._chat.call_tokens)
         if budget < self._chat.room * MEMORY_SHARE_MAX:
             budget = min(max(budget, self._reservation.needed), unused_tokens)
         return PackedPrompt(window, self.memory.pack(window, budget))

@@ -173,7 +173,12 @@ class _PromptReader(NamedTuple):
         has_small_memory = is_whole and chat.is_complete and window and needs_layout
         small_memory = await recall_small_memory(steps, recalled) if has_small_memory else None
         memory = MemoryPacker(
-            recalled.candidates, self.request.max_tokens, steps.tokens, small_memory, count_stored_tokens(recalled)
+            recalled.candidates,
+            self.request.max_tokens,
+            steps.tokens,
+            small_memory,
+            count_stored_tokens(recalled),
+            is_short=self.request.has_short_block,
         )
         return recalled, PromptPacker(chat, self.turn, memory, self.prompt.format)
 

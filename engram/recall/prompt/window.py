@@ -60,8 +60,9 @@ def find_window_start(chat: Chat, reservation: Reservation) -> int:
     """Return the position of the window's first message. Packing shortens a window that is still too long."""
     starts = chat.turn_starts
     first = _apply_message_limit(chat, starts)
-    room = chat.room - chat.pins.tokens
-    if not chat.messages or chat.tokens_from[first] <= (chat.room if chat.is_complete else room) - reservation.needed:
+    whole_room = chat.room - chat.call_tokens
+    room = whole_room - chat.pins.tokens
+    if not chat.messages or chat.tokens_from[first] <= (whole_room if chat.is_complete else room) - reservation.needed:
         return first
     limit = room - reservation.steady
     starts = [first, *(start for start in starts if start > first)]
@@ -90,7 +91,7 @@ def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
 def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     """Return whether a chat is a run that does not fit. A cut would take its task, and what the agent has done."""
     first = _apply_message_limit(chat, chat.turn_starts)
-    if chat.tokens_from[first] <= chat.room - reservation.needed and (first or chat.is_complete):
+    if chat.tokens_from[first] <= chat.room - chat.call_tokens - reservation.needed and (first or chat.is_complete):
         return False
     if chat.kept_calls and chat.kept_calls[0] < chat.messages[-1].ordinal:
         return True

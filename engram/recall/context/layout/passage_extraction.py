@@ -29,6 +29,8 @@ SEARCHED_CHARACTERS_MAX: Final = 300_000
 BEGINNING_CHARACTERS: Final = 4_000
 """`SEARCHED_CHARACTERS_MAX` are searched for one question, which takes about 10 ms; of further texts only a beginning of this length."""
 
+BEGINNING_SHARE: Final = 1 / 3
+
 NEXT_SHARE: Final = 0.7
 PREVIOUS_SHARE: Final = 0.5
 """Share of a sentence's gain that its neighbours get."""
@@ -61,7 +63,10 @@ class PassageFinder:
         return "".join(pieces).rstrip() + ("" if reaches_end else f" {SHORT_OMISSION_MARK}")
 
     def locate_words(self, text: str, length: int) -> int:
-        """Return the position from which `length` characters have most of the question's words; 0 if there are none."""
+        """Return the position from which `length` characters have most of the question's words.
+
+        It is 0 unless the beginning has far less: a message most often says there what it is about.
+        """
         lowered = text[: max(self._characters_left, BEGINNING_CHARACTERS)].lower()
         self._characters_left -= len(lowered)
         weights = self._word_weights
@@ -75,7 +80,8 @@ class PassageFinder:
             within = found[bisect_right(found, (start, "")) : bisect_right(found, (start + length, ""))]
             return sum(weights[word] for word in sorted({word for _, word in within}))
 
-        return max((position for position, _ in found), key=weigh, default=0)
+        best = max((position for position, _ in found), key=weigh, default=0)
+        return best if weigh(0) < BEGINNING_SHARE * weigh(best) else 0
 
     @cached_property
     def _word_weights(self) -> Mapping[str, float]:

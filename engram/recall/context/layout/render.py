@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple, get_args
 
 from engram.events import Role
-from engram.projections.primary.rows import MessageRow, SummaryRow
+from engram.projections.primary.rows import MessageKey, MessageRow, SummaryRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.terms import WEEKDAYS
@@ -129,9 +129,10 @@ def format_time_of_day(at_ms: int, utc_offset_min: int = 0) -> str:
     return f"{hours:02}:{minutes:02}"
 
 
-def format_reference(message: MessageRow) -> str:
+def format_reference(key: MessageKey) -> str:
     """Return what the model calls a message in a look-up. An id would cost five times the tokens."""
-    return f"#{message.session_key}:{message.ordinal}"
+    session_key, ordinal = key
+    return f"#{session_key}:{ordinal}"
 
 
 def format_memory_prefix(
@@ -140,7 +141,7 @@ def format_memory_prefix(
     """Return the prefix of a memory: its day, perhaps its time and its reference, and its speaker."""
     days = (message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS
     time = f" {format_time_of_day(message.when_ms, utc_offset_min)}" if has_hour(message, hours_from_ms) else ""
-    reference = f" {format_reference(message)}" if has_reference else ""
+    reference = f" {format_reference(message_key(message))}" if has_reference else ""
     if message.name is None and message.original is None and not (time or reference):
         return _format_plain_prefix(days, message.role)
     return f"- [{_format_epoch_day(days)}{time}{reference}] {format_speaker(message)}: "
