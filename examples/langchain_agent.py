@@ -16,7 +16,7 @@ from engram_client.langchain_agents import EngramMiddleware
 model = ChatOpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 with Engram() as client:
-    memory = EngramMiddleware(lambda runtime: client.session(**runtime.context), max_tokens=16_000)
+    memory = EngramMiddleware(lambda runtime: client.session(**runtime.context), max_tokens=16_000, memory_tool=True)
     agent = create_agent(model, system_prompt="Answer briefly.", middleware=[memory], context_schema=dict)
     for day, question in (("monday", "My boat is called Otter."), ("friday", "What is my boat called?")):
         chat = {"session_id": f"ann-{day}", "user_id": "ann"}

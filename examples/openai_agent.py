@@ -20,7 +20,7 @@ async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = EngramSession(f"ann-{day}", client, user_id="ann")
     agent = Agent(name="Friend", model=MODEL, instructions="Answer briefly.")
-    result = await Runner.run(agent, question, **session.with_prompt(max_tokens=16_000))
+    result = await Runner.run(agent, question, **session.with_prompt(max_tokens=16_000, memory_tool=True))
     return str(result.final_output)
 
 

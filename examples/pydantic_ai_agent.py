@@ -19,7 +19,7 @@ agent = Agent(f"openai:{os.environ.get('MODEL', 'gpt-5.4-mini')}", instructions=
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = client.session(f"ann-{day}", user_id="ann")
-    result = await agent.run(question, capabilities=[EngramCapability(session, max_tokens=16_000)])
+    result = await agent.run(question, capabilities=[EngramCapability(session, max_tokens=16_000, memory_tool=True)])
     return str(result.output)
 
 

@@ -6,7 +6,7 @@
   the text of the last answer. So a question is stored once if it comes again before any reply, or as the same message
   object.
 * If a session or its user is deleted during a run, that run's messages are stored again when it goes on.
-* Messages that later middleware adds to a request are outside the budget.
+* Messages that later middleware adds to a request are outside the budget. Among its tools, `search_memory` is a dict.
 * Thinking and a provider's own blocks are sent back only with tool calls, while the agent's state has them.
 * A question that never reaches this middleware's call of the model counts as rejected, also if a cache that is listed
   earlier answers it. `EngramChatMessageHistory` still has it, but prompts and searches do not.
@@ -34,6 +34,7 @@ from engram_client.client_types import check_client_type
 from engram_client.errors import ConflictError, NotFoundError
 from engram_client.framework_messages import WITHHELD_TEXT
 from engram_client.langchain_cache import convert_markers, is_claude, keep_markers_valid, mark_end
+from engram_client.langchain_look_ups import PlaceholderTool, accept_broken_look_ups, offer_memory_tool
 from engram_client.langchain_messages import (
     FRAMEWORK,
     decode_entry,
@@ -76,6 +77,8 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
             _check_session(session)
         self._session = session
         self._options = options
+        if options.get("memory_tool"):
+            self.tools = [*getattr(self, "tools", ()), PlaceholderTool()]
         self._open_runs: dict[int, Sequence[str] | None] = {}
         """For each question that has passed the guardrails, the ids of the stored system messages that its run needs."""
         self._lock = Lock()
@@ -90,13 +93,13 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
     ) -> ModelResponse[Any]:
         """Call the model with the prompt. Its reply is stored later, since other middleware may still edit or reject it."""
-        return handler(self._build_request(request))
+        return self._accept(handler(self._build_request(request)))
 
     async def awrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
         """Call the model with the prompt."""
-        return await handler(await asyncio.to_thread(self._build_request, request))
+        return self._accept(await handler(await asyncio.to_thread(self._build_request, request)))
 
     def after_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
         """Store the final answer."""
@@ -118,6 +121,9 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
     async def aafter_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
         """Store the final answer."""
         return await asyncio.to_thread(self.after_agent, state, runtime)
+
+    def _accept(self, response: ModelResponse[Any]) -> ModelResponse[Any]:
+        return accept_broken_look_ups(response) if self._options.get("memory_tool") else response
 
     def _find_session(self, runtime: Runtime[Any]) -> Session:
         return _check_session(self._session(runtime)) if callable(self._session) else self._session
@@ -155,6 +161,8 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         if marks_for_claude:
             options["cache_markers"] = True
         prompt = session.prompt(system="\n\n".join(each.text for each in own_system) or None, **options)
+        if options.get("memory_tool"):
+            request = offer_memory_tool(request, prompt.pop("tools", ()))
         turns = prompt.pop("messages")
         messages: list[Any] = decode_turns(convert_markers(turns) if marks_for_claude else turns, request.messages)
         system = messages.pop(0) if isinstance(messages[0], SystemMessage) else None

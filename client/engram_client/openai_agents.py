@@ -8,6 +8,9 @@ A message with over 1 MiB of text is refused, whereas the other adapters split i
 Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. Of an agent that
 runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
 
+With `memory_tool=True`, each agent of the run can call `search_memory`, except one that runs as a tool. A look-up takes
+a turn, and resets `tool_choice` like any call. A function in `tool_use_behavior` sees it, with an empty output.
+
 Input that a guardrail rejects under `with_prompt` is erased, so its ids cannot be used again. If that fails, as with a key
 that may not forget, a warning is logged, and the next run checks it again. A rejection at a handoff erases nothing.
 """

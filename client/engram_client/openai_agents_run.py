@@ -23,6 +23,7 @@ from engram_client.asynchronous.session import AsyncSession
 from engram_client.errors import EngramError
 from engram_client.framework_messages import WITHHELD_TEXT
 from engram_client.openai_agents_guardrails import Check, WatchedGuardrails, Watcher
+from engram_client.openai_agents_look_ups import offer_memory_tool
 from engram_client.prompt_options import PromptOptions
 from engram_client.wire import MessageView
 
@@ -268,6 +269,8 @@ class PromptedRun:
         await self._stop_if_rejected(call.model_data.input)
         prompt = await self._memory.prompt("responses", system=system or None, **self._options)
         await self._stop_if_rejected(call.model_data.input)
+        if self._options.get("memory_tool"):
+            offer_memory_tool(call.agent, prompt)
         items = list(map(_restore_item_id, prompt["input"]))
         match items:
             case [{"role": "system", "content": str(instructions)}, *conversation]:

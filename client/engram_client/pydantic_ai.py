@@ -7,6 +7,7 @@
 * What other capabilities add to a request is passed on, outside the budget, and is not stored.
 * The `content` of a `ToolReturn` becomes part of the tool's result, since it is not the user's.
 * Thinking and a provider's own parts are sent back only with tool calls.
+* `run_stream` takes the first text for the answer, also before a look-up. With `memory_tool`, use `run_stream_events`.
 * It replaces compaction, and a history that the provider keeps, as with `openai_previous_response_id`.
 
 For only a history, without memories or a budget:
@@ -19,7 +20,7 @@ from collections.abc import Callable, Sequence
 from copy import copy
 from typing import Any, Self, Unpack
 
-from pydantic_ai import AgentRunResult, RunContext
+from pydantic_ai import AbstractToolset, AgentRunResult, RunContext
 from pydantic_ai.capabilities import AbstractCapability, WrapRunHandler
 from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter
 from pydantic_ai.models import ModelRequestContext
@@ -29,6 +30,7 @@ from engram_client.chat_history import ChatHistory, is_standalone
 from engram_client.client_types import check_client_type
 from engram_client.errors import DeniedError
 from engram_client.prompt_options import PromptOptions, check_prompt_options
+from engram_client.pydantic_ai_look_ups import ToolsetWithPlaceholder
 from engram_client.pydantic_ai_messages import FRAMEWORK, decode_entry, encode_message
 from engram_client.pydantic_ai_run import PromptedRun
 
@@ -60,6 +62,10 @@ class EngramCapability(AbstractCapability[Any]):
         capability = copy(self)
         capability._run = PromptedRun(session, self._options)  # noqa: SLF001 - of this class
         return capability
+
+    def get_wrapper_toolset(self, toolset: AbstractToolset[Any]) -> AbstractToolset[Any] | None:
+        """With `memory_tool`, add that tool to the agent's."""
+        return ToolsetWithPlaceholder(toolset) if self._options.get("memory_tool") else None
 
     async def before_node_run(self, ctx: RunContext[Any], *, node: Any) -> Any:
         """Note the messages that wait for the next request."""

@@ -21,7 +21,9 @@ from pydantic_ai.models import ModelRequestContext
 
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.chat_history import ChatHistory
+from engram_client.prompt import MEMORY_TOOL
 from engram_client.prompt_options import PromptOptions
+from engram_client.pydantic_ai_look_ups import offer_memory_tool
 from engram_client.pydantic_ai_messages import (
     CONVERSATION_PARTS,
     FRAMEWORK,
@@ -66,6 +68,8 @@ class PromptedRun:
         if _is_claude(request) and options.get("cache_markers") is None:
             options["cache_markers"] = True
         prompt = await self._session.prompt(system=system or None, **options)
+        if options.get("memory_tool"):
+            request = offer_memory_tool(request, prompt.get("tools", ()), is_claude=_is_claude(request))
         turns = list(prompt["messages"])
         if turns[0]["role"] == "system":
             request = _add_instructions(request, join_texts(turns.pop(0)["content"]).replace(system, "", 1).strip())
@@ -118,8 +122,8 @@ def _attach_tool_content(message: Any, run_id: str | None, user_contents: Sequen
         return message
     others = [part for part in message.parts if part not in results and part not in shown]
     for part in shown:
-        # Only their times connect the two.
-        distances = [abs(result.timestamp - part.timestamp) for result in results]
+        # Only their times connect the two. The node would replace a look-up's result.
+        distances = [(each.tool_name == MEMORY_TOOL, abs(each.timestamp - part.timestamp)) for each in results]
         position = distances.index(min(distances))
         items = [part.content] if isinstance(part.content, str) else part.content
         added = [

@@ -1,5 +1,7 @@
 """`EngramMiddleware` with LangChain's real agents and model clients."""
 
+from typing import ClassVar
+
 import httpx2
 import pytest
 
@@ -15,6 +17,7 @@ from langchain.agents.middleware import (
     before_model,
     wrap_model_call,
 )
+from langchain.agents.structured_output import ProviderStrategy, ToolStrategy
 from langchain_anthropic import ChatAnthropic
 from langchain_anthropic.middleware import AnthropicPromptCachingMiddleware
 from langchain_core.messages import AIMessage, HumanMessage, SystemMessage
@@ -30,6 +33,7 @@ from engram_client.errors import ConflictError, UnavailableError
 from engram_client.langchain import EngramChatMessageHistory
 from engram_client.langchain_agents import EngramMiddleware
 from tests.chat_apis.rules import drop_cache_markers
+from tests.client.frameworks.look_ups import FACT, LOOK_UP, MISTAKES, OPTIONS, LookUpContract, WithFact
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
@@ -545,3 +549,60 @@ async def test_wrong_arguments_are_named(model, node, session):
         ask(build(model, lambda runtime: runtime.context), TASK)
     with pytest.raises(TypeError, match="'system' is no option"):
         EngramMiddleware(session, system=SYSTEM)
+
+
+@pytest.mark.parametrize("api", APIS)
+class TestLookUps(LookUpContract):
+    # ChatOpenAI itself fails at a list of arguments, for any tool.
+    mistakes: ClassVar = {key: hint for key, hint in MISTAKES.items() if not key.startswith("[")}
+
+    @pytest.fixture
+    def answer(self, api, model, stored):
+        saver = InMemorySaver()
+
+        async def answer(question, *tools):
+            messages = ask(build(model, stored, saver, api=api, tools=tools, **OPTIONS), question)
+            return messages[-1].text, list(saver.list(THREAD))
+
+        return answer
+
+
+class TestLookUpsInOtherRuns(WithFact):
+    @pytest.mark.parametrize("way", ["ainvoke", "stream", "astream"])
+    async def test_every_way_to_run_looks_up_without_own_tools(self, way, model, stored):
+        model.plan = [[(LOOK_UP[0], "boat")], [LOOK_UP]]
+        agent = create_agent(connect(model, "completions"), middleware=[EngramMiddleware(stored, **OPTIONS)])
+
+        if way == "ainvoke":
+            await agent.ainvoke({"messages": [TASK]})
+        elif way == "stream":
+            list(agent.stream({"messages": [TASK]}, stream_mode="messages"))
+        else:
+            [each async for each in agent.astream({"messages": [TASK]}, stream_mode="messages")]
+        ask(agent, "Say that again.")
+
+        assert "no valid JSON" in model.texts[1]
+        assert [FACT in text for text in model.texts] == [False, False, True, True]
+
+    @pytest.mark.parametrize("strategy", [ToolStrategy, ProviderStrategy])
+    def test_structured_output_follows_a_look_up(self, strategy, model, stored):
+        schema = {"title": "Report", "type": "object", "properties": {"pages": {"type": "integer"}}}
+        model.plan = [[LOOK_UP], [("Report", {"pages": 1})] if strategy is ToolStrategy else []]
+        model.answer = '{"pages": 1}'
+        memory = EngramMiddleware(stored, **OPTIONS)
+        agent = create_agent(connect(model, "completions"), middleware=[memory], response_format=strategy(schema))
+
+        result = agent.invoke({"messages": [TASK]})
+
+        assert result["structured_response"] == {"pages": 1}
+        assert FACT in model.texts[1]
+
+    def test_a_look_up_survives_the_approval_of_another_call(self, model, stored):
+        model.plan = [[LOOK_UP, ("read", {"page": 0})]]
+        others = [HumanInTheLoopMiddleware({"read": True}), AnthropicPromptCachingMiddleware()]
+        agent = build(model, stored, InMemorySaver(), api="claude", before=others, **OPTIONS)
+        ask(agent, TASK)
+
+        agent.invoke(Command(resume={"decisions": [{"type": "approve"}]}), THREAD)
+
+        assert all(model.texts[1].count(text) == 1 for text in (FACT, read(0), "thought 1"))

@@ -31,6 +31,7 @@ from openai import AsyncOpenAI, BadRequestError
 from engram_client import AsyncEngram
 from engram_client.errors import ConflictError, UnavailableError
 from engram_client.openai_agents import EngramSession
+from tests.client.frameworks.look_ups import FACT, LOOK_UP, OPTIONS, LookUpContract, WithFact
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
@@ -76,11 +77,11 @@ def chat(client, session_id):
 
 
 async def run_plainly(agent, text, chat, config=QUIET, **options):
-    return await Runner.run(agent, text, max_turns=200, **chat.with_prompt(config, max_tokens=BUDGET, **options))
+    return await Runner.run(agent, text, max_turns=200, **chat.with_prompt(config, **{"max_tokens": BUDGET} | options))
 
 
-async def run_streamed(agent, text, chat):
-    result = Runner.run_streamed(agent, text, **chat.with_prompt(QUIET, max_tokens=BUDGET))
+async def run_streamed(agent, text, chat, **options):
+    result = Runner.run_streamed(agent, text, **chat.with_prompt(QUIET, **{"max_tokens": BUDGET} | options))
     async for _ in result.stream_events():
         pass
     return result
@@ -143,21 +144,24 @@ async def test_reasoning_stays_without_an_id_if_the_app_omits_it(agent, openai, 
 
 # `run_sync` shuts down the generators of a loop that it then uses again.
 @pytest.mark.filterwarnings("ignore:asynchronous generator .* was scheduled after:ResourceWarning")
-def test_synchronous_runs_can_share_their_arguments(model, node, session):
+@pytest.mark.parametrize("memory_tool", [False, True])
+def test_synchronous_runs_can_share_their_arguments(memory_tool, model, node, session):
     def run_twice():
         client = AsyncEngram(node.url)
         openai = AsyncOpenAI(base_url=model.url, api_key="none")
-        arguments = EngramSession(session.session_id, client).with_prompt(QUIET)
+        arguments = EngramSession(session.session_id, client).with_prompt(QUIET, memory_tool=memory_tool)
         with asyncio.Runner() as loop:
             for _ in range(2):
                 Runner.run_sync(Agent("Checker", model=OpenAIResponsesModel("m", openai)), TASK, **arguments)
             loop.run(client.aclose())
             loop.run(openai.close())
 
+    model.plan = [[LOOK_UP]] if memory_tool else []
+
     with ThreadPoolExecutor() as pool:
         pool.submit(run_twice).result()
 
-    assert [text.count(TASK) for text in model.texts] == [1, 2]
+    assert [text.count(TASK) for text in model.texts] == ([1, 1, 2] if memory_tool else [1, 2])
 
 
 @both_ways
@@ -454,3 +458,67 @@ async def test_wrong_arguments_are_named(chat):
         chat.with_prompt(budget=100)
     with pytest.raises(TypeError, match="run_config is 100; it takes a RunConfig"):
         chat.with_prompt(100)
+
+
+@both_ways
+@pytest.mark.parametrize("api", ["responses", "completions"])
+class TestLookUps(LookUpContract):
+    @pytest.fixture
+    def answer(self, run, api, agent, openai, chat):
+        if api == "completions":
+            agent.model = OpenAIChatCompletionsModel("m", openai)
+
+        async def answer(question, *tools):
+            agent.tools += map(function_tool, tools)
+            result = await run(agent, question, chat, **OPTIONS)
+            return result.final_output, result.to_state().to_string()
+
+        return answer
+
+
+@both_ways
+class TestLookUpsInOtherRuns(WithFact):
+    @pytest.mark.parametrize("is_parallel", [False, True])
+    async def test_the_tool_and_its_results_follow_a_handoff(self, is_parallel, run, agent, model, chat):
+        front = Agent("Front", model=agent.model, handoffs=[agent])
+        transfer = ("transfer_to_checker", {})
+        model.plan = [[LOOK_UP, transfer]] if is_parallel else [[transfer], [LOOK_UP]]
+
+        result = await run(front, TASK, chat, **OPTIONS)
+
+        assert result.last_agent is agent
+        assert FACT in model.texts[-1]
+        assert (len(front.tools), len(agent.tools)) == (0, 1)
+
+    async def test_an_agent_that_runs_as_a_tool_has_no_look_ups(self, run, agent, model, chat):
+        boss = Agent("Boss", model=agent.model, tools=[agent.as_tool("check", "Checks.")])
+        model.plan = [[LOOK_UP, ("check", {"input": "Page 1."})]]
+
+        await run(boss, TASK, chat, **OPTIONS)
+
+        assert [len(request["tools"]) for request in model.requests] == [2, 1, 2]
+        assert [FACT in text for text in model.texts] == [False, False, True]
+
+    @pytest.mark.parametrize("is_saved", [False, True])
+    @pytest.mark.parametrize("is_guarded", [False, True])
+    async def test_a_look_up_survives_the_approval_of_another_call(self, is_guarded, is_saved, run, agent, model, chat):
+        agent.tools = [function_tool(read, needs_approval=True)]
+        if is_guarded:
+            agent.output_guardrails = [
+                output_guardrail(lambda *_: GuardrailFunctionOutput(None, tripwire_triggered=False))
+            ]
+        model.plan = [[(LOOK_UP[0], {"exact": "car"})], [LOOK_UP, ("read", {"page": 0})]]
+        state = (await run(agent, TASK, chat, **OPTIONS)).to_state()
+        if is_saved:
+            state = await RunState.from_string(agent, state.to_string())
+        state.approve(state.get_interruptions()[0])
+
+        await run(agent, state, chat, **OPTIONS)
+
+        assert all(model.texts[2].count(text) == 1 for text in (FACT, read(0), "thought 2"))
+
+    async def test_an_agent_that_stops_at_any_tool_is_refused(self, run, agent, chat):
+        agent.tool_use_behavior = "stop_on_first_tool"
+
+        with pytest.raises(ValueError, match="StopAtTools"):
+            await run(agent, TASK, chat, **OPTIONS)

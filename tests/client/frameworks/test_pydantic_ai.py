@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -39,6 +40,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from engram_client import AsyncEngram
 from engram_client.pydantic_ai import EngramCapability, load, save
 from tests.chat_apis.rules import drop_cache_markers
+from tests.client.frameworks.look_ups import FACT, LOOK_UP, OPTIONS, LookUpContract, WithFact
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
@@ -394,3 +396,62 @@ def test_a_wrong_session_or_option_is_refused_at_once(chat, session):
         EngramCapability("ann")
     with pytest.raises(TypeError, match="'tokens' is no option"):
         EngramCapability(chat, tokens=1)
+
+
+@every_api
+class TestLookUps(LookUpContract):
+    @pytest.fixture
+    def answer(self, api, build):
+        async def answer(question, *tools):
+            result = await build(api, tools=tools, **OPTIONS).run(question)
+            return result.output, result.all_messages_json()
+
+        return answer
+
+
+class TestLookUpsInOtherRuns(WithFact):
+    @every_way
+    async def test_every_way_to_run_looks_up(self, way, build, model, chat):
+        model.plan = [[LOOK_UP]]
+
+        await run_in(way, build(**OPTIONS))
+
+        assert FACT in model.texts[1]
+        assert await list_texts(chat) == [TASK, "", "", ANSWER]
+
+    def test_synchronous_runs_without_own_tools_look_up(self, model, node, session_id):
+        def run_twice():
+            client = AsyncEngram(node.url)
+            openai = AsyncOpenAI(base_url=model.url, api_key="none")
+            memory = EngramCapability(client.session(session_id, user_id=session_id), **OPTIONS)
+            agent = Agent(OpenAIChatModel("m", provider=OpenAIProvider(openai_client=openai)))
+            with asyncio.Runner() as loop:
+                for _ in range(2):
+                    agent.run_sync(TASK, capabilities=[memory])
+                loop.run(client.aclose())
+                loop.run(openai.close())
+
+        model.plan = [[], [LOOK_UP]]
+
+        with ThreadPoolExecutor() as pool:
+            pool.submit(run_twice).result()
+
+        assert [FACT in text for text in model.texts] == [False, False, True]
+
+    async def test_a_stubborn_model_ends_with_structured_output(self, build, model):
+        model.is_stubborn = True
+        model.plan = [[("final_result", {"pages": 1})]] * 10
+
+        result = await build(**OPTIONS).run(TASK, output_type=Report)
+
+        assert result.output == Report(pages=1)
+
+    async def test_a_look_up_survives_the_approval_of_another_call(self, build, model):
+        agent = build("claude", tools=[Tool(lambda: "Sent.", name="send", requires_approval=True)], **OPTIONS)
+        model.plan = [[LOOK_UP, ("send", {})]]
+        paused = await agent.run(TASK, output_type=[str, DeferredToolRequests])
+
+        approval = DeferredToolResults(approvals={"call_1_1": True})
+        await agent.run(message_history=paused.all_messages(), deferred_tool_results=approval)
+
+        assert all(model.texts[1].count(text) == 1 for text in (FACT, "Sent.", "thought 1"))

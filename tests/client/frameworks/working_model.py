@@ -7,6 +7,7 @@ from itertools import accumulate
 from typing import Any
 
 from engram.inference.tokens import load_encoding
+from engram_client import MEMORY_TOOL
 from tests.chat_apis.rules import (
     RefusedError,
     check_anthropic,
@@ -75,8 +76,11 @@ class WorkingModel:
 
     def __init__(self) -> None:
         self.url = ""
+        self.answer = ANSWER
         self.plan: list[Step | None] = []
         self.requests: list[Json] = []
+        self.is_stubborn = False
+        """Whether it looks something up for as long as it has the tool."""
 
     @property
     def texts(self) -> list[str]:
@@ -86,6 +90,8 @@ class WorkingModel:
         self.requests.append(body)
         number = len(self.requests)
         step = self.plan.pop(0) if self.plan else []
+        if self.is_stubborn and MEMORY_TOOL in str(body.get("tools")):
+            step = [(MEMORY_TOOL, {"query": f"boat {number}"})]
         if step is None:
             raise RefusedError("Try again.")
         return number, [
@@ -96,7 +102,7 @@ class WorkingModel:
     def respond(self, body: Json) -> Json | str:
         check_responses(body["input"])
         number, calls = self.take_step(body)
-        text = {"type": "output_text", "text": ANSWER, "annotations": []}
+        text = {"type": "output_text", "text": self.answer, "annotations": []}
         items = [
             {
                 "type": "function_call",
@@ -124,7 +130,7 @@ class WorkingModel:
     def complete(self, body: Json) -> Json | str:
         check_openai([{key: each[key] for key in each if key != "reasoning_content"} for each in body["messages"]])
         number, calls = self.take_step(body)
-        message: Json = {"role": "assistant", "content": ANSWER}
+        message: Json = {"role": "assistant", "content": self.answer}
         if calls:
             message |= {"content": None, "reasoning_content": f"thought {number}"}
             message["tool_calls"] = [
@@ -150,7 +156,7 @@ class WorkingModel:
         blocks = [
             {"type": "tool_use", "id": call_id, "name": name, "input": json.loads(arguments)}
             for call_id, name, arguments in calls
-        ] or [{"type": "text", "text": ANSWER}]
+        ] or [{"type": "text", "text": self.answer}]
         return {
             "id": f"msg_{number}",
             "type": "message",
