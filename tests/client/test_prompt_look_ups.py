@@ -9,7 +9,7 @@ import pytest
 from engram_client import MEMORY_TOOL, Engram, InvalidError, Session, User
 from tests.client.agent_runs import read_page, write_page, write_reads, write_step
 from tests.client.memory_tool_calls import call_tool, drop_placeholders, look_up
-from tests.client.prompts import CLOSING, FORMATS, add_history, is_extension
+from tests.client.prompts import CLOSING, FORMATS, THINGS, add_history, is_extension
 
 STRICT = {"recall": "strict"}
 MAY = datetime(2026, 5, 1, 22, tzinfo=UTC)
@@ -36,7 +36,7 @@ def ask(user: User, question: str = "Hello!", agent_id: str | None = None) -> Se
 
 
 def find_offset(result: str) -> int | None:
-    match = re.search(r"offset=(\d+)", result)
+    match = re.search(r"with offset=(\d+)", result)
     return match and int(match[1])
 
 
@@ -87,6 +87,28 @@ def test_pages_have_each_entry_of_a_diary_once_and_say_where_it_ends(user: User,
     assert len(pages) > 1
     assert "No more" in pages[-1]
     assert "exact" in arguments or f"{150 - pages[0].count('$')} more" in pages[0]
+
+
+def test_an_overview_spans_the_whole_period_and_the_block_leaves_the_rest_to_the_tool(user: User) -> None:
+    for day in range(10):
+        tell(user, *(f"I paid ${day}{n} for a taxi to the {thing}." for n, thing in enumerate(THINGS * 4)), day=day)
+    chat = ask(user, "How much did I pay for taxis in total?")
+    short, full = (chat.prompt(memory_tool=True, recall=recall) for recall in ("broad", "full"))
+
+    overview = look_up(chat, brief=True)
+
+    assert short.context.tokens < 2_700 < full.context.tokens
+    assert "similar messages" in str(short)
+    assert len(set(re.findall(r"\[2026-05-\d\d", overview))) >= 8
+    assert "sample" in overview
+
+
+def test_a_private_message_that_the_user_asks_for_is_whole_since_no_look_up_has_it(user: User) -> None:
+    add_history(user)
+    user.session(f"{user.user_id}-diary").add(f"My list of unpaid invoices:\n{write_page(1, 170)}", private=True)
+    chat = ask(user, "What is my list of unpaid invoices?")
+
+    assert [str(chat.prompt(memory_tool=each)).count("INV-") for each in (False, True)] == [170, 170]
 
 
 def test_days_are_those_of_the_user_and_speakers_have_roles_or_names(user: User) -> None:

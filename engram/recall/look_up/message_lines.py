@@ -27,7 +27,7 @@ USER_CHARACTERS: Final = 800
 NEXT_CHARACTERS: Final = 1_600
 """Of the message after one that is read. In the memory block, an answer has only the reference of its request."""
 
-GUESSES_TOKENS: Final = 900
+GUESSES_TOKENS: Final = 1_200
 """Guesses fill a result up to this size. They often have what a request only implies."""
 
 REFERENCES_MAX: Final = 12
@@ -69,10 +69,9 @@ class MessageWriter:
         written_count = 0
         offset = ranking.end
         for group in chain(matches, self._admission.admit_guesses(group_guesses(selection.guesses))):
-            if group.lead.reason == "guess" and self._page.free_tokens <= unused_tokens:
-                break
+            is_enough = group.lead.reason == "guess" and self._page.free_tokens <= unused_tokens
             lengths = (length,) if written_count else (length, BRIEF_CHARACTERS, LEAST_CHARACTERS)
-            if not any(self._add_group(group, each) for each in lengths):
+            if is_enough or not any(self._add_group(group, each) for each in lengths):
                 offset = ranking.positions[message_key(group.lead.message)]
                 break
             written_count += 1
@@ -186,11 +185,12 @@ class MessageWriter:
         elif more_count := more_count + unread_count:
             yield f"{more_count} {rest}: repeat the call with offset={offset}."
         elif matches or ranking.shown or look_up.offset:
-            yield f"No more {kind}."
+            yield f"No more {kind}{' for these words' if look_up.is_ranked else ''}."
         else:
             yield f"No {kind}. Other words or fewer fields may find some."
         if written_count > len(matches):
-            yield "Some lines are only the next best, and may be unrelated."
+            further = f"; offset={offset} has more" if offset < ranking.end else ""
+            yield f"Some lines are only the next best, and may be unrelated{further}."
 
 
 def _name_matches(look_up: LookUp) -> str:
@@ -203,7 +203,7 @@ def _locate_rest(look_up: LookUp) -> str:
     if look_up.query:
         return ""
     if look_up.is_overview:
-        return " between these, which are a sample of the whole period"
+        return " (the lines above are a sample of the whole period)"
     return " after these" if look_up.since else " before these"
 
 
@@ -213,4 +213,4 @@ def describe_part(text: str, start: int, end: int) -> str:
         return f"The message has only {len(text)} characters. Use offset=0."
     if end < len(text):
         return f"{len(text) - end} more characters: repeat the call with offset={end}."
-    return "That is the rest of the message." if start else "That message is complete."
+    return "That is the rest of the message." if start else "The message that you asked for is complete."

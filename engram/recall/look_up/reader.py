@@ -31,7 +31,7 @@ from engram.recall.ranking.candidates import RowSelector, Selection
 from engram.recall.search_types import ANY_QUERY, SearchHit, SearchResult
 from engram.recall.text.date_parsing import MINUTE_MS
 
-SEARCH_TOKENS: Final = 1_000
+SEARCH_TOKENS: Final = 1_200
 LIST_TOKENS: Final = 1_600
 """The sizes of results. A message that is read can have all of the room."""
 

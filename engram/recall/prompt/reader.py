@@ -11,6 +11,7 @@ from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.turns import CallFinder
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
 from engram.recall.context.inputs import ContextSources
+from engram.recall.context.message_recall import can_be_looked_up
 from engram.recall.context.packing.response import Context
 from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
@@ -178,7 +179,7 @@ class _PromptReader(NamedTuple):
             steps.tokens,
             small_memory,
             count_stored_tokens(recalled),
-            is_short=self.request.has_short_block,
+            is_short=self.request.has_short_block and all(map(can_be_looked_up, recalled.candidates.hits)),
         )
         return recalled, PromptPacker(chat, self.turn, memory, self.prompt.format)
 
