@@ -35,7 +35,10 @@ export type {
   PromptOptions,
   Scope,
   SearchOptions,
+  ToolPrompt,
+  ToolPromptOptions,
 } from "./search_context.ts";
+export { MEMORY_TOOL } from "./search_context.ts";
 export { type AddOptions, type ListOptions, type MessageOptions, type RewindOptions, Session } from "./session.ts";
 export { User, type UserContextOptions } from "./user.ts";
 export type * from "./wire.ts";

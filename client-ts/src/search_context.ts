@@ -11,6 +11,7 @@ import {
   type Time,
   truncateQuery,
 } from "./call.ts";
+import { InvalidError } from "./errors.ts";
 import { addContextText, type ContextResult, type ContextText } from "./results.ts";
 import { BUILD_CONTEXT_OF_OWNER, BUILD_PROMPT, GET_CONTEXT_OF_OWNER, type Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
@@ -74,6 +75,17 @@ export interface PromptOptions extends Omit<ContextOptions, "format"> {
   private?: "never" | "when_asked" | "always";
 }
 
+/** The options of a prompt that has `tools`. */
+export interface ToolPromptOptions extends PromptOptions {
+  /** Lets the model search the memory: add its reply, and the next prompt has the result. The arguments then have `tools`. */
+  memory_tool?: boolean;
+  /** The app's own tools, as the model's API takes them. They follow the memory tool, and are not sent to the node. */
+  tools?: readonly object[];
+}
+
+/** The name of the tool that `memory_tool` offers. The node answers its calls, so your loop skips them. */
+export const MEMORY_TOOL = "search_memory";
+
 /** The model's API: OpenAI's Chat Completions, OpenAI's Responses, or Anthropic's Messages. */
 export type PromptFormat = "openai" | "responses" | "anthropic";
 
@@ -88,6 +100,13 @@ export type Prompt<Format extends PromptFormat = "openai"> =
     anthropic: { system?: string | SdkMessages; messages: SdkMessages };
   }[Format]
   & { readonly context: ContextResult };
+
+/** A prompt that was requested with `memory_tool` or `tools`. */
+export type ToolPrompt<Format extends PromptFormat = "openai"> = Prompt<Format> & {
+  /** A list; missing if empty. Declared as required, so that the compiler refuses `{ tools, ...prompt }`, which loses yours. */
+  // deno-lint-ignore no-explicit-any
+  tools: any;
+};
 
 /** The options of a session's context. */
 export interface SessionContextOptions extends ContextOptions {
@@ -149,6 +168,8 @@ export const PROMPT_OPTIONS: readonly string[] = [
   "system",
   "cache_markers",
   "memory_role",
+  "memory_tool",
+  "tools",
   "keep_tools",
   "private",
   ...CONTEXT_OPTIONS.filter((name) => name !== "format"),
@@ -207,17 +228,31 @@ export function moveQuestionIntoBody(call: ApiCall, postRoute: Route, bodyOnly?:
 }
 
 /** Return the call for a session's prompt. */
-export function buildPromptCall(sessionId: string, format: PromptFormat, { system, ...options }: PromptOptions): ApiCall {
+export function buildPromptCall(sessionId: string, format: PromptFormat, options: Omit<ToolPromptOptions, "tools">): ApiCall {
+  const { system, memory_tool, ...others } = options;
   checkType("format", format, "string");
-  const call = buildContextCall(BUILD_PROMPT, [sessionId], undefined, options);
-  return moveQuestionIntoBody(call, BUILD_PROMPT, { format, system: system || undefined });
+  checkType("memory_tool", memory_tool, "boolean");
+  const call = buildContextCall(BUILD_PROMPT, [sessionId], undefined, others);
+  // Older nodes refuse `memory_tool`, even if it is false.
+  return moveQuestionIntoBody(call, BUILD_PROMPT, {
+    format,
+    system: system || undefined,
+    memory_tool: memory_tool || undefined,
+  });
 }
 
-/** Return the arguments of a response, with the response as their `context`. */
-export function toPrompt<Format extends PromptFormat>(context: wire.Context): Prompt<Format> {
-  return Object.defineProperty({ ...context.arguments } as unknown, "context", { value: addContextText(context) }) as Prompt<
-    Format
-  >;
+/** Return the arguments of a response and the app's tools, with the response as their `context`. */
+export function toPrompt<Format extends PromptFormat>(context: wire.Context, ownTools: readonly object[]): Prompt<Format> {
+  const prompt: { tools?: object[] } = { ...context.arguments };
+  if (prompt.tools && ownTools.some(isNamedLikeMemoryTool)) {
+    throw new InvalidError(`tools has one named "${MEMORY_TOOL}", as memory_tool does; rename yours`);
+  }
+  if (ownTools.length) prompt.tools = [...prompt.tools ?? [], ...ownTools]; // last, so that a cache marker on them covers all
+  return Object.defineProperty(prompt, "context", { value: addContextText(context) }) as Prompt<Format>;
+}
+
+function isNamedLikeMemoryTool(tool: { name?: unknown; function?: { name?: unknown } }): boolean {
+  return (tool.name ?? tool.function?.name) === MEMORY_TOOL;
 }
 
 /** Convert numbers and booleans that come as texts, as from `process.env`: a URL takes them so, but a body does not. */

@@ -61,6 +61,8 @@ import {
   type SearchOptions,
   type SessionContextOptions,
   toModelContext,
+  type ToolPrompt,
+  type ToolPromptOptions,
   toPrompt,
 } from "./search_context.ts";
 import { type ContextResult, type MessageHits, toMessageHits } from "./results.ts";
@@ -387,9 +389,17 @@ export class Session {
    *
    *     await openai.chat.completions.create({ model, ...await chat.prompt() });
    */
-  async prompt<Format extends PromptFormat = "openai">(format?: Format, options: PromptOptions = {}): Promise<Prompt<Format>> {
-    const call = buildPromptCall(this.id, format ?? "openai", checkOptions("session.prompt", options, PROMPT_OPTIONS));
-    return toPrompt<Format>(await this.#transport.request<wire.Context>({ ...call, owner: this.#ownerIds }));
+  prompt<Format extends PromptFormat = "openai">(format?: Format, options?: PromptOptions): Promise<Prompt<Format>>;
+  /** Return a prompt with `tools`: that of `memory_tool`, and then the app's own. */
+  prompt<Format extends PromptFormat = "openai">(
+    format?: Format,
+    options?: ToolPromptOptions,
+  ): Promise<ToolPrompt<Format>>;
+  async prompt<Format extends PromptFormat>(format?: Format, options: ToolPromptOptions = {}): Promise<Prompt<Format>> {
+    const { tools, ...others } = checkOptions("session.prompt", options, PROMPT_OPTIONS);
+    const ownTools = toArray("tools", tools ?? []);
+    const call = buildPromptCall(this.id, format ?? "openai", others);
+    return toPrompt<Format>(await this.#transport.request<wire.Context>({ ...call, owner: this.#ownerIds }), ownTools);
   }
 
   /**

@@ -37,6 +37,8 @@ import {
   SEARCH_OPTIONS,
   type SearchOptions,
   toModelContext,
+  type ToolPrompt,
+  type ToolPromptOptions,
 } from "./search_context.ts";
 import { type AddOptions, type MessageOptions, REWIND_OPTIONS, type RewindOptions, Session } from "./session.ts";
 import type * as wire from "./wire.ts";
@@ -153,9 +155,18 @@ export class User {
   }
 
   /** Return the arguments of the call to a model that answers the message last added with `add`, as a session's `prompt` does. */
-  async prompt<Format extends PromptFormat = "openai">(
+  prompt<Format extends PromptFormat = "openai">(
     format?: Format,
-    options: PromptOptions & AgentOption = {},
+    options?: PromptOptions & AgentOption,
+  ): Promise<Prompt<Format>>;
+  /** Return a prompt with `tools`: that of `memory_tool`, and then the app's own. */
+  prompt<Format extends PromptFormat = "openai">(
+    format?: Format,
+    options?: ToolPromptOptions & AgentOption,
+  ): Promise<ToolPrompt<Format>>;
+  async prompt<Format extends PromptFormat>(
+    format?: Format,
+    options: ToolPromptOptions & AgentOption = {},
   ): Promise<Prompt<Format>> {
     const { agent_id, ...others } = checkOptions("user.prompt", options, ["agent_id", ...PROMPT_OPTIONS]);
     return await this.session(undefined, { agent_id }).prompt<Format>(format, others);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
+const { Engram, MEMORY_TOOL } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 const engram = new Engram();
 const uniqueId = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
 const texts = (hits) => [...hits].map((hit) => hit.text);
@@ -111,6 +111,35 @@ test("a prompt has only the arguments of the provider's call, and its context be
   assert.doesNotMatch((await user.prompt("openai", { agent_id: "shop" })).context.text, /Okafor/);
   assert.match((await user.context("landlord", { format: "block" })).text, /<\/recalled_memory>$/);
   await assert.rejects(user.prompt({ system: "Be brief." }), /format/);
+});
+
+test("the app's tools follow the memory tool, and are not sent to the node", async () => {
+  let body;
+  const recordingFetch = (url, request) => {
+    body = request.body;
+    return fetch(url, request);
+  };
+  const user = new Engram({ fetch: recordingFetch }).user(uniqueId("ann"));
+  const tools = Object.freeze([{ name: "weather" }]);
+  const listNames = async (options) => (await user.prompt("anthropic", options)).tools?.map((tool) => tool.name);
+  await user.add("Hello.");
+
+  assert.deepEqual(await listNames({ memory_tool: true }), [MEMORY_TOOL]);
+  assert.deepEqual(await listNames({ memory_tool: true, tools }), [MEMORY_TOOL, "weather"]);
+  assert.deepEqual(await listNames({ memory_tool: false, tools }), ["weather"]);
+  assert.doesNotMatch(await new Response(body).text(), /tool/);
+  assert.equal(await listNames({ tools: [] }), undefined);
+});
+
+test("a prompt refuses tools that are no list, or that have the name of the memory tool beside it", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.add("Hello.");
+
+  await assert.rejects(user.prompt("openai", { tools: { weather: {} } }), /tools is .* it takes a list/);
+  for (const tools of [[{ name: MEMORY_TOOL }], [{ function: { name: MEMORY_TOOL } }]]) {
+    await assert.rejects(user.prompt("openai", { memory_tool: true, tools }), /rename yours/);
+    assert.deepEqual((await user.prompt("openai", { tools })).tools, tools);
+  }
 });
 
 test("a named conversation and an agent have the chat loop, with regenerating and editing", async () => {

@@ -22,8 +22,9 @@ from pathlib import Path
 
 import pytest
 
-from engram_client import Engram
+from engram_client import MEMORY_TOOL, Engram
 from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
+from tests.client.frameworks.working_model import ANSWER, serve_working_model
 from tests.cluster.cluster_process import FAST_ELECTIONS, Cluster
 from tests.fake_note_taker import FakeNoteTaker
 from tests.server_process import PROJECT, ServerProcess, find_free_port
@@ -153,6 +154,27 @@ def test_the_examples_of_the_manual_have_right_types_and_run(installed: Path, no
     script = paths[0].rename(installed / "readme.mjs")  # it is JavaScript, too
     for program, _, arguments in RUNTIMES.values():
         assert "allergic to nuts" in run(program, *arguments, script, cwd=installed, environ={"ENGRAM_URL": node.url})
+
+
+@needs_node
+def test_the_types_of_a_prompt_have_tools_only_if_it_was_asked_for_some(installed: Path) -> None:
+    program = shutil.copy(CLIENT / "test" / "prompt_types.ts", installed)
+
+    run(DENO, "check", "--node-modules-dir=manual", program, cwd=installed)
+
+
+@needs_node
+@pytest.mark.parametrize("api", ["openai", "responses", "anthropic"])
+def test_a_model_looks_up_beside_a_tool_of_the_app(installed: Path, node: ServerProcess, api: str) -> None:
+    program = shutil.copy(CLIENT / "test" / "with_model" / "look_up.mjs", installed)
+
+    with serve_working_model() as model:
+        model.plan = [[(MEMORY_TOOL, {"query": "kayak"})], [("weather", {}), (MEMORY_TOOL, {"exact": "tent"})]]
+        printed = run(NODE, program, api, model.url, cwd=installed, environ={"ENGRAM_URL": node.url})
+
+    shown = [{word for word in ("Otter", "Hilleberg", "Sleet") if word in text} for text in model.texts]
+    assert shown == [set(), {"Otter"}, {"Otter", "Hilleberg", "Sleet"}]
+    assert printed.strip() == ANSWER
 
 
 DEFAULT_SESSION_IDS = """
