@@ -1,6 +1,7 @@
 // Finds the context that an agent had for an answer: its recorded recall, or else the state of memory just before the answer.
 
 import { ignoreForbidden, request } from "./api.js";
+import { extractToolCalls, MEMORY_TOOL } from "./messages.js";
 
 /** @import { Context, MessageList, MessageView, RecallList, RecallView, SessionView } from "./answers.d.ts" */
 /** @import { Route } from "./router.js" */
@@ -29,11 +30,13 @@ export const API_PARAMETER_NAMES = {
   format: "format",
 };
 
+const PROMPT_PARAMETERS = { prompt: "openai", same_agent: true };
+
 /** The query parameters that give what `POST /sessions/ID/prompt` does by default. */
 export const PROMPT_SETTINGS = {
   today: "true",
   summaries: "false",
-  more: JSON.stringify({ prompt: "openai", same_agent: true }),
+  more: JSON.stringify(PROMPT_PARAMETERS),
 };
 
 /**
@@ -190,5 +193,22 @@ function buildRouteBeforeAnswer({ session_id: id, user_id: user, agent_id: agent
     if (agent) return { path: ["agents", agent, "context"], query };
     query.set("at", String(answer.index));
   }
+  if (hasLookUp(preceding) && !query.has("q")) { // only a prompt has the results
+    const more = JSON.stringify({ ...PROMPT_PARAMETERS, memory_tool: true });
+    for (const [name, value] of Object.entries({ ...PROMPT_SETTINGS, more })) query.set(name, value);
+  }
   return { path: ["sessions", id, "context"], query };
+}
+
+/**
+ * An app's own tool may have the same name, but its results are stored.
+ *
+ * @param {MessageView[]} messages
+ */
+function hasLookUp(messages) {
+  const results = messages.filter(({ role, content }) => role !== "assistant" && content);
+  const stored = JSON.stringify(results.map(({ original }) => original));
+  return messages.flatMap(extractToolCalls).some(({ id, name }) =>
+    name === MEMORY_TOOL && !stored.includes(`"${id ?? name}"`)
+  );
 }

@@ -196,9 +196,11 @@ function listTokenShares(context) {
     if (name !== "conversation" || !context.arguments) return [{ name, label: SECTION_LABELS[name], tokens }];
     const end = items.findIndex((item) => item.role !== "system");
     const systemTokens = items.slice(0, end < 0 ? undefined : end).reduce((sum, item) => sum + item.tokens, 0);
+    const lookUpTokens = (context.look_ups ?? []).reduce((sum, lookUp) => sum + lookUp.tokens, 0);
     return [
       { name: "system", label: "system prompt", tokens: systemTokens },
-      { name, label: "conversation and framing", tokens: tokens - systemTokens },
+      { name, label: "conversation and framing", tokens: tokens - systemTokens - lookUpTokens },
+      { name: "look-ups", label: "look-ups", tokens: lookUpTokens },
     ];
   });
 }

@@ -14,6 +14,8 @@ import { describeToolCall, formatCount, formatDateTime, formatDay, formatNumber,
 /** @typedef {{ kind: "fact" | "summary" | "deletion", index: number, text?: string }} Note An event to show between messages. */
 /** @typedef {{ id: string, name: string, input: unknown }} Call */
 
+export const MEMORY_TOOL = "search_memory";
+
 /**
  * Return a function that renders messages. It reuses elements, so that expanded details stay open when more messages arrive.
  *
@@ -82,9 +84,7 @@ function renderMessage(session, message, messages, position) {
   const { role, id, index } = message;
   const attributes = { id: `m-${id}`, "data-index": index };
   const calls = extractToolCalls(message);
-  const callRows = calls.map((call, callIndex) =>
-    renderToolCall(call, message, findToolResult(messages, position, call.id, callIndex))
-  );
+  const callRows = calls.map((call) => renderToolCall(call, message, findToolResult(messages, position, call, calls)));
   if (role === "tool") return renderToolResult(message, messages, position, attributes);
   if (!message.content && calls.length) return h("li", { class: "message tool", ...attributes }, ...callRows);
   const previous = messages[position - 1];
@@ -173,12 +173,12 @@ function renderMessageDetails(
  * @param {MessageView} message
  * @returns {Call[]}
  */
-export function extractToolCalls({ original }) {
+export function extractToolCalls({ original, name }) {
   const raw = /** @type {any} */ (original);
   if (!raw) return [];
   const parts = Array.isArray(raw.content) ? raw.content : [];
   const toolUses = parts.filter((/** @type {any} */ part) => part?.type === "tool_use");
-  const item = raw.type === "function_call" ? [raw] : [];
+  const item = raw.type === "function_call" ? [{ name, ...raw }] : [];
   return [...(raw.tool_calls ?? []), ...toolUses, ...item].map((call) => ({
     id: call.call_id ?? call.id,
     name: call.function?.name ?? call.name ?? "a tool",
@@ -191,15 +191,19 @@ export function extractToolCalls({ original }) {
  *
  * @param {MessageView[]} messages
  * @param {number} position The position of the message with the call.
- * @param {string} id
- * @param {number} callIndex
+ * @param {Call} call
+ * @param {Call[]} calls All of that message.
  */
-function findToolResult(messages, position, id, callIndex) {
-  const end = messages.findIndex((message, index) => index > position && message.role !== "tool");
-  const results = messages.slice(position + 1, end < 0 ? undefined : end);
+function findToolResult(messages, position, call, calls) {
+  // The Responses API has an item for each call.
+  const end = messages.findIndex(({ role, original }, index) =>
+    index > position && role !== "tool" && Object(original).type !== "function_call"
+  );
+  const results = messages.slice(position + 1, end < 0 ? undefined : end).filter(({ role }) => role === "tool");
   const getCallId = (/** @type {any} */ raw) => raw?.tool_call_id ?? raw?.call_id ?? raw?.content?.[0]?.tool_use_id;
   const unnamed = results.filter((message) => !getCallId(message.original));
-  return results.find((message) => getCallId(message.original) === id) ?? unnamed[callIndex];
+  const answered = unnamed.length < calls.length ? calls.filter(({ name }) => name !== MEMORY_TOOL) : calls;
+  return results.find(({ original }) => call.id && getCallId(original) === call.id) ?? unnamed[answered.indexOf(call)];
 }
 
 /**
@@ -211,6 +215,8 @@ function renderToolCall(call, callMessage, resultMessage) {
   const { action, argumentsText } = describeToolCall(call.name, call.input);
   const result = resultMessage?.content ?? "";
   const [first, ...rest] = result.split("\n");
+  const isLookUp = call.name === MEMORY_TOOL && !result; // a framework stores an empty result
+  const status = resultMessage ? "→ " : "no result";
   return h(
     "details",
     { class: "call" },
@@ -229,7 +235,7 @@ function renderToolCall(call, callMessage, resultMessage) {
       h(
         "span",
         { class: "result" },
-        resultMessage ? "→ " : "no result",
+        isLookUp ? "result not stored: see “Why this answer?”" : status,
         userText(first),
         rest.length ? h("i", {}, ` +${formatCount(rest.length, "line")}`) : "",
       ),

@@ -28,8 +28,8 @@ const ROWS_MAX = 50;
  * @param {Context} context
  * @returns {OmittedItem[]}
  */
-export function listOmitted({ sections, explain, omitted }) {
-  const items = sections.flatMap((section) => section.items);
+export function listOmitted({ sections, explain, omitted, look_ups: lookUps }) {
+  const items = [...sections, ...lookUps ?? []].flatMap((section) => section.items);
   const includedIds = new Set(items.flatMap((item) => [item.id, `${item.session_id}\n${item.id}`])); // conversations can have the same ids
   const candidates = (explain?.candidates ?? [])
     .filter((candidate) => !["memory", "conversation", "asked"].includes(candidate.outcome))

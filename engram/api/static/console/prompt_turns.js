@@ -6,17 +6,20 @@ import { explainItem } from "./explanations.js";
 import { formatCount } from "./format.js";
 import { formatResult, readTurns } from "./prompt_formats.js";
 
-/** @import { Context, Item } from "./answers.d.ts" */
+/** @import { Context, Item, LookUpView } from "./answers.d.ts" */
 /** @import { Piece, View } from "./context_pieces.js" */
 /** @import { Block } from "./prompt_formats.js" */
 /** @typedef {{ section: string, item: Item }} Source */
-/** @typedef {{ context: Context, view: View, memories: Source[], messages: Item[] }} Sheet The lists have what is not shown yet. */
+/** @typedef {{ context: Context, view: View, memories: Source[], messages: Item[], lookUps: LookUpView[] }} Sheet The lists have what is not shown yet. */
 
 const MEMORY_BLOCK = /(<recalled_memory>\n(?:(?!<recalled_memory>)[^])*?\n<\/recalled_memory>)(?:\n\n)?/;
 
 /** Only engram's own lines begin at the margin: the further lines of a text are indented by four spaces. */
 const SECTION_START = /\n\n(?=[^\s-])/;
 const ITEM_START = /\n(?=- | {2}\S)/;
+
+/** In the result of a look-up: the reference of a message, or the dash of a passage. */
+const FOUND_PREFIX = /^(#\d|- )/;
 
 /** Without white space: a dash, perhaps with a date, or what ends with a speaker. */
 const ITEM_PREFIX = /^-$|[\]:]$/;
@@ -40,6 +43,7 @@ export function renderTurns(context, view) {
     view,
     memories: sources.filter(({ section }) => section !== "conversation"),
     messages: sources.filter(({ section }) => section === "conversation").map(({ item }) => item),
+    lookUps: [...context.look_ups ?? []],
   };
   const turns = readTurns(context).map(({ role, name, blocks }, position) => {
     const isBareMemory = !context.arguments && position === 0 && sheet.memories.length > 0;
@@ -87,6 +91,8 @@ function foldDistantTurns(turns) {
 function renderBlock(sheet, { label, text, isData, isResult }) {
   const heading = label ? [h("p", { class: "label" }, userText(label))] : [];
   if (isData) return [...heading, h("pre", {}, userText(text))];
+  const position = isResult ? sheet.lookUps.findIndex(({ result }) => result === text) : -1;
+  if (position >= 0) return [renderLookUp(sheet, sheet.lookUps.splice(position, 1)[0])];
   if (isResult) return renderMessages(sheet, text, formatResult);
   const parts = text.split(MEMORY_BLOCK).flatMap((part, position) => {
     // The text of a context has no tags of its own, so a block in it is one that somebody wrote into a message.
@@ -94,6 +100,22 @@ function renderBlock(sheet, { label, text, isData, isResult }) {
     return isMemory ? renderMemory(sheet, part) : renderMessages(sheet, part);
   });
   return [...heading, ...parts];
+}
+
+/**
+ * @param {Sheet} sheet
+ * @param {LookUpView} lookUp Its items are in the order of their lines.
+ */
+function renderLookUp({ context, view }, { result, items }) {
+  const remaining = [...items];
+  const lines = result.split(/\n(?=\S)/).map((text) => {
+    const item = FOUND_PREFIX.test(text) && remaining.shift();
+    if (!item) return renderPlainText(text);
+    const piece = { section: item.file ? "files" : "conversation", item, text };
+    const note = ["looked up", item.left_out_tokens && "shortened", item.masked && "masked"].filter(Boolean).join(", ");
+    return renderPiece(context, piece, note, "The model's own search found this. The result is not stored.", view);
+  });
+  return h("div", { class: "recalled look-up" }, lines);
 }
 
 /**
