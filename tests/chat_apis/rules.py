@@ -156,6 +156,32 @@ def check_responses(items: Sequence[Message]) -> None:
             _check(f"rs_{number}" in ids, f"Item '{item['id']}' was provided without its required 'reasoning' item.")
 
 
+def check_tools(request: Message) -> None:
+    """Raise RefusedError for `tool_choice` without tools, or for a flat schema that OpenAI's strict mode rejects."""
+    tools = request.get("tools") or ()
+    _check(bool(tools) or "tool_choice" not in request, "'tool_choice' is only allowed when 'tools' are specified.")
+    for function in (tool.get("function", tool) for tool in tools):
+        if function.get("strict") and (schema := function.get("parameters")):
+            _check(schema.get("additionalProperties") is False, "'additionalProperties' is required to be false.")
+            _check(schema["properties"].keys() == set(schema.get("required", ())), "'required' must have every key.")
+
+
+def check_gemini(request: Message, signature: str) -> None:
+    """Raise RefusedError if Google's generateContent would reject the tools or calls, as LiteLLM spells them."""
+    for name in ("strict", "additionalProperties"):
+        _check(f'"{name}":' not in json.dumps(request.get("tools")), f'Unknown name "{name}": Cannot find field.')
+    is_signed = True
+    for earlier, later in pairwise([*request["contents"], {"parts": []}]):
+        calls = [part for part in earlier["parts"] if "function_call" in part]
+        answered = [part["function_response"]["name"] for part in later["parts"] if "function_response" in part]
+        _check([part["function_call"]["name"] for part in calls] == answered, "Each function call needs its response.")
+        if calls and calls[0].get("thoughtSignature") != signature:
+            is_signed = False
+        if later.get("role") == "user" and not answered:  # only the current turn needs signatures
+            is_signed = True
+    _check(is_signed, "Function call is missing a thought_signature in functionCall parts.")
+
+
 def check_chat_template(messages: Sequence[Message]) -> None:
     """Raise RefusedError as the strictest chat templates do: Qwen's about system messages, Mistral's about the order of roles."""
     roles = [message["role"] for message in messages if message["role"] != "tool" and not message.get("tool_calls")]
