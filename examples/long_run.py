@@ -1,4 +1,4 @@
-"""An agent whose run outgrows its budget, with a tool that reads again what the prompt has shortened.
+"""An agent whose run outgrows its budget, and that looks up what the prompt has shortened.
 
     engram serve                                     in one terminal
     pip install openai engram-py                     in another, with OPENAI_API_KEY set
@@ -14,10 +14,9 @@ from uuid import uuid4
 from openai import OpenAI
 from openai.types.chat import ChatCompletionFunctionToolParam
 
-from engram_client import Engram, InvalidError, Session
+from engram_client import MEMORY_TOOL, Engram, Session
 
 MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
-PART_CHARACTERS = 6_000
 
 TOOLS: list[ChatCompletionFunctionToolParam] = [
     {
@@ -28,18 +27,6 @@ TOOLS: list[ChatCompletionFunctionToolParam] = [
             "parameters": {"type": "object", "properties": {"page": {"type": "integer"}}, "required": ["page"]},
         },
     },
-    {
-        "type": "function",
-        "function": {
-            "name": "read_message",
-            "description": "Returns an earlier message or result that is shortened or left out. For #12, pass 12.",
-            "parameters": {
-                "type": "object",
-                "properties": {"number": {"type": "integer"}, "offset": {"type": "integer"}},
-                "required": ["number"],
-            },
-        },
-    },
 ]
 
 
@@ -48,21 +35,11 @@ def read_ledger(page: int) -> str:
     return "\n".join(f"Invoice {page}-{row}: {(page * 131 + row * 37) % 991} euros" for row in range(80))
 
 
-def read_message(chat: Session, number: int, offset: int = 0) -> str:
-    """Return a message in parts that fit the budget. Its `original` has the arguments of its calls."""
-    for message in chat.messages(number=int(number)):
-        text = json.dumps(message.original) if message.role == "assistant" and message.original else message.content
-        end = offset + PART_CHARACTERS
-        return text[offset:end] + (f"\n[continues at offset {end}]" if end < len(text) else "")
-    return f"There is no message #{number}."
-
-
-def run_tool(chat: Session, name: str, arguments: str) -> str:
+def run_tool(arguments: str) -> str:
     """Return the result of a call, or what was wrong with it."""
     try:
-        values = json.loads(arguments)
-        return read_message(chat, **values) if name == "read_message" else read_ledger(**values)
-    except (InvalidError, TypeError, ValueError) as error:
+        return read_ledger(**json.loads(arguments))
+    except (TypeError, ValueError) as error:
         return f"Error: {error}"
 
 
@@ -70,18 +47,14 @@ def work(chat: Session, model: OpenAI, task: str) -> str:
     """Run tools until the model answers."""
     chat.add(task)
     while True:
-        prompt = chat.prompt(system="You are an auditor.", max_tokens=16_000)
-        reply = model.chat.completions.create(model=MODEL, tools=TOOLS, **prompt).choices[0].message
+        prompt = chat.prompt(system="You are an auditor.", max_tokens=16_000, memory_tool=True, tools=TOOLS)
+        reply = model.chat.completions.create(model=MODEL, **prompt).choices[0].message
         chat.add_all([reply])
         if not reply.tool_calls:
             return reply.content or ""
         for call in reply.tool_calls:
-            result = (
-                run_tool(chat, call.function.name, call.function.arguments)
-                if call.type == "function"
-                else "Unknown tool."
-            )
-            chat.add_all([{"role": "tool", "tool_call_id": call.id, "content": result}])
+            if call.type == "function" and call.function.name != MEMORY_TOOL:
+                chat.add_all([{"role": "tool", "tool_call_id": call.id, "content": run_tool(call.function.arguments)}])
 
 
 if __name__ == "__main__":

@@ -17,7 +17,9 @@ from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
 from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
-from engram.recall.prompt import result_excerpts, shortening, step_lines
+from engram.recall.look_up.definition import LOOK_UPS_MAX
+from engram.recall.look_up.reader import LIST_TOKENS, SEARCH_TOKENS
+from engram.recall.prompt import look_ups, result_excerpts, shortening, step_lines
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
@@ -124,6 +126,19 @@ class TestRulesPage:
         number = f"{limit:,g}".replace(",", " ")
 
         assert phrase.format(number) in text
+
+
+def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
+    text = re.sub(r"(?<=\d) (?=\d)", "", (DOCS / "recall.md").read_text(encoding="utf-8"))
+    phrases = [
+        f"must be at least {look_ups.MAX_TOKENS_MIN}.",
+        f"at most {look_ups.RESERVE_TOKENS_MAX} tokens",
+        f"stay for {look_ups.KEPT_TURNS} more turns",
+        f"A search has up to {SEARCH_TOKENS} tokens, and a list {LIST_TOKENS}.",
+        f"After {LOOK_UPS_MAX} look-ups",
+    ]
+
+    assert [phrase for phrase in phrases if phrase not in text] == []
 
 
 class TestErrors:

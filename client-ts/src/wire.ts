@@ -2534,8 +2534,8 @@ export interface RecallView {
   /** The id of its trace; null: tracing is off. */
   trace_id: string | null;
   /**
-   * Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, in UTF-8;
-   * null for a search.
+   * Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, those of
+   * `look_ups` last, in UTF-8; null for a search.
    */
   checksum?: number | null;
 }

@@ -2607,8 +2607,8 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     trace_id: str | None = None
     """The id of its trace; null: tracing is off."""
     checksum: int | None = None
-    """Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, in UTF-8;
-    null for a search."""
+    """Tells whether a repeated context has the same items: the CRC-32 of a line `INDEX TOKENS ID` for each, those of
+    `look_ups` last, in UTF-8; null for a search."""
 
 
 class UsageView(Result, frozen=True, kw_only=True, omit_defaults=True):

@@ -165,3 +165,25 @@ async def test_a_chat_survives_its_leader_and_is_then_forgotten_on_every_member(
     """One cluster for both, because its start takes longer than they do."""
     await check_failover(cluster)
     await check_forgetting(cluster)
+
+
+async def test_with_a_member_down_the_others_answer_a_look_up_alike_until_its_source_is_erased(
+    cluster: Cluster,
+) -> None:
+    leader = await cluster.find_leader()
+    follower, lost = sorted(set(cluster.ports) - {leader})
+    await cluster.nodes[lost].kill_now()
+    await add(cluster, follower, "chat", "q", "Hello!")
+    function = {"name": "search_memory", "arguments": json.dumps({"query": QUESTION})}
+    reply = {"id": "r", "role": "assistant", "tool_calls": [{"id": "c1", "type": "function", "function": function}]}
+
+    async def read_results(write: HttpResponse) -> set[str]:
+        path = f"/sessions/chat/prompt?min_index={get_index(write)}"
+        responses = [await send(cluster, each, "POST", path, {"memory_tool": True}) for each in (follower, leader)]
+        return {view["result"] for response in responses for view in json.loads(response.body)["look_ups"]}
+
+    await send(cluster, follower, "POST", "/sessions/chat/messages", reply)
+    [before] = await read_results(await send(cluster, follower, "POST", "/sessions/chat/messages", reply))
+    [after] = await read_results(await send(cluster, leader, "DELETE", "/sessions/past"))
+
+    assert (FACT in before, FACT in after) == (True, False)

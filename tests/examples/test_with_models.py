@@ -41,7 +41,7 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
-SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md"}
+SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "look_ups": "chat.md"}
 """Examples of which a page shows a part."""
 
 
@@ -123,7 +123,7 @@ def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) 
             return write_step("openai", [("read_ledger", {"page": len(prompts)}, "")])[0]
         if len(prompts) == 31:
             number = int(re.findall(r"read_ledger\(page=2\) → #(\d+)", str(prompts[-1]))[0])
-            return write_step("openai", [("read_message", {"number": each}, "") for each in (-1, 999, number)])[0]
+            return write_step("openai", [("search_memory", {"read": f"#{each}"}, "") for each in (999, number)])[0]
         return {"role": "assistant", "content": "Done."}
 
     def respond(request: httpx2.Request) -> httpx2.Response:
@@ -135,8 +135,25 @@ def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) 
         example["work"](engram.user("ann").session("ann-audit"), model, "Check the ledger.")
 
     assert "Invoice 2-57" not in str(prompts[-2])
-    refused, unknown, page = (message["content"] for message in prompts[-1][-3:])
-    assert (refused[:6], unknown, page) == ("Error:", "There is no message #999.", example["read_ledger"](2))
+    unknown, page = (message["content"] for message in prompts[-1][-2:])
+    assert "no text at '#999'" in unknown
+    assert page == example["read_ledger"](2)
+
+
+def test_the_loop_with_look_ups_ends_with_an_answer_even_if_the_model_calls_whenever_it_can(engram: Engram) -> None:
+    answer = runpy.run_path(str(PROJECT / "examples" / "look_ups.py"))["answer"]
+    engram.user("ann").add("The taxi was $38.")
+
+    def respond(request: httpx2.Request) -> httpx2.Response:
+        body = json.loads(request.content)
+        results = [each["content"] for each in body["messages"] if each["role"] == "tool"]
+        [call, _] = write_step("openai", [("search_memory", {"exact": "$"}, "")])
+        reply = call if "tools" in body else {"role": "assistant", "content": results[0]}
+        return httpx2.Response(200, json={"choices": [{"message": reply}]})
+
+    http = httpx2.Client(transport=httpx2.MockTransport(respond))
+    with OpenAI(api_key="none", base_url="http://model.invalid", http_client=http) as model:
+        assert "$38" in answer(engram.user("ann").session("ann-costs"), model, "Hello!")
 
 
 @pytest.mark.parametrize(("name", "page"), SHOWN.items())

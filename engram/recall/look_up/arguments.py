@@ -66,6 +66,8 @@ def parse_look_up(arguments: Mapping[str, object]) -> LookUp:
     """
     if arguments.keys() == {"input"}:  # see `parse_call_arguments`
         raise ArgumentError('The arguments were no valid JSON object. Call again, as in {"query": "holiday plans"}.')
+    if isinstance(nested := arguments.get("arguments"), dict):  # a small model has put its whole call here
+        arguments = nested
     for name, value in arguments.items():
         if value and name not in PARAMETERS:
             raise ArgumentError(f"There is no field {quote(name)}. Call again with: {', '.join(PARAMETERS)}.")

@@ -166,7 +166,7 @@ class MessageWriter:
         count = len(ranking.shown)
         if not count or self._look_up.offset:
             return ""
-        note = f"Not repeated: {count} {_name_matches(self._look_up)} that you have above"
+        note = f"Not repeated: {count} of the {_name_matches(self._look_up)}, which you have above"
         if not self._look_up.exact or count > REFERENCES_MAX:
             return f"{note}."
         return f"{note} ({' '.join(map(format_reference, sorted(ranking.shown)))})."

@@ -109,6 +109,7 @@ class Page:
     def render(self) -> Result:
         """Return the result. Its lines have the tags of the memory block, so a model's copy of them is not recalled."""
         hits = sorted(self._hits.values(), key=lambda hit: (hit.message.when_ms, *message_key(hit.message)))
+        self._passages.sort(key=lambda line: (line[1].file, line[1].index, int(line[1].id.rpartition("-")[2])))
         sections = [render.TextSection(render.FILES_HEADING, [(at, item.text or "") for at, item in self._passages])]
         sections += [
             render.TextSection(day, [(_format_prefix(hit.message), hit.message.text) for hit in group])

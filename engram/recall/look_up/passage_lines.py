@@ -83,7 +83,7 @@ def write_passages(
     pattern = look_up.pattern
     finder = PassageFinder(look_up.query)
     written_count = shown_count = 0
-    rest = "No more passages."
+    rest = "No more passages for these words." if look_up.is_ranked else "No more passages."
     for position, (session, passage) in enumerate(found[look_up.offset :], look_up.offset):
         admitted = admission.admit_unasked_passage(passage)
         match = None if admitted is None else pattern.search(admitted)
@@ -111,4 +111,4 @@ def write_passages(
     else:
         if not (written_count or shown_count):
             rest = "No passage matches." if is_alone else ""
-    page.notes += filter(None, [f"Not repeated: {shown_count} passages." if shown_count else "", rest])
+    page.notes += filter(None, [f"Not repeated: {shown_count} of the passages." if shown_count else "", rest])

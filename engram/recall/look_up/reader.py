@@ -33,7 +33,8 @@ from engram.recall.text.date_parsing import MINUTE_MS
 
 SEARCH_TOKENS: Final = 1_200
 LIST_TOKENS: Final = 1_600
-"""The sizes of results. A message that is read can have all of the room."""
+READ_SHARE: Final = 2 / 3
+"""The sizes of results. That of a message which is read is a share of the chat's budget."""
 
 LINE_TOKENS_MIN: Final = 12
 NOTE_TOKENS: Final = 24
@@ -74,6 +75,7 @@ async def read_result(look_up: LookUp, source: LookUpSource, shown: Shown, token
     )
     reader = _LookUpReader(look_up, source, inputs, shown, tokens_max)
     if reference := _REFERENCE.fullmatch(look_up.read):
+        reader = reader._replace(tokens_max=min(tokens_max, int(request.max_tokens * READ_SHARE)))
         return await reader.read_message((int(reference[1] or source.call.session_key), int(reference[2])))
     is_search = look_up.query and not look_up.brief
     return await reader._replace(tokens_max=min(tokens_max, SEARCH_TOKENS if is_search else LIST_TOKENS)).search()

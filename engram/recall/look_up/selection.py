@@ -199,4 +199,8 @@ def _propose(
         guesses=add_neighbours(lead(guesses, "guess"), timeline, may_correct),
         partners=select_partners(lead([*matches, *guesses], "match"), timeline),
     )
+    # Without an anchor these are never shown. They tell admission that "4821" is a PIN.
+    replies = {each.row for each in selection.flatten() if timeline.term_count(each.row) <= SUBSTANCE_TERMS}
+    questions = [row for row in map(timeline.find_preceding_question, sorted(replies)) if row is not None]
+    selection = selection._replace(partners=[*selection.partners, *lead(questions, "request")])
     return selection.refill(replace(each, fit=0.0) for each in selection.flatten())

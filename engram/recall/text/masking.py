@@ -95,6 +95,16 @@ def mask_codes(text: str, previous: str = "", *, by_shape: bool = False) -> str:
     return _mask_codes(text, previous[-2 * NEAR_CHARACTERS :], by_shape=by_shape)
 
 
+def mask_repeated_codes(text: str, answer: str, question: str) -> str:
+    """Return a text without the codes of a short answer: "Your PIN?", "4821", and then "4821 has worked"."""
+    if len(answer) > 2 * NEAR_CHARACTERS or not _has_digit(text):
+        return text
+    masked = mask_codes(answer, question)
+    if masked == answer:
+        return text
+    return mask_secrets(text, [run[0].strip("!*_#-") for run in _RUN.finditer(answer) if run[0] not in masked])
+
+
 def mask_codes_beside_secrets(text: str) -> str:
     """Return a masked text without the codes in the sentences of its masks: one label may stand for several values."""
     sentences = _FULL_STOP.split(text)

@@ -102,7 +102,7 @@ export function recallToRoute(recall) {
 export function compareWithTrace({ query }, context) {
   const [tokens, checksum] = query.get("sent")?.split("-") ?? [];
   if (!tokens) return null;
-  const items = context.sections.flatMap((section) => section.items);
+  const items = [...context.sections, ...context.look_ups ?? []].flatMap((part) => part.items);
   const lines = items.map((item) => `${item.index} ${item.tokens} ${item.id}\n`).join("");
   return {
     tokens: Number(tokens),

@@ -35,7 +35,13 @@ from engram.recall.ranking.scope_rows import IS_ACTION
 from engram.recall.search_types import SearchHit
 from engram.recall.text.call_secrets import list_call_secrets
 from engram.recall.text.call_text import describe_calls
-from engram.recall.text.masking import SECRETS_MAX, mask_codes, mask_codes_beside_secrets, mask_secrets
+from engram.recall.text.masking import (
+    SECRETS_MAX,
+    mask_codes,
+    mask_codes_beside_secrets,
+    mask_repeated_codes,
+    mask_secrets,
+)
 from engram.recall.text.terms import count_terms, hash_terms, split_words
 from engram.recall.text.text_cache import cache_by_text
 
@@ -138,7 +144,9 @@ class Secrets:
         """Mask the codes of a line that has little to do with the question."""
         if not self._masks_codes or len(line.text) > CODES_CHARACTERS_MAX:
             return None
-        text = mask_codes(line.text, self._find_previous_text(line), by_shape=self._by_shape)
+        previous = self._find_earlier_text(line, 1)
+        text = mask_codes(line.text, previous, by_shape=self._by_shape)
+        text = mask_repeated_codes(text, previous, self._find_earlier_text(line, 2))
         return None if text == line.text or self._needs_codes(_detach_later_message(line)) else Mask(text)
 
     def _find_own_secrets(self, line: Line) -> Sequence[str]:
@@ -159,11 +167,11 @@ class Secrets:
             repeats += [secret for key, secret in self._in_calls if key == line.session_key and secret in line.text]
         return repeats
 
-    def _find_previous_text(self, line: Line) -> str:
+    def _find_earlier_text(self, line: Line, distance: int) -> str:
         if line.key is None:
             return ""
         session_key, ordinal = line.key
-        return self._texts.get((session_key, ordinal - 1), "")
+        return self._texts.get((session_key, ordinal - distance), "")
 
     def _asks_for_secret(self, line: Line) -> bool:
         if self._is_general or not _is_match(line):
