@@ -1,5 +1,6 @@
 """Each agent has its own default session for a user, and nobody can take another's."""
 
+import re
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -8,6 +9,7 @@ import pytest
 
 from engram.api.default_sessions import build_owned_id, build_plain_id
 from engram_client import ConflictError, Engram
+from tests.client.memory_tool_calls import look_up
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node
@@ -116,3 +118,14 @@ def test_naming_other_agents_does_not_widen_an_agents_key(connect, session_id: s
 
     assert "warfarin" in backend
     assert shop == ""
+
+
+def test_a_look_up_has_only_what_the_key_may_read_even_after_another_key_got_more(connect, session_id: str) -> None:
+    user = connect().user(session_id)
+    user.session(f"clinic-{session_id}").add("I have asthma.")
+    chat = user.session(f"mail-{session_id}")
+    chat.add("Hello!")
+    [reference] = re.findall(r"#\d+:0", look_up(chat, exact="I have"))
+    limited = connect(session_prefix="mail-").session(f"mail-{session_id}")
+
+    assert "asthma" not in str([limited.prompt(memory_tool=True), look_up(limited, read=reference)])
