@@ -135,7 +135,8 @@ def compact(row: MessageRow, dialect: Dialect) -> None:
     outliner = Outliner(TOKENS, dialect)
     run = Run(split_into_steps(outliner(list(rows.values())), ()), 0, 0)
     for room in (1, 150):
-        assert build_run_window(lay_out_run(run, room, 0, 0), rows, (), outliner).messages
+        window = build_run_window(lay_out_run(run, room, 0, 0), rows, (), outliner)
+        assert window.messages or run.steps[0].messages[0].is_reasoning  # that has no shorter form
 
 
 def run_all_readers(original: object, text: str) -> None:
