@@ -162,6 +162,7 @@ def run_all_readers(original: object, text: str) -> None:
 @given(json_values | corrupted(), st.sampled_from(["", "hi"]))
 @example({"role": "user", "content": [{"type": "search_result", "source": "https://example.org", "content": []}]}, "")
 @example({"role": "assistant", "content": [{"type": "tool_use"}, {"type": "server_tool_use", "id": []}]}, "")
+@example({"type": "shell_call_output", "call_id": "c", "output": [None]}, "")
 def test_readers_accept_any_stored_json(original: object, text: str) -> None:
     run_all_readers(original, text)
 

@@ -11,6 +11,7 @@ from engram.chat_formats.parse import join_texts, parse_message
 from engram.chat_formats.provider_tools import is_provider_result
 from engram.chat_formats.reasoning_fields import copy_required_fields, strip_reasoning_fields
 from engram.chat_formats.render import Message, restore_sanitized
+from engram.chat_formats.sanitize import sanitize_message
 from engram.errors import InvalidError
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
@@ -111,7 +112,10 @@ def read_result_text(content: object) -> str:
 
 def has_media(content: object) -> bool:
     """Return whether a tool's result has a picture or a file."""
-    return isinstance(content, list) and extract_attachments([{"content": content}], "").media > 0
+    if not isinstance(content, list):
+        return False
+    message = sanitize_message({"role": "user", "content": content})  # a built-in tool's output may be any JSON
+    return extract_attachments([message], "").media > 0
 
 
 def _add_mark(text: str, message: MessageRow) -> str:
@@ -182,7 +186,8 @@ def _list_result_fields(sent: Message) -> Iterator[_Field]:
     if sent.get("role") in {"tool", "function"}:
         fields = [(sent, "content")]
     elif sent.get("type") == "shell_call_output" and isinstance(sent.get("output"), list):
-        fields = [(command, stream) for command in sent["output"] for stream in ("stdout", "stderr")]
+        commands = [each for each in sent["output"] if isinstance(each, dict)]
+        fields = [(command, stream) for command in commands for stream in ("stdout", "stderr")]
     elif "role" not in sent:
         fields = [(sent, "output")]
     else:
