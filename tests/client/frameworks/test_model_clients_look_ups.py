@@ -8,6 +8,9 @@ from itertools import pairwise, takewhile
 from typing import Any, NamedTuple
 
 import pytest
+
+pytest.importorskip("ollama", reason="ollama is not installed: make frameworks")
+
 from openai import OpenAI
 
 from engram.recall.look_up.definition import LOOK_UPS_MAX
