@@ -6,6 +6,7 @@ As a pytest plugin (`-p tests.running.durations`) it is meant for runs of the wh
 """
 
 import json
+import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
@@ -79,7 +80,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterat
     yield
     run = measured(report for reports in terminalreporter.stats.values() for report in reports)
     folder = terminalreporter.config.rootpath
-    (folder / FILE).write_text(json.dumps(merged(read(folder), run), indent=0))
+    temporary = folder / f"{FILE}.{os.getpid()}"  # several processes can end at the same time
+    temporary.write_text(json.dumps(merged(read(folder), run), indent=0))
+    temporary.replace(folder / FILE)
     terminalreporter.section("durations")
     for line in by_folder({test: took for test, took in run.items() if took is not None}):
         terminalreporter.write_line(line)
