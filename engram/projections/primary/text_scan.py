@@ -13,7 +13,7 @@ _SCAN: Final = r"""
 SELECT m.session_key, m.ordinal FROM json_each(?1) s
 CROSS JOIN messages m ON m.session_key = s.value AND +m.slot < ?2 AND (NOT ?6 OR m.role = 'user')
 CROSS JOIN contents c ON c.slot = m.slot
-WHERE (c.text LIKE ?3 ESCAPE '\' AND (instr(c.text, ?5) OR ' ' || c.text GLOB ?4))
+WHERE (c.text LIKE ?3 ESCAPE '\' AND (instr(c.text, ?5) OR ?7 || c.text GLOB ?4))
 OR (c.original LIKE ?3 ESCAPE '\' AND m.role = 'assistant' AND replace(c.original, '\n', ' ') GLOB ?4)
 """
 """Only `GLOB` knows where words begin, and the case of letters beyond ASCII. It is slow, so the others go first."""
@@ -31,8 +31,9 @@ def find_messages_with(
     like = "".join(map(_to_like, text))
     glob = "".join(map(_to_glob, text))
     start = "[^A-Za-z]" if needs_word_start(text) else ""
+    padding = " " if start else ""  # so that the first word has a character before it
     values = msgspec.json.encode(session_keys).decode(), first_slot(horizon + 1), f"%{like}%", f"*{start}{glob}*"
-    return connection.execute(_SCAN, (*values, f" {text}", only_users)).fetchall()
+    return connection.execute(_SCAN, (*values, f" {text}", only_users, padding)).fetchall()
 
 
 def list_variants(character: str) -> str:

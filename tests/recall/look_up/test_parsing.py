@@ -4,7 +4,7 @@ import sqlite3
 from contextlib import closing
 from datetime import date
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.projections.primary.text_scan import find_messages_with
@@ -43,6 +43,7 @@ def test_a_month_or_a_year_stands_for_all_its_days():
 
 
 @given(st.text(SIGNS, min_size=1, max_size=3), st.text(SIGNS, max_size=6))
+@example(" ", "1")
 def test_the_store_finds_the_same_texts_as_the_pattern(exact, other):
     texts = [exact, exact.swapcase(), other, other + exact, exact + other]
     with closing(sqlite3.connect(":memory:")) as connection:
