@@ -129,7 +129,7 @@ class ContextSteps:
         notes: Profile,
         result: SearchResult,
     ) -> Recalled:
-        instructions = await read_instructions(self._reads, inputs, result, _choose_profile(inputs.request, notes))
+        instructions = await read_instructions(self._reads, inputs, result, choose_profile(inputs.request, notes))
         sections = [*sections, *files.sections, instructions.section]
         evidence = await read_evidence(self._reads, inputs, result, instructions, notes.messages)
         admission = Admission(evidence, inputs.count_tokens)
@@ -157,7 +157,7 @@ class ContextSteps:
         """Return the messages that are proposed for the question."""
         if not inputs.sources.scope or inputs.request.max_tokens <= 0 or inputs.request.query_source == "nothing":
             return EMPTY_SEARCH_RESULT
-        profile = _choose_profile(inputs.request, notes)
+        profile = choose_profile(inputs.request, notes)
         return await choose_recall(inputs).search(self.searcher, profile.messages.search_keys, profile.wish_keys)
 
     async def admit_further(
@@ -221,5 +221,6 @@ def _build_question(request: ContextRequest, sources: ContextSources, now_ms: in
             return None
 
 
-def _choose_profile(request: ContextRequest, notes: Profile) -> Profile:
+def choose_profile(request: ContextRequest, notes: Profile) -> Profile:
+    """Return the notes, unless the request has turned them off."""
     return notes if request.include_profile else NO_PROFILE

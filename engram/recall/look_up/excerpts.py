@@ -3,7 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
+from engram.recall.search_types import SearchHit
 from engram.recall.text.values import find_split_value
 
 WORD_CHARACTERS_MAX: Final = 24
@@ -25,6 +28,14 @@ def cut_around(text: str, positions: Sequence[int], length: int) -> str:
         pieces.append(text[end:stop].rstrip())
         end += len(pieces[-1])
     return "".join(pieces).strip() + (f" {SHORT_OMISSION_MARK}" if text[end:].strip() else "")
+
+
+def shorten_hit(hit: SearchHit, excerpt: str, count_tokens: Callable[[str], int]) -> SearchHit:
+    """Return a hit with an excerpt for its text, and with what that leaves out."""
+    if excerpt == hit.message.text:
+        return hit
+    message = hit.message._replace(text=excerpt, tokens=count_tokens(excerpt))
+    return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 
 
 def find_end(text: str, start: int, tokens_max: int, count_tokens: Callable[[str], int]) -> int:

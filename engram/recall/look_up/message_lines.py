@@ -4,8 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Final
 
-from msgspec.structs import replace
-
 from engram.projections.primary.rows import message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.layout.passage_extraction import PassageFinder
@@ -14,7 +12,7 @@ from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.context.selection.guess_groups import Guess, group_guesses, group_hits
 from engram.recall.context.selection.memories import cut_to_passage
 from engram.recall.look_up.arguments import LookUp, quote
-from engram.recall.look_up.excerpts import cut_around, find_end
+from engram.recall.look_up.excerpts import cut_around, find_end, shorten_hit
 from engram.recall.look_up.page import Page
 from engram.recall.look_up.selection import RANKED_MAX, Ranking
 from engram.recall.ranking.candidates import Selection
@@ -96,7 +94,7 @@ class MessageWriter:
         elif not (page.add_messages(self._list_needed(group, BRIEF_CHARACTERS)) and self._add_part(group.lead)):
             page.notes.append(NO_ROOM)
         for neighbour in () if self._look_up.offset else neighbours:
-            is_answer = neighbour is neighbours[0] and target.message.role != neighbour.lead.message.role != "user"
+            is_answer = neighbour is neighbours[0] and neighbour.lead.message.role not in {"user", target.message.role}
             if not (is_answer and self._add_group(neighbour, NEXT_CHARACTERS)):
                 self._add_group(neighbour, BRIEF_CHARACTERS)
         return True
@@ -139,8 +137,11 @@ class MessageWriter:
         if end == start < len(text):
             return False
         page.notes.append(describe_part(text, start, end))
-        marked = [SHORT_OMISSION_MARK] * (start > 0) + [text[start:end]] + [SHORT_OMISSION_MARK] * (end < len(text))
-        return start >= len(text) or page.add_messages([self._replace_text(hit, " ".join(marked))])
+        if start >= len(text):
+            return True
+        before = f"{SHORT_OMISSION_MARK} " if start else ""
+        after = f" {SHORT_OMISSION_MARK}" if end < len(text) else ""
+        return page.add_messages([shorten_hit(hit, before + text[start:end] + after, self._count_tokens)])
 
     def _cut(self, hit: SearchHit, length: int) -> SearchHit:
         text = hit.message.text
@@ -154,13 +155,7 @@ class MessageWriter:
             return cut_to_passage(hit, length, self._finder, self._count_tokens)
         else:
             excerpt = cut_around(text, [self._finder.locate_words(text, length)], length)
-        return self._replace_text(hit, excerpt if length >= ANSWER_CHARACTERS else join_lines(excerpt))
-
-    def _replace_text(self, hit: SearchHit, text: str) -> SearchHit:
-        if text == hit.message.text:
-            return hit
-        message = hit.message._replace(text=text, tokens=self._count_tokens(text))
-        return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
+        return shorten_hit(hit, excerpt if length >= ANSWER_CHARACTERS else join_lines(excerpt), self._count_tokens)
 
     def _describe_shown(self, ranking: Ranking) -> str:
         count = len(ranking.shown)

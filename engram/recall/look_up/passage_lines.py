@@ -30,6 +30,11 @@ class OwnedPassage(NamedTuple):
     passage: Passage
 
 
+def asks_only_for_files(look_up: LookUp) -> bool:
+    """Return whether a look-up that reads no message needs nothing but passages."""
+    return bool(look_up.read) or look_up.speaker == FILE_SPEAKER
+
+
 def list_ranked(selection: PassageSelection, look_up: LookUp, *, has_guesses: bool) -> list[OwnedPassage]:
     """Return those for a query, the best first."""
     chosen = [each for each in selection.passages if has_guesses or not each.is_guess]
@@ -78,7 +83,7 @@ def write_passages(
     found: Sequence[OwnedPassage], look_up: LookUp, page: Page, admission: Admission, count_tokens: Callable[[str], int]
 ) -> None:
     """Write the first that fit, and say whether there are more. Beside messages they get half of the room."""
-    is_alone = bool(look_up.read) or look_up.speaker == FILE_SPEAKER
+    is_alone = asks_only_for_files(look_up)
     reserved_tokens = 0 if is_alone else page.free_tokens // 2
     pattern = look_up.pattern
     finder = PassageFinder(look_up.query)

@@ -6,26 +6,31 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.evidence_reader import read_evidence
 from engram.recall.context.fault_isolation import skip_faulty_messages
 from engram.recall.context.inputs import ContextInputs
-from engram.recall.context.kinds.profile import NO_PROFILE, Profile
+from engram.recall.context.kinds.profile import Profile
 from engram.recall.context.message_recall import CANDIDATES_MIN, build_search_request
 from engram.recall.context.packing.response import build_memory_item
 from engram.recall.context.selection.exclusions import NO_EXCLUSIONS
-from engram.recall.context.steps import ContextSteps, Recalled, run_packing
+from engram.recall.context.steps import ContextSteps, Recalled, choose_profile, run_packing
 from engram.recall.files.selection import PassageQuery
 from engram.recall.index.session import HAS_SECRET
 from engram.recall.look_up.arguments import LookUp, quote
-from engram.recall.look_up.excerpts import find_end
+from engram.recall.look_up.excerpts import find_end, shorten_hit
 from engram.recall.look_up.message_lines import NO_ROOM, MessageWriter, describe_part
 from engram.recall.look_up.page import Page, Result, Shown
-from engram.recall.look_up.passage_lines import FILE_SPEAKER, OwnedPassage, list_ranked, list_unranked, write_passages
+from engram.recall.look_up.passage_lines import (
+    FILE_SPEAKER,
+    OwnedPassage,
+    asks_only_for_files,
+    list_ranked,
+    list_unranked,
+    write_passages,
+)
 from engram.recall.look_up.selection import Ranking, SearchSelector, select_around
 from engram.recall.ranking.candidates import RowSelector, Selection
 from engram.recall.search_types import ANY_QUERY, SearchHit, SearchResult
@@ -94,7 +99,7 @@ class _LookUpReader(NamedTuple):
         passages, lacks_files = await self._find_passages()
         if self.look_up.read and not (passages or lacks_files):
             return self._reject_reference()
-        if self.look_up.read or self.look_up.speaker == FILE_SPEAKER:
+        if asks_only_for_files(self.look_up):
             found, ranking = await self._search(None), None
         else:
             selector = await self._build_selector()
@@ -115,7 +120,7 @@ class _LookUpReader(NamedTuple):
         look_up, inputs = self.look_up, self.inputs
         sessions = inputs.sources.file_sessions
         is_narrowed = look_up.speaker or look_up.since or look_up.until or look_up.offset or look_up.is_list
-        if not sessions or (is_narrowed and not look_up.read and look_up.speaker != FILE_SPEAKER):
+        if not sessions or (is_narrowed and not asks_only_for_files(look_up)):
             return (), False
         searcher = self.source.steps.searcher
         if look_up.exact or not look_up.query:
@@ -208,10 +213,9 @@ class _LookUpReader(NamedTuple):
         end = find_end(text, start, self.tokens_max - NOTE_TOKENS, count)
         if end == start:
             return self._say(NO_ROOM if start < len(text) else describe_part(text, start, end))
-        part = hit.message._replace(text=text[start:end], tokens=count(text[start:end]))
-        is_whole = part.text == text
-        hit = replace(hit, message=part, left_out_tokens=None if is_whole else max(hit.message.tokens - part.tokens, 1))
-        result = self._say(text if is_whole else f"{part.text}\n[{describe_part(text, start, end)}]")
+        part = text[start:end]
+        hit = shorten_hit(hit, part, count)
+        result = self._say(text if part == text else f"{part}\n[{describe_part(text, start, end)}]")
         return result._replace(items=[build_memory_item(hit)], shown=Shown.of_hits([hit]))
 
     async def _open_admission(self, found: SearchResult) -> Admission:
@@ -247,7 +251,7 @@ class _LookUpReader(NamedTuple):
 
     @property
     def _profile(self) -> Profile:
-        return self.source.recalled.notes if self.inputs.request.include_profile else NO_PROFILE
+        return choose_profile(self.inputs.request, self.source.recalled.notes)
 
 
 def _count_tokens(selection: Selection[SearchHit]) -> int:

@@ -46,15 +46,16 @@ class TurnResults:
         self._answered: dict[LookUp, LookUpCall] = {}
         self._count = 0
 
-    async def add_step(self, step: ModelStep, shown: Shown, room: int) -> bool:
+    async def add_step(self, step: ModelStep, list_shown: Callable[[], Shown], room: int) -> bool:
         """Answer the look-ups of a step, so that all results fit into `room`. Return whether an older one has changed."""
         calls = step.look_ups
         allowed = calls[: max(LOOK_UPS_MAX - self._count, 0)]
         needed = min(sum(map(self._estimate_need, allowed)), self._reserve // 2)
         has_changed = _sum_tokens(self.own) + needed > room
         if has_changed:
-            await self._shrink(shown, int(room * SHRUNK_SHARE) if allowed else self._reserve)
-        await self._answer_all(allowed, shown, room)
+            await self._shrink(list_shown(), int(room * SHRUNK_SHARE) if allowed else self._reserve)
+        if allowed:
+            await self._answer_all(allowed, list_shown(), room)
         self.own |= {each.key: Result(LIMIT_NOTICE, 0) for each in calls[len(allowed) :]}
         self._count = step.count_in_a_row(self._count)
         if allowed and self._count == LOOK_UPS_MAX:

@@ -77,6 +77,21 @@ class _Answers(NamedTuple):
     """So many messages were made beside other results, and lose their thinking."""
 
 
+class _ShownSoFar:
+    """What the model has up to a step. Only a look-up needs that, and most steps of a long run have none."""
+
+    def __init__(self, packed: PackedPrompt) -> None:
+        self._packed = packed
+        self._shown = _list_recalled(packed)
+        self._end = 0
+
+    def extend_to(self, end: int) -> Shown:
+        messages = self._packed.window.conversation[self._end : end]
+        self._shown = self._shown.union(_list_whole(messages, self._packed))
+        self._end = end
+        return self._shown
+
+
 class _ToolPromptReader:
     def __init__(self, turns: ChatTurnReader, request: ContextRequest, prompt: PromptRequest) -> None:
         steps = turns.reader.open_steps(turns.tenant, turns.restriction)
@@ -127,7 +142,7 @@ class _ToolPromptReader:
         notes = packed.window.notes
         budget = self._max_tokens - self._definition_tokens
         free_tokens = budget - packed.memory.context.tokens - FRAME_TOKENS
-        shown = _list_recalled(packed)
+        shown = _ShownSoFar(packed)
         end = stale_count = 0
         for step in (ModelStep((), conversation[:start]), *steps):
             messages = [*step.replies, *step.later]
@@ -136,10 +151,9 @@ class _ToolPromptReader:
             free_tokens -= sum(count(each) + 2 * LABEL_TOKENS * (each.ordinal in notes) for each in messages)
             if end == len(conversation):
                 free_tokens = min(free_tokens, budget - packed.tokens)
-            shown = shown.union(_list_whole(messages, packed))
-            if await results.add_step(step, shown, max(free_tokens, self._reserve)):
+            if await results.add_step(step, partial(shown.extend_to, end), max(free_tokens, self._reserve)):
                 stale_count = end
-        if results.own and not any(result.degraded for result in results.own.values()):
+        if steps[-1].look_ups and not any(result.degraded for result in results.own.values()):
             key = self._build_key(draft, draft.recalled.inputs.request, max(each.log_index for each in draft.stored))
             self._cache.put(key, results.own, sum(map(_estimate_bytes, results.own.values())))
         return _Answers(results.own, results.earlier, stale_count)
@@ -149,11 +163,12 @@ class _ToolPromptReader:
         conversation = draft.packed.window.conversation
         finished = conversation[: _find_open_turn(conversation, draft)]
         starts = [start for start in find_turn_starts(finished) if start < len(finished) - 1]
-        steps = split_model_steps(finished[starts[-KEPT_TURNS:][0] if starts else 0 :], self._prompt.format)
+        first = min(starts[-KEPT_TURNS:], default=0)
+        steps = split_model_steps(finished[first:], self._prompt.format)
         step = next((step for step in reversed(steps) if step.look_ups), None)
         if step is None or self._turns.as_of is None:
             return {}
-        [later_count, *_] = [*find_turn_starts(step.later), len(step.later)]
+        later_count = min(find_turn_starts(step.later), default=len(step.later))
         log_index = max(each.log_index for each in (*step.replies, *step.later[:later_count]))
         turns = self._turns._replace(reader=self._turns.get_reader(log_index), log_index=log_index)
         key = self._build_key(draft, (await turns.find_turn_start(self._request)).request, log_index)
@@ -203,7 +218,8 @@ class _ToolPromptReader:
 def _find_open_turn(messages: Sequence[MessageRow], draft: PromptDraft) -> int:
     """Return the position of its first reply. Without a question, the system prompt is the task."""
     if draft.question is None:
-        return len(messages) if not messages or is_answer(draft.stored[-1] if draft.stored else messages[-1]) else 0
+        is_finished = any(map(is_answer, draft.stored[-1:]))
+        return len(messages) if is_finished else 0
     ordinals = [message.ordinal for message in messages]
     return ordinals.index(draft.question.ordinal) + 1 if draft.question.ordinal in ordinals else 0
 
@@ -228,9 +244,9 @@ def _offer_tool(dialect: Dialect, *, is_closed: bool) -> Message:
     tools = {"tools": [define_tool(dialect)]}
     if not is_closed:
         return tools
-    return (
-        {} if dialect == "openai" else {**tools, "tool_choice": "none" if dialect == "responses" else {"type": "none"}}
-    )
+    if dialect == "openai":
+        return {}
+    return {**tools, "tool_choice": "none" if dialect == "responses" else {"type": "none"}}
 
 
 def _build_view(look_up: LookUpCall, result: Result) -> LookUpView:
