@@ -15,7 +15,7 @@ SETS = gaps.read_pins()
 METADATA = json.loads(gaps.METADATA_PATH.read_text())
 
 PIN = re.compile(
-    r"[\w.-]+==[\w.]+( (;|and) python(_full)?_version (<|>=) '[\d.]+')*( \\\n    --hash=sha256:[0-9a-f]{64})+\n"
+    r"[\w.-]+==[\w.]+( (;|and) python(_full)?_version (<|>=) '[\d.]+')*( and \(sys_platform .+\))?( \\\n    --hash=sha256:[0-9a-f]{64})+\n"
 )
 
 
@@ -104,3 +104,24 @@ def test_the_pins_are_for_the_pythons_that_make_and_the_packages_name() -> None:
     assert tuple(re.findall(r"python(3\.\d+)", script)) == gaps.PYTHONS
     for folder in (PROJECT, PROJECT / "client"):
         assert f'requires-python = ">={gaps.PYTHONS[0]}"' in (folder / "pyproject.toml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("python", "system", "machine", "kernel", "has_wheel"),
+    [
+        ("3.11", "linux", "x86_64", "#1 SMP Debian 6.1.0", True),
+        ("3.14", "linux", "aarch64", "#22-Ubuntu SMP", True),
+        ("3.15", "linux", "x86_64", "#1 SMP Debian 6.1.0", False),
+        ("3.12", "win32", "AMD64", "10.0.22631", True),
+        ("3.12", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
+        ("3.12", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
+        ("3.12", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
+    ],
+)
+def test_onnxruntime_is_required_only_where_it_has_a_wheel(
+    python: str, system: str, machine: str, kernel: str, *, has_wheel: bool
+) -> None:
+    [pin] = [each for each in gaps.read_pins()["runtime"] if gaps.parse_name(each) == "onnxruntime"]
+    platform = {"sys_platform": system, "platform_machine": machine, "platform_version": kernel}
+
+    assert gaps.parse_requirement(pin).marker.evaluate({"python_version": python, **platform}) == has_wheel

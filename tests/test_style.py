@@ -41,6 +41,7 @@ LATE_IMPORTS = {
     "engram/cli/argument_types.py": "cryptography takes a tenth of a second to import, and few arguments are about it",
     "engram/file_formats/legacy_encodings.py": "the detector of encodings takes a twentieth of a second to import, and few files need it",
     "engram/inference/pretrained/download.py": "the model hub's client takes half a second to import, and most nodes never do",
+    "engram/inference/pretrained/onnxruntime_bert.py": "onnxruntime's telemetry must be turned off first, and some platforms lack it",
     "engram/inference/remote/lazy_client.py": "openai takes half a second to import, and most nodes never do",
     "engram/recall/documents/lance_fields.py": "the tokenizer takes 5 MB of the process for LanceDB, and many nodes have no documents",
     "engram/projections/lance/lazy_import.py": "lance takes half a second to import: its thread does it",

@@ -5,7 +5,7 @@ model name of stored vectors. Vectors of different models are never compared.
 
 * `builtin_embedder` is the default embedder: static token vectors, fast enough to run during a write. `lexicon` and `clitics` extend it to other
   languages.
-* `pretrained` runs BERT-family embedders and cross-encoders in numpy. They are too slow to run during a write, so a worker calls them.
+* `pretrained` runs BERT-family embedders and cross-encoders. They are too slow to run during a write, so a worker calls them.
 * `remote` calls OpenAI-compatible servers for embeddings and summaries, and learns each server's limits from its responses.
 * `extractive` summarizes without a model, by selecting sentences. `sentence_scoring`, `word_classes` and `tool_steps` score them.
 * `instruction_scope` finds sentences meant for one conversation only, and `secret_detection` passwords, for both recall and learning.

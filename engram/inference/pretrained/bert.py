@@ -27,12 +27,12 @@ class Linear:
     """A linear layer: weights and bias."""
 
     def __init__(self, tensors: TensorFile, name: str, out_features: int, in_features: int) -> None:
-        self._weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array()
-        self._bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()[:, None]
+        self.weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array()
+        self.bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()[:, None]
 
     def __call__(self, columns: Tensor) -> Tensor:
-        result = self._weight @ columns
-        result += self._bias
+        result = self.weight @ columns
+        result += self.bias
         return result
 
 
@@ -40,8 +40,8 @@ class LayerNorm:
     """Layer normalization: each column with mean 0 and deviation 1, then scaled and shifted."""
 
     def __init__(self, tensors: TensorFile, name: str, config: ModelConfig) -> None:
-        self._weight = tensors.get_tensor(f"{name}.weight", config.hidden_size).to_array()[:, None]
-        self._bias = tensors.get_tensor(f"{name}.bias", config.hidden_size).to_array()[:, None]
+        self.weight = tensors.get_tensor(f"{name}.weight", config.hidden_size).to_array()[:, None]
+        self.bias = tensors.get_tensor(f"{name}.bias", config.hidden_size).to_array()[:, None]
         self._eps = np.float32(config.layer_norm_eps)
 
     def __call__(self, columns: Tensor) -> Tensor:
@@ -50,8 +50,8 @@ class LayerNorm:
         columns -= _sum_columns(columns) / size
         variance = _sum_columns(columns * columns) / size
         columns *= 1 / np.sqrt(variance + self._eps)
-        columns *= self._weight
-        columns += self._bias
+        columns *= self.weight
+        columns += self.bias
         return columns
 
 
@@ -61,29 +61,29 @@ class TransformerLayer:
     def __init__(self, tensors: TensorFile, name: str, config: ModelConfig, names: TensorNames) -> None:
         size = config.hidden_size
         self._heads = config.num_attention_heads
-        self._queries, self._keys, self._values = (
+        self.queries, self.keys, self.values = (
             Linear(tensors, f"{name}.{part}", size, size) for part in (names.queries, names.keys, names.values)
         )
-        self._attended = Linear(tensors, f"{name}.{names.attended}", size, size)
-        self._attended_norm = LayerNorm(tensors, f"{name}.{names.attended_norm}", config)
-        self._inner = Linear(tensors, f"{name}.{names.inner}", config.intermediate_size, size)
-        self._output = Linear(tensors, f"{name}.{names.output}", size, config.intermediate_size)
-        self._output_norm = LayerNorm(tensors, f"{name}.{names.output_norm}", config)
+        self.attended = Linear(tensors, f"{name}.{names.attended}", size, size)
+        self.attended_norm = LayerNorm(tensors, f"{name}.{names.attended_norm}", config)
+        self.inner = Linear(tensors, f"{name}.{names.inner}", config.intermediate_size, size)
+        self.output = Linear(tensors, f"{name}.{names.output}", size, config.intermediate_size)
+        self.output_norm = LayerNorm(tensors, f"{name}.{names.output_norm}", config)
 
     def __call__(self, columns: Tensor, texts: Sequence[slice], first_columns: ColumnIndexes | None = None) -> Tensor:
         """Return the output for `columns`, of which each text has a slice; with `first_columns`, only for each text's first."""
         query_columns = columns if first_columns is None else columns[:, first_columns]
-        attended = self._attended(self._attention(columns, texts, query_columns, is_whole=first_columns is None))
+        attended = self.attended(self._attention(columns, texts, query_columns, is_whole=first_columns is None))
         attended += query_columns
-        query_columns = self._attended_norm(attended)
-        output = self._output(gelu(self._inner(query_columns)))
+        query_columns = self.attended_norm(attended)
+        output = self.output(gelu(self.inner(query_columns)))
         output += query_columns
-        return self._output_norm(output)
+        return self.output_norm(output)
 
     def _attention(self, columns: Tensor, texts: Sequence[slice], query_columns: Tensor, *, is_whole: bool) -> Tensor:
-        query = self._split_heads(self._queries(query_columns))
-        key = self._split_heads(self._keys(columns))
-        value = self._split_heads(self._values(columns))
+        query = self._split_heads(self.queries(query_columns))
+        key = self._split_heads(self.keys(columns))
+        value = self._split_heads(self.values(columns))
         query *= 1 / np.sqrt(np.float32(query.shape[1]))
         result = np.zeros_like(query)  # the padding is in no text, and must stay finite
         for index, text in enumerate(texts):
@@ -119,8 +119,8 @@ class BertEncoder:
             ).to_array()
             self._position_embeddings = self._position_embeddings + token_types[0]
             self._second_segment_embedding = token_types[-1] - token_types[0]
-        self._norm = LayerNorm(tensors, f"{embeddings}.LayerNorm", config)
-        self._layers = [
+        self.embedding_norm = LayerNorm(tensors, f"{embeddings}.LayerNorm", config)
+        self.layers = [
             TransformerLayer(tensors, f"{prefix}{names.layers}.{number}", config, names)
             for number in range(config.num_hidden_layers)
         ]
@@ -130,7 +130,7 @@ class BertEncoder:
         if not texts:
             return []
         columns, slices = self._embed_tokens(texts)
-        for layer in self._layers:
+        for layer in self.layers:
             columns = layer(columns, slices)
         rows = np.ascontiguousarray(columns.T)
         return [rows[text] for text in slices]
@@ -141,24 +141,29 @@ class BertEncoder:
         `second_starts`: where in each text a second one begins.
         """
         columns, slices = self._embed_tokens(texts, second_starts)
-        *layers, last = self._layers
+        *layers, last = self.layers
         for layer in layers:
             columns = layer(columns, slices)
         return last(columns, slices, np.array([text.start for text in slices], np.intp)).T
+
+    def look_up_tokens(self, texts: Sequence[Sequence[int]]) -> Tensor:
+        """Return a row for each token of the texts: the sum of its embedding and that of its position."""
+        rows = self._word_embeddings.read_rows(np.concatenate([np.asarray(text) for text in texts]))
+        rows += np.concatenate([self._position_embeddings[: len(text)] for text in texts])
+        return rows
 
     def _embed_tokens(
         self, texts: Sequence[Sequence[int]], second_starts: Sequence[int] | None = None
     ) -> tuple[Tensor, Sequence[slice]]:
         slices = [slice(*ends) for ends in pairwise(accumulate(map(len, texts), initial=0))]
-        rows = self._word_embeddings.read_rows(np.concatenate([np.asarray(text) for text in texts]))
-        rows += np.concatenate([self._position_embeddings[: len(text)] for text in texts])
+        rows = self.look_up_tokens(texts)
         if second_starts is not None:
             for text, second in zip(slices, second_starts, strict=True):
                 rows[text.start + second : text.stop] += self._second_segment_embedding
         padding = -len(rows) % COLUMN_MULTIPLE
         columns = np.zeros((rows.shape[1], len(rows) + padding), np.float32)
         columns[:, : len(rows)] = rows.T
-        return self._norm(columns), slices
+        return self.embedding_norm(columns), slices
 
 
 def _sum_columns(matrices: Tensor) -> Tensor:

@@ -1,5 +1,6 @@
 """The recall models, whose vectors rank broad contexts beside the built-in ones: one for English, and one for other languages."""
 
+import logging
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -22,6 +23,8 @@ from engram.inference.pretrained.sentence_model import (
     SentenceModel,
 )
 from engram.inference.unigram_tokenizer import UnigramTokenizer
+
+_log = logging.getLogger(__name__)
 
 
 class RecallModelSpec(NamedTuple):
@@ -53,6 +56,12 @@ def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> S
     model = SentenceModel.load(str(folder), encode)
     if model.name != spec.vector_name:
         raise ConfigError(f"{folder} has other weights than {spec.hub_name} should: delete that folder")
+    try:
+        model.use_onnxruntime()
+    except ImportError as error:
+        _log.info("the recall model %s runs in numpy, which is slower than onnxruntime: %s", name, error)
+    else:
+        _log.info("the recall model %s runs in onnxruntime", name)
     return model
 
 

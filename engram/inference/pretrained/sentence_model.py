@@ -20,6 +20,7 @@ from engram.inference.pretrained.model_settings import (
     read_pooling_config,
     uses_cls_pooling,
 )
+from engram.inference.pretrained.onnxruntime_bert import OnnxRuntimeEncoder
 from engram.inference.pretrained.tensors import SafetensorsFile, Tensor
 
 MINILM: Final = "sentence-transformers/all-MiniLM-L6-v2"
@@ -86,6 +87,7 @@ class SentenceModel:
         """UTF-8 bytes of the longest text that one vector describes well."""
         self._model, self._digest = model, digest
         self._bert = model.bert
+        self._run_encoder = model.bert.encode
         self._pooling = pooling
         self._encode = model.encode
         self._cls_id, self._sep_id = model.encode("")
@@ -130,7 +132,7 @@ class SentenceModel:
             if self._pooling.uses_cls_pooling:
                 vectors[batch] = self._bert.encode_first_tokens(input_ids)
             else:
-                vectors[batch] = [rows.mean(axis=0) for rows in self._bert.encode(input_ids)]
+                vectors[batch] = [rows.mean(axis=0) for rows in self._run_encoder(input_ids)]
         norms = np.linalg.norm(vectors, axis=1, keepdims=True)
         norms[norms == 0] = 1.0
         vectors /= norms
@@ -151,10 +153,18 @@ class SentenceModel:
             if len(ids) >= tokens_max:
                 break
         input_ids = self._add_special_tokens(ids, tokens_max)
-        (outputs,) = self._bert.encode([input_ids])
+        (outputs,) = self._run_encoder([input_ids])
         words = [*words[: len(input_ids) - 1], ""]
         output_count = 1 if self._pooling.uses_cls_pooling else len(input_ids)
         return QueryTokens(words[:output_count], outputs[:output_count].astype(np.float16))
+
+    def use_onnxruntime(self) -> None:
+        """Run in onnxruntime from now on.
+
+        Raises:
+            ImportError: It is not installed, or does not work on this machine.
+        """
+        self._run_encoder = OnnxRuntimeEncoder(self._bert, self._model.config).encode
 
     def release_memory(self) -> None:
         """Give back the memory of the weights until they are used again."""
