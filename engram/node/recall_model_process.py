@@ -16,7 +16,7 @@ from engram.processes.on_demand import READY
 from engram.processes.rpc import open_channel
 from engram.util import system
 from engram.util.allocator import configure_malloc
-from engram.workers.embedding.recall_vectors import EMBED, PREPARE, EmbeddedBatch, ModelRequest, ModelStatus
+from engram.workers.embedding.recall_rpc_methods import EMBED, PREPARE, EmbeddedBatch, ModelRequest, ModelStatus
 
 NICENESS: Final = 10
 

@@ -18,7 +18,8 @@ from engram.recall.ranking.query_vectors import Embedder
 from engram.tls.reload import describe_validity
 from engram.util.wording import format_count
 from engram.workers.consolidation import ConsolidationWorker
-from engram.workers.embedding.recall_vectors import ModelStatus, RecallVectorWorker
+from engram.workers.embedding.recall_rpc_methods import ModelStatus
+from engram.workers.embedding.recall_vectors import RecallVectorWorker
 from engram.workers.learning.worker import LearningWorker
 
 LAG_READY_ENTRIES: Final = 1000

@@ -13,7 +13,7 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, NamedTuple, Never
+from typing import Final, Never
 
 from engram.chat_formats.reasoning import choose_embedded_text
 from engram.events import (
@@ -30,7 +30,6 @@ from engram.inference.lexicon import get_lexicon
 from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX
 from engram.processes.on_demand import OnDemandProcess
-from engram.processes.rpc_method import RpcMethod
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import slot_log_index
@@ -38,6 +37,7 @@ from engram.recall.key_cache import format_note_keys
 from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
 from engram.recall.recall_model import RecallModel, RecallModels
 from engram.workers.embedding.recall_backlog import RecallBacklog
+from engram.workers.embedding.recall_rpc_methods import EMBED, PREPARE, EmbeddedBatch, ModelRequest, ModelStatus
 from engram.workers.embedding.records import BATCH_TEXTS, read_passages
 from engram.writes.recorder import Recorder
 
@@ -69,33 +69,6 @@ PAUSE_S_MAX: Final = 2.0
 """Short, because only the next batch shows that a core is free again."""
 
 _log = logging.getLogger(__name__)
-
-
-class ModelStatus(NamedTuple):
-    """How far the process has loaded the model."""
-
-    is_done: bool
-    downloaded_bytes: int = 0
-    error: str = ""
-
-
-class EmbeddedBatch(NamedTuple):
-    """The vectors of some texts, and what they took in the model's process."""
-
-    vectors: list[bytes]
-    took_s: float
-    processor_s: float
-
-
-class ModelRequest(NamedTuple):
-    """A model, with the texts that it is to embed."""
-
-    model: RecallModelName
-    texts: Sequence[str] = ()
-
-
-PREPARE: Final = RpcMethod("prepare", ModelRequest, ModelStatus)
-EMBED: Final = RpcMethod("embed", ModelRequest, EmbeddedBatch)
 
 
 def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
