@@ -235,6 +235,8 @@ def has_local_sentence(text: str, start: int = 0, end: int | None = None) -> boo
 
 
 def _find_limit(plain: str) -> _Limit | None:
+    if plain.isascii() and not compile_latin_hint().search(plain):
+        return None
     languages = _LATIN_PHRASES if plain.isascii() else SCOPE_PHRASES
     found = [(match, phrases) for phrases in languages if (match := compile_limit(phrases).search(plain))]
     if not found or any(match["before"] or match["after"] for match, _ in found):
@@ -259,6 +261,13 @@ def compile_limit(phrases: ScopePhrases) -> re.Pattern[str]:
         rf"{edge}(?P<before>(?:{phrases.widening_before}){space})?(?:(?:{phrases.only}){space})?(?:{place}|{phrases.for_now}){end}"
         rf"(?: (?:{phrases.only})(?=[,.!;:]|$))?(?P<after>,?{space}(?:{phrases.widening_after}){edge})?"
     )
+
+
+@cache
+def compile_latin_hint() -> re.Pattern[str]:
+    """Return a pattern of words that every limit in these languages has. Most sentences then need only one search."""
+    cores = "|".join(f"{each.rest_of_this}|{each.in_this}|{each.for_now}" for each in _LATIN_PHRASES)
+    return re.compile(rf"(?<!\w)(?:{cores})")
 
 
 @cache

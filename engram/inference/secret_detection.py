@@ -25,6 +25,7 @@ _SAID = re.compile(  # any word can be a password, if the sentence says so and e
 )
 _IN_URL = re.compile(r"://[^\s:/@]{0,99}+:([^\s/@]{4,99}+)@")
 _RECOVERY_PHRASE = re.compile(r"(?<![\w'])[a-z]{3,8}+(?> [a-z]{3,8}+\b){11,}+")
+_INNER_RECOVERY_WORDS = re.compile(r" (?>[a-z]{3,8}+ ){10}")  # much faster to rule out: it begins with a literal
 _KNOWN_FORM = re.compile(  # a card, a social security number, a recovery, licence or wallet key, or a known prefix
     r"(?:[2-6]\d{3}(?:[ -]?\d){11,12}|\d{3}-\d\d-\d{4}|(?:\d{6}-){7}\d{6}|(?:[A-Z\d]{5}-){4}[A-Z\d]{5}|0x[\da-f]{64})(?![\w-])"
     r"|(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[pousr]_|github_pat_|glpat-|xox.-|xapp-|hf_|npm_|pypi-|gsk_|xai-|dop_v1_|shpat_"
@@ -73,7 +74,7 @@ _NO_VALUE = re.compile(
 )
 _LOGIN_AS_ATTRIBUTE = re.compile(r"(?i)\blog-?in (?!(?:is|was|for|to|as|with|details|info|data)\b)(?=[a-z]++ [a-z])")
 """In "the login page fails", the word announces no value."""
-_DIGIT = re.compile(r"\d(?:(?<=\S.)|(?=\S\S))[\w!@#$%&*+~-]*+", re.ASCII)
+_DIGIT = re.compile(r"[0-9](?:(?<=\S.)|(?=\S\S))[\w!@#$%&*+~-]*+", re.ASCII)
 _REVERSED_START = re.compile(r"^(?>[A-Za-z_!@#$%&*+~-]|\.(?=[A-Za-z]{3}))*+")
 _RANDOM = re.compile(r"(?=.{16})(?:(?>.*?(?:[A-Za-z](?=\d)|\d(?=[A-Za-z])|[a-z](?=[A-Z](?![a-z]{2}))))){5}")
 _SHORT_NUMBER = re.compile(r"(?!\d*00$|20[0-3]\d$)[*#]?(?:\d{4,8}|\d\d(?:-\d\d?){2}|(?=.{5,6}$)[A-D]?\d++[A-Z]\d*+)#?$")
@@ -132,8 +133,9 @@ def find_secrets(text: str) -> Iterator[str]:
         text = f"{text[:EDGE_CHARACTERS]}\n{text[-EDGE_CHARACTERS:]}"
     if is_typed := len(text) <= TYPED_CHARACTERS_MAX:
         text = _translate_label(text)
-        yield from (each for each in _RECOVERY_PHRASE.findall(text) if _is_recovery_phrase(each, text))
-        yield from _CARD_CODE.findall(text)
+        phrases = _RECOVERY_PHRASE.findall(text) if _INNER_RECOVERY_WORDS.search(text) else ()
+        yield from (each for each in phrases if _is_recovery_phrase(each, text))
+        yield from _CARD_CODE.findall(text) if "cv" in text.lower() else ()
     yield from filter(None, map(str.strip, _PRIVATE_KEY.findall(text)))
     is_said = any(map(text.lower().__contains__, ("passw", "passp", "passc", "pw", "security ")))  # much faster
     said = [match[match.lastindex or 0] for match in _SAID.finditer(text)] if is_said else []

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from engram.cli.ignore_rules import compile_glob
-from engram.inference.instruction_scope import SCOPE_PHRASES, compile_limit
+from engram.inference.instruction_scope import SCOPE_PHRASES, compile_latin_hint, compile_limit
 from engram.learning.model_check import load_cases
 from engram.recall.files.selection import compile_name_pattern
 from engram.recall.look_up.arguments import LookUp
@@ -19,6 +19,7 @@ from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
     "engram.cli.ignore_rules.compile_glob": [compile_glob(each, ignores_case=True) for each in ("**/*.log", "/a/**/b")],
+    "engram.inference.instruction_scope.compile_latin_hint": [compile_latin_hint()],
     "engram.inference.instruction_scope.compile_limit": [compile_limit(language) for language in SCOPE_PHRASES],
     "engram.learning.model_check._matches": [
         re.compile(pattern, re.IGNORECASE)

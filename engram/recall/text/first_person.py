@@ -1,7 +1,7 @@
 """Whether a text is about its author: "my rent", "where did we stay?"; "the capital of Peru" is not."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from engram.recall.text.text_cache import cache_by_text
@@ -74,9 +74,11 @@ def remove_whole_person(text: str) -> str | None:
     return rest if count else None
 
 
-def has_first_person(text_words: Iterable[str]) -> bool:
+def has_first_person(text_words: Collection[str]) -> bool:
     """Return whether words of `terms.words` have "I", "my", "we" or the like."""
-    return not _FIRST_PERSON_WORDS.isdisjoint(word.partition("'")[0] for word in text_words)
+    if not _FIRST_PERSON_WORDS.isdisjoint(text_words):
+        return True
+    return not _FIRST_PERSON_WORDS.isdisjoint(word.partition("'")[0] for word in text_words if "'" in word)
 
 
 def _has_self_reference(plain: str, text_words: Sequence[str]) -> bool:

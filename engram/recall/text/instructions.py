@@ -417,11 +417,17 @@ def _split_sentences(text: str) -> Sequence[Sentence]:
 def _find_instruction_sentences(text: str) -> Sequence[Sentence]:
     """Return the sentences of a message that are the user's own standing instructions."""
     sentences = _split_sentences(text)
+    candidates = set(filter(_is_instruction, sentences))
+    return _select_own_instructions(sentences, candidates) if candidates else ()
+
+
+def _select_own_instructions(sentences: Sequence[Sentence], candidates: Collection[Sentence]) -> Sequence[Sentence]:
+    """Return the candidates that the other sentences do not show to be pasted, quoted, or part of a task."""
     instructions: list[Sentence] = []
     follows_task = follows_unknown = False
     for sentence in sentences:
         is_own = not follows_task or _opens_with_filler(sentence.plain)
-        if is_own and _is_instruction(sentence):
+        if is_own and sentence in candidates:
             # What is not known to be a mere remark may set up a game or a role, whose rules must not reach other conversations.
             is_local = sentence.is_local or (follows_unknown and not _CHANGE_OF_SUBJECT.match(sentence.plain))
             instructions.append(sentence._replace(is_local=is_local))
@@ -489,10 +495,12 @@ def _is_lead_in(plain: str) -> bool:
 
 
 def _is_instruction(sentence: Sentence) -> bool:
-    if len(sentence.text) > SENTENCE_CHARACTERS_MAX or has_secret(sentence.text):
+    if len(sentence.text) > SENTENCE_CHARACTERS_MAX:
         return False
     is_lasting = _has_known_wording(sentence) or _holds_from_now_on(sentence)
-    return is_lasting and bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
+    if not is_lasting or has_secret(sentence.text):
+        return False
+    return bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
 
 
 def _has_known_wording(sentence: Sentence) -> bool:

@@ -5,8 +5,8 @@ writes its weights. The reply counts, too: a model has understood the plea if it
 """
 
 import re
+from array import array
 from functools import lru_cache
-from itertools import pairwise
 from pathlib import Path
 from typing import Final
 from zlib import crc32
@@ -47,17 +47,26 @@ _FRAME_WORDS: Final = frozenset(
 )
 """With only these around the phrase, a message tells nothing itself: "Please keep that off the record"."""
 
-_SENTENCE_END = re.compile(r"(?<=[.!?\n])\s{1,9}+(?=\S)")
-_weights = memoryview(FILE.read_bytes()).cast("b")
+_TEXT_START: Final = 1
+"""The bucket that the first word is paired with."""
+
+_SENTENCE_END = re.compile(r"\s(?<=[.!?\n]\s)\s{0,8}+(?=\S)")
+_user_weights = array("b", FILE.read_bytes()[:BUCKETS])
+_reply_weights = array("b", FILE.read_bytes()[BUCKETS:])
 
 
 def is_off_the_record(text: str) -> bool:
     """Return whether a user's message says near its start that it is off the record, and tells something."""
-    match = _OFF_THE_RECORD.search(text, 0, CHARACTERS_MAX)
+    match = _find_off_the_record(text)
     if match is None:
         return False
     rest = text[: match.start()] + text[match.end() : match.end() + CHARACTERS_MAX]
     return not _FRAME_WORDS.issuperset(split_words(rest))
+
+
+def _find_off_the_record(text: str) -> re.Match[str] | None:
+    start = text[:CHARACTERS_MAX]
+    return _OFF_THE_RECORD.search(start) if "record" in start.lower() else None
 
 
 def rate_plea(text: str, role: Role) -> int:
@@ -66,7 +75,7 @@ def rate_plea(text: str, role: Role) -> int:
         return _rate_text(text, role)
     if role != "user":
         return 0
-    if _OFF_THE_RECORD.search(text, 0, CHARACTERS_MAX):
+    if _find_off_the_record(text):
         return RATING_MAX
     ratings = [_rate_text(each, role) - SENTENCE_DISCOUNT for each in _split_edges(text) if each != text]
     if len(text) <= CHARACTERS_MAX:
@@ -87,18 +96,25 @@ def _split_edges(text: str) -> list[str]:
 
 
 def _rate_text(text: str, role: Role) -> int:
-    weights = _weights[BUCKETS:] if role == "assistant" else _weights
+    weights = _reply_weights if role == "assistant" else _user_weights
     features, value = extract_features(text, role)
-    eighths = weights[0] + value * sum(map(weights.__getitem__, features))
+    eighths = weights[0] + value * sum([weights[feature] for feature in features])
     return min(max(NEUTRAL + round(eighths / 2), 0), RATING_MAX)
 
 
 def extract_features(text: str, role: Role) -> tuple[set[int], float]:
     """Return the buckets of a text, and how much each counts: less in a longer text, and little in a bare acknowledgement."""
     words = split_words(text[:REPLY_CHARACTERS] if role == "assistant" else text)
-    spellings, meanings = zip((1, 1), *map(_hash_word, words), strict=True)
-    pairs = [(31 * first + second) % BUCKETS for hashes in (spellings, meanings) for first, second in pairwise(hashes)]
-    features = {*spellings, *meanings, *pairs} - {0}
+    features = {_TEXT_START}
+    last_spelling = last_meaning = _TEXT_START
+    for spelling, meaning in map(_hash_word, words):
+        features.add(spelling)
+        features.add(meaning)
+        features.add((31 * last_spelling + spelling) % BUCKETS)
+        features.add((31 * last_meaning + meaning) % BUCKETS)
+        last_spelling = spelling
+        last_meaning = meaning
+    features.discard(0)
     return features, max(len(features), 16 if role == "assistant" else 1) ** -0.5
 
 

@@ -58,7 +58,7 @@ _TIME_WORDS = frozenset(
 def is_question(text: str) -> bool:
     """Whether a message asks something, so that the next one may hold the answer."""
     end = text[-QUESTION_TAIL_CHARS:]
-    return any(mark in end for mark in _QUESTION_MARKS)
+    return any(map(end.__contains__, _QUESTION_MARKS))
 
 
 def has_question_mark(text: str) -> bool:
@@ -90,13 +90,16 @@ def identify_speaker(name: str | None, text: str, role: Role) -> str:
     "" for systems and tools: in a query these words mostly mean other things.
     """
     if name is None:
-        name = extract_speaker_prefix(text) or (role if role in _SPEAKING_ROLES else "")
+        name = extract_speaker_prefix(text)
+        if not name:
+            return role if role in _SPEAKING_ROLES else ""
     return " ".join(split_words(name[:NAME_CHARS_MAX]))
 
 
 def extract_speaker_prefix(text: str) -> str:
     """Return the name of the speaker at the beginning of a text, as it is written; "" if there is none."""
-    match = _SPEAKER.match(text[:NAME_CHARS_MAX])
+    start = text[:NAME_CHARS_MAX]
+    match = _SPEAKER.match(start) if ": " in start else None
     return "" if match is None else match.group()
 
 

@@ -19,6 +19,7 @@ OPENING_CHARS: Final = 600
 
 _space = re.compile(r"\s")
 _camel_case_boundary = re.compile(r"[A-Z](?:(?<=[a-z].)|(?=[A-Z][a-z]{2}))")
+_from_boundary_on = re.compile(rf"{_camel_case_boundary.pattern}[A-Za-z0-9]*")
 _name = re.compile(r"[A-Za-z][A-Za-z0-9]+")
 _name_word = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 
@@ -51,14 +52,15 @@ def split_words_by_weight(text: str, role: Role) -> WeightedWords:
 
 def split_camel_case_names(text: str) -> list[str]:
     """Return the words inside names that are written with capitals, lower-case: parse, user and name of `parseUserName`."""
-    return (
-        [word.lower() for name in _iter_camel_case_names(text) for word in _name_word.findall(name)]
-        if _camel_case_boundary.search(text)
-        else []
-    )
+    return [word.lower() for name in _iter_camel_case_names(text) for word in _name_word.findall(name)]
 
 
 def _iter_camel_case_names(text: str) -> Iterator[str]:
-    for match in _name.finditer(text):
-        if match.end() - match.start() <= WORD_CHARS_MAX and _camel_case_boundary.search(match[0]):
-            yield match[0]
+    """Such names are rare, so only the pieces between spaces that have a boundary are read."""
+    end = 0
+    for piece in _from_boundary_on.finditer(text):
+        start = max(end, text.rfind(" ", end, piece.start()))
+        end = piece.end()
+        for match in _name.finditer(text, start, end):
+            if match.end() - match.start() <= WORD_CHARS_MAX and _camel_case_boundary.search(match[0]):
+                yield match[0]

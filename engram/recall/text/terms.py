@@ -101,7 +101,8 @@ _COMBINING_MARKS = _build_character_class(
 )
 _LETTERS = rf"[^\W_]+(?:[{_COMBINING_MARKS}]+[^\W_]*)*"
 _SPACE = re.compile(r"\s")
-_ASCII_WORD = re.compile(r"[^\W_]+(?:'[^\W_]+)*")
+_OUTER_APOSTROPHE = re.compile(r"'(?:(?![a-z0-9])|(?<![a-z0-9]'))")
+_SEPARATORS_TO_SPACES = bytes(byte if chr(byte).isalnum() or chr(byte) == "'" else ord(" ") for byte in range(256))
 _WORD = re.compile(rf"{_LETTERS}(?:'{_LETTERS})*")
 # Han and Kana say something one by one; the others' letters only in pairs.
 _IDEOGRAPHS = "\u3005-\u3007\u3041-\u30ff\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"
@@ -260,8 +261,10 @@ def _split_into_chunks(text: str) -> Iterator[str]:
 
 def _split_chunk_into_words(text: str) -> list[str]:
     plain = text.lower().replace("’", "'")  # noqa: RUF001 - the typographic apostrophe
-    if plain.isascii():
-        return _ASCII_WORD.findall(plain)
+    if plain.isascii():  # the same words as `_WORD` finds, in a third of the time
+        if "'" in plain:
+            plain = _OUTER_APOSTROPHE.sub(" ", plain)
+        return plain.encode().translate(_SEPARATORS_TO_SPACES).decode().split()
     plain = unicodedata.normalize("NFKC", plain).lower()
     text_words = _WORD.findall(plain)
     return _split_unspaced_scripts(text_words) if UNSPACED.search(plain) else text_words
@@ -320,17 +323,17 @@ def count_terms(text_words: Sequence[str], dates: Sequence[int]) -> TermCounts:
     In another language than English a word also gets its term in that language, if it differs; the length stays the same. Both are needed,
     as a query of a word or two may be taken for English. So are all stems that it can have in the languages that its letters allow.
     """
-    plain = [*dates, *hash_terms(text_words)]
-    counts = Counter(plain[:PART_WORDS])
-    for start in range(PART_WORDS, len(plain), PART_WORDS):
-        counts.update(plain[start : start + PART_WORDS])
+    counts = Counter([*dates, *map(_english.__getitem__, text_words[:PART_WORDS])])
+    for start in range(PART_WORDS, len(text_words), PART_WORDS):
+        counts.update(map(_english.__getitem__, text_words[start : start + PART_WORDS]))
+    length = len(dates) + len(text_words) - counts.pop(NO_TERM, 0)
     language = detect_language(text_words, ROW_MARKERS_MIN)
     own, english = _tables[language], _english
     if own is not english:
         counts.update(own[word] for word in text_words if own[word] not in (NO_TERM, english[word]))
     if languages := alphabets.possible_languages(text_words):
         counts.update(term for word in text_words for term in _alternative_terms(word, languages, own))
-    return TermCounts(counts, len(plain))
+    return TermCounts(counts, length)
 
 
 def extract_query_terms(text: str, *, words_max: int) -> dict[str, int]:

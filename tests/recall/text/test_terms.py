@@ -159,3 +159,8 @@ def test_the_terms_of_a_long_text_are_counted_as_if_at_once() -> None:
 
     assert list(row.counts.items()) == list(Counter([7, *hash_terms(text_words)]).items())
     assert row.length == len(text_words) + 1
+
+
+@given(st.text(st.sampled_from("aZ1'_ ") | st.characters(max_codepoint=127)))
+def test_an_ascii_text_has_the_same_words_as_beside_other_letters(text: str) -> None:
+    assert [*split_words(text), "é"] == split_words(f"{text} é")
