@@ -111,7 +111,7 @@ async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, 
             await may_go_on.wait()
         return result
 
-    for name in ("recall_delta", "message_labels", "record_changes", "file_head_changes"):
+    for name in ("recall_delta", "recall_deltas", "message_labels", "record_changes", "file_head_changes"):
         monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
     if isinstance(cache, RecallModels):
         monkeypatch.setattr(node.store, "run_query", partial(hold_first_result, node.store.run_query))

@@ -10,6 +10,9 @@ from engram.projections.primary.rows import RecallBlob, SessionRow
 from engram.projections.primary.schema import FORGET_BLOB, UNSEALED_ROWS_MIN
 from engram.projections.state_machine.state import PRESENT
 
+RESTING_SESSIONS_MAX: Final = 64
+"""Of one page. A longer list would go out of date while it is worked off: a search saves the indexes that it builds."""
+
 _BLOBS: Final = """
 WITH requested (key) AS (VALUES (?))
 SELECT key, next_ordinal, vectors_index, deletions, data
@@ -24,6 +27,7 @@ _IS_AT_REST: Final = f"""
 s.session_key > :after AND s.session_key <= :up_to AND message_count > 0
 AND (next_ordinal - sealed_ordinal) * {UNSEALED_ROWS_MIN} >= next_ordinal
 AND updated_index <= iif(sealed_ordinal = 0 AND pending_embeddings = 0, :unsaved_index, :saved_index)
+ORDER BY s.session_key LIMIT :limit
 """
 """Indexing one message takes about as long as saving the index of UNSEALED_ROWS_MIN."""
 
@@ -66,10 +70,13 @@ def find_grown_sessions(connection: Connection, divisor: int, limit: int) -> lis
 
 
 def find_resting_sessions(connection: Connection, rest: RestIndexes, after: int, count: int) -> SessionPage:
-    """Return those of the `count` sessions after a key that are at rest, with messages beyond their saved index.
+    """Return the first of the `count` sessions after a key that are at rest, with messages beyond their saved index.
 
     An index of the table for this would slow every write.
     """
     (last_key,) = connection.execute(_PAGE_END, (after, count - 1)).fetchone() or (None,)
-    values = {**rest._asdict(), "after": after, "up_to": last_key or PRESENT}
-    return SessionPage(sessions_where(connection, _IS_AT_REST, values), last_key)
+    values = {**rest._asdict(), "after": after, "up_to": last_key or PRESENT, "limit": RESTING_SESSIONS_MAX}
+    sessions = sessions_where(connection, _IS_AT_REST, values)
+    if len(sessions) == RESTING_SESSIONS_MAX:
+        last_key = sessions[-1].session_key
+    return SessionPage(sessions, last_key)

@@ -1,5 +1,6 @@
 """Reads messages as a recall index needs them: there, the reply to a private message has the mark, too."""
 
+from collections.abc import Sequence
 from typing import Final
 
 from engram.chat_formats.look_ups import list_app_calls
@@ -28,3 +29,12 @@ def recall_delta(connection: Connection, session_key: int, *, next_ordinal: int,
     with queries.snapshot(connection):
         messages = recall_page(connection, session_key, next_ordinal, ORDINAL_END)
         return RecallDelta(messages, queries.vectors_after(connection, session_key, vectors_index))
+
+
+def recall_deltas(connection: Connection, cursors: Sequence[tuple[int, int, int]]) -> list[RecallDelta]:
+    """Return the `recall_delta` for each session key, next ordinal and vectors index."""
+    with queries.snapshot(connection):
+        return [
+            recall_delta(connection, session_key, next_ordinal=next_ordinal, vectors_index=vectors_index)
+            for session_key, next_ordinal, vectors_index in cursors
+        ]

@@ -87,6 +87,15 @@ class IndexCursors(NamedTuple):
             and self.deletions >= session.deletions
         )
 
+    def advance(self, session: SessionRow, delta: RecallDelta) -> "IndexCursors":
+        """Return the cursors after the last delta, which was read later than the session row."""
+        next_ordinal = delta.messages[-1].ordinal + 1 if delta.messages else self.next_ordinal
+        return IndexCursors(
+            max(next_ordinal, session.next_ordinal),
+            max(self.vectors_index, session.vectors_index),
+            max(self.deletions, session.deletions),
+        )
+
 
 @dataclass(slots=True)
 class CachedIndex:
@@ -96,6 +105,9 @@ class CachedIndex:
     cursors: IndexCursors
     removal_count: int = 0
     """How often deleted messages were removed since the last search."""
+
+
+_Page: TypeAlias = list[tuple[SessionRow, CachedIndex]]
 
 
 class _IndexLoad:
@@ -120,6 +132,30 @@ class _IndexLoad:
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
                     await self._is_awaited.wait()
+
+
+class _SharedSlice:
+    """Deltas of several indexes, to be folded in one job."""
+
+    def __init__(self) -> None:
+        self._deltas: list[tuple[SessionIndex, RecallDelta]] = []
+        self._rows = 0
+        self._chars = 0
+        self._vectors = 0
+
+    @property
+    def is_full(self) -> bool:
+        return self._rows >= SLICE_ROWS or self._chars >= SLICE_CHARS or self._vectors >= SLICE_VECTORS
+
+    def add(self, index: SessionIndex, delta: RecallDelta) -> None:
+        self._deltas.append((index, delta))
+        self._rows += len(delta.messages)
+        self._chars += sum(message.characters for message in delta.messages)
+        self._vectors += len(delta.vectors)
+
+    def fold(self) -> None:
+        for index, delta in self._deltas:
+            index.fold(delta)
 
 
 class IndexCache(SessionCache[CachedIndex], IndexThread):
@@ -155,17 +191,33 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
         return cached
 
     async def load_uncached(self, sessions: Sequence[SessionRow]) -> list[CachedIndex]:
-        """Return indexes that are the caller's own, at least as recent as the session rows."""
-        loading = _IndexLoad(None)
+        """Return indexes of short sessions that are the caller's own, at least as recent as the session rows.
+
+        Many sessions share a query, and a job of the thread: handing one over takes as long as indexing a few messages.
+        """
         indexes = await self._open_stored_indexes(sessions)
-        for session, each in zip(sessions, indexes, strict=True):
-            if not each.cursors.is_current_for(session):
-                stored_count = each.cursors.next_ordinal
-                await self._catch_up(each, session, loading)
-                if each.cursors.next_ordinal - stored_count >= min(stored_count, PERSIST_ROWS_MIN):
-                    await self._queue_for_persistence(session.session_key, each, loading)
-                await asyncio.sleep(0)  # a short session is read and folded in the event loop
+        for page in _split_outdated_into_pages(sessions, indexes):
+            unsaved = {session.session_key: each for session, each in page if _is_worth_saving(each.cursors, session)}
+            await self._catch_up_together(page)
+            if self._persist is not None and unsaved:
+                for session_key, blob in (await self.run([], _serialize_all, unsaved)).items():
+                    await self._persist(session_key, blob)
         return indexes
+
+    async def _catch_up_together(self, page: _Page) -> None:
+        """Like `_catch_up`, for indexes that nobody else has."""
+        deltas = await self._reads.recall_deltas(
+            [(session.session_key, each.cursors.next_ordinal, each.cursors.vectors_index) for session, each in page]
+        )
+        slices = [_SharedSlice()]
+        for (session, each), delta in zip(page, deltas, strict=True):
+            each.cursors = each.cursors.advance(session, delta)
+            for part in split_delta(delta):
+                if slices[-1].is_full:
+                    slices.append(_SharedSlice())
+                slices[-1].add(each.index, part)
+        for shared in slices:
+            await self._run_slice(self.run([], shared.fold))
 
     async def get_without_caching(self, session: SessionRow) -> CachedIndex:
         """Like `get_current`, but an index that is not in the cache is neither added to it nor stored."""
@@ -248,26 +300,49 @@ class IndexCache(SessionCache[CachedIndex], IndexThread):
             next_ordinal += PAGE_ROWS
         delta = await self._reads.recall_delta(key, next_ordinal=next_ordinal, vectors_index=cursors.vectors_index)
         await self._fold_in_slices(key, cached.index, delta, loading)
-        if delta.messages:
-            next_ordinal = delta.messages[-1].ordinal + 1
-        cached.cursors = IndexCursors(
-            max(next_ordinal, session.next_ordinal),
-            max(cursors.vectors_index, session.vectors_index),
-            max(cursors.deletions, session.deletions),
-        )
+        cached.cursors = cursors.advance(session, delta)
 
     async def _fold_in_slices(
         self, session_key: int, index: SessionIndex, delta: RecallDelta, loading: _IndexLoad
     ) -> None:
-        now_s = asyncio.get_running_loop().time
         for part in split_delta(delta):
-            began_s, request_count = now_s(), self._count_requests()
             run = self.run_inline_if_idle if _is_small_delta(part) else self.run
-            await run([session_key], index.fold, part)
-            worked_s = now_s() - began_s
+            await self._run_slice(run([session_key], index.fold, part), loading)
+
+    async def _run_slice(self, work: Awaitable[None], loading: _IndexLoad | None = None) -> None:
+        """Do the work, and then leave as much time to the requests that have arrived meanwhile."""
+        now_s = asyncio.get_running_loop().time
+        began_s, request_count = now_s(), self._count_requests()
+        await work
+        worked_s = now_s() - began_s
+        if loading is not None:
             await loading.pause_after_slice(worked_s)
-            if self._count_requests() != request_count:
-                await asyncio.sleep(worked_s)
+        if self._count_requests() != request_count:
+            await asyncio.sleep(worked_s)
+
+
+def _split_outdated_into_pages(sessions: Sequence[SessionRow], indexes: Sequence[CachedIndex]) -> Iterator[_Page]:
+    """Yield the indexes that are behind their sessions, for about PAGE_ROWS messages at a time."""
+    page: _Page = []
+    rows = 0
+    for session, each in zip(sessions, indexes, strict=True):
+        if not each.cursors.is_current_for(session):
+            page.append((session, each))
+            rows += session.message_count  # all of them may have new vectors
+        if rows >= PAGE_ROWS:
+            yield page
+            page = []
+            rows = 0
+    if page:
+        yield page
+
+
+def _is_worth_saving(stored: IndexCursors, session: SessionRow) -> bool:
+    return session.next_ordinal - stored.next_ordinal >= min(stored.next_ordinal, PERSIST_ROWS_MIN)
+
+
+def _serialize_all(indexes: Mapping[int, CachedIndex]) -> dict[int, RecallBlob]:
+    return {key: RecallBlob(*each.cursors, each.index.to_bytes()) for key, each in indexes.items()}
 
 
 def _open_blobs(sessions: Sequence[SessionRow], blobs: Mapping[int, RecallBlob]) -> list[CachedIndex]:

@@ -40,6 +40,9 @@ QUIET_S = 1.0
 QUEUE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of indexes that searches had to build and that are not stored yet. Further ones are not stored, but built again when needed."""
 
+BATCH_BYTES = 128 * 1024
+"""Queued indexes share a transaction until it has this size: writes wait for it."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -69,9 +72,17 @@ class IndexSaveQueue:
         """Store the queued indexes."""
         self._has_queued.clear()
         while self._queue:
+            await self._blobs.save_recall_blobs(self._take_batch())
+
+    def _take_batch(self) -> list[tuple[int, RecallBlob]]:
+        batch: list[tuple[int, RecallBlob]] = []
+        batch_bytes = 0
+        while self._queue and batch_bytes < BATCH_BYTES:
             session_key, blob = self._queue.popleft()
-            self._queue_bytes -= len(blob.data)
-            await self._blobs.save_recall_blob(session_key, blob)
+            batch.append((session_key, blob))
+            batch_bytes += len(blob.data)
+        self._queue_bytes -= batch_bytes
+        return batch
 
 
 class IndexPersister:

@@ -40,6 +40,10 @@ class GrowableArray(Generic[T]):
 
     def extend(self, values: npt.ArrayLike) -> None:
         """Append `values`, which must fit the column's type."""
+        if not len(self._data):  # without headroom: most sessions are indexed in one step, and never grow
+            self._data = self.array = np.array(values, self._data.dtype, order="C")
+            self._owned = True
+            return
         added = np.asarray(values, self._data.dtype)
         size = len(self.array) + len(added)
         if size > len(self._data) or not self._owned:
@@ -180,18 +184,21 @@ def find_tail_matches(query: Uint32s, terms: Uint32s, rows: Numbers, counts: Uin
 
 def _merge_tail(sealed: SealedPostings, tail_terms: Uint32s, tail_rows: Uint32s, tail_counts: Uint8s) -> SealedPostings:
     """Return `sealed` with the tail's postings inserted after those of the same term."""
-    order = np.argsort(tail_terms, kind="stable")
+    row_type = np.uint32 if tail_rows[-1] >= UINT16_ROWS_MAX else np.uint16
+    order = tail_terms.argsort(kind="stable")
     tail_terms, tail_rows, tail_counts = tail_terms[order], tail_rows[order], tail_counts[order]
-    new_terms, new_sizes = np.unique(tail_terms, return_counts=True)
+    (new_offsets,) = np.concatenate(([True], tail_terms[1:] != tail_terms[:-1], [True])).nonzero()
+    new_terms = tail_terms[new_offsets[:-1]]
+    if not len(sealed.terms):
+        return SealedPostings(new_terms, new_offsets.astype(np.uint32), tail_rows.astype(row_type), tail_counts)
     terms = _sorted_union(sealed.terms, new_terms)
     sizes = np.zeros(len(terms), np.int64)
     sizes[terms.searchsorted(sealed.terms)] = np.diff(sealed.offsets)
-    sizes[terms.searchsorted(new_terms)] += new_sizes
+    sizes[terms.searchsorted(new_terms)] += np.diff(new_offsets)
     offsets = np.zeros(len(terms) + 1, np.uint32)
     np.cumsum(sizes, out=offsets[1:])
     ends = sealed.offsets[sealed.terms.searchsorted(tail_terms, side="right")].astype(np.intp)
-    wide = int(tail_rows.max()) >= UINT16_ROWS_MAX
-    rows = sealed.rows.astype(np.uint32 if wide else np.uint16, copy=False)
+    rows = sealed.rows.astype(row_type, copy=False)
     return SealedPostings(terms, offsets, np.insert(rows, ends, tail_rows), np.insert(sealed.counts, ends, tail_counts))
 
 

@@ -6,11 +6,12 @@ from itertools import count
 import pytest
 
 from engram.events import Chunk, MessageAppended, MessageDeleted, MessageEmbedded
+from engram.projections.primary import recall_blobs
 from engram.projections.primary.recall_blobs import SessionPage
 from engram.projections.primary.schema import UNSEALED_ROWS_MIN
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index import persistence
-from engram.recall.index.cache import PERSIST_ROWS_MIN, IndexCache
+from engram.recall.index.cache import PAGE_ROWS, PERSIST_ROWS_MIN, SLICE_ROWS, IndexCache
 from engram.recall.index.persistence import REST_S, IndexPersister, IndexSaveQueue
 from engram.recall.index.session import SessionIndex
 from engram.util.clock import SystemClock
@@ -141,6 +142,33 @@ async def test_an_index_that_a_search_had_to_build_is_saved_unless_it_is_short(m
     await memory.saves.flush()
 
     assert [await memory.count_saved(each) for each in "ab"] == [PERSIST_ROWS_MIN, 0]
+
+
+async def test_sessions_that_are_indexed_together_are_saved_as_if_each_were_indexed_alone(memory, monkeypatch) -> None:
+    monkeypatch.setattr(persistence, "BATCH_BYTES", 2_000)
+    sizes = [1, SLICE_ROWS + 1, 2, PAGE_ROWS // 2, PAGE_ROWS // 2, 3, 4]
+    for number, size in enumerate(sizes):
+        await memory.add(str(number), size)
+    sessions = [await memory.store.session(str(number), "default") for number in range(len(sizes))]
+    alone = {
+        each.session_key: await memory.indexes.serialize(
+            each.session_key, await memory.indexes.get_without_caching(each)
+        )
+        for each in sessions
+    }
+
+    await memory.indexes.load_uncached(sessions)
+    await memory.saves.flush()
+
+    assert await memory.store.recall_blobs(list(alone)) == alone
+
+
+async def test_one_round_saves_more_resting_chats_than_a_page_lists(memory, monkeypatch) -> None:
+    monkeypatch.setattr(recall_blobs, "RESTING_SESSIONS_MAX", 2)
+    for session_id in "abcde":
+        await memory.add(session_id, 1)
+
+    assert await memory.run_rounds(3) == [0, 5, 0]
 
 
 async def test_saving_goes_on_until_it_is_cancelled(memory) -> None:
