@@ -1,0 +1,40 @@
+"""Requests with their answers, from public conversations."""
+
+from collections.abc import Iterator
+from itertools import pairwise
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from benchmarks.recall.datasets import Conversation, load_conversations
+
+KINDS: Final = ("assistant", "short")
+"""Requests to a chat model with its long answers, from LongMemEval; and friends who chat, from LoCoMo."""
+
+
+class Exchange(NamedTuple):
+    """The two texts of a turn."""
+
+    request: str
+    answer: str
+
+
+def load_exchanges(kind: str, folder: Path) -> list[Exchange]:
+    """Return the exchanges of one of `KINDS`, in order. No request repeats: a cache would have its vector.
+
+    Raises:
+        FileNotFoundError: The data is not in `folder`.
+    """
+    name, pair = ("LongMemEval", _pair_by_role) if kind == "assistant" else ("LoCoMo", _pair_without_names)
+    exchanges = (exchange for each in load_conversations(name, folder) for exchange in pair(each))
+    return list({exchange.request: exchange for exchange in exchanges}.values())
+
+
+def _pair_by_role(conversation: Conversation) -> Iterator[Exchange]:
+    for first, second in pairwise(conversation.messages):
+        if (first.role, second.role) == ("user", "assistant") and first.session == second.session:
+            yield Exchange(first.text, second.text)
+
+
+def _pair_without_names(conversation: Conversation) -> Iterator[Exchange]:
+    texts = [message.text.partition(": ")[2] for message in conversation.messages]
+    return map(Exchange, texts[::2], texts[1::2])
