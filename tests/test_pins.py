@@ -115,6 +115,7 @@ def test_the_pins_are_for_the_pythons_that_make_and_the_packages_name() -> None:
         ("3.12", "win32", "AMD64", "10.0.22631", True),
         ("3.12", "darwin", "arm64", "Darwin Kernel Version 23.0.0: Fri Sep 15", True),
         ("3.12", "darwin", "arm64", "Darwin Kernel Version 22.6.0: Wed Jul  5", False),
+        ("3.12", "darwin", "arm64", "", False),
         ("3.12", "darwin", "x86_64", "Darwin Kernel Version 23.0.0: Fri Sep 15", False),
     ],
 )
