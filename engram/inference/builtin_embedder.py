@@ -26,7 +26,7 @@ from engram.inference.chunking import split_text
 from engram.inference.code_fences import strip_fenced_code
 from engram.inference.embedder import l2_normalize
 from engram.inference.lexicon import MEANING_WEIGHTS, get_lexicon
-from engram.inference.pretrained.tensors import SafetensorsFile
+from engram.inference.pretrained.tensors import SafetensorsFile, StoredTensor
 from engram.inference.subword_tokenizer import create_encoder
 from engram.processes.shared_memory import create_shared_memory
 
@@ -71,6 +71,9 @@ _SPECIAL_TOKEN = re.compile("</?s>|<unk>|\u2581")
 
 Vectors = npt.NDArray[np.float32]
 
+StoredVectors = npt.NDArray[np.float32 | np.float16]
+"""Both give the same results. float16 is as in the file, and slower to read."""
+
 PackedTokenIds = bytes
 """Token ids, 16 bits each. A list of integers is scattered in memory, and gathering it takes longer than summing the vectors."""
 
@@ -105,14 +108,23 @@ def get_token_matrix() -> SharedTokenMatrix:
     return SharedTokenMatrix.load()
 
 
+_given_matrix: StoredVectors | None = None
+
+
+def use_token_matrix(matrix: StoredVectors) -> None:
+    """Let the embedders that this process creates from now on use `matrix`, so that it loads no copy of its own."""
+    global _given_matrix  # noqa: PLW0603 - `get_builtin_embedder` is called from all over a process
+    _given_matrix = matrix
+
+
 class BuiltinEmbedder:
     """Embeds texts on the CPU, a short one in about 30 microseconds. Any thread may call it."""
 
     model = MODEL
     dimension = DIMENSION
 
-    def __init__(self, weights: SharedTokenMatrix | None = None) -> None:
-        """Load the tokenizer, and the matrix unless another process has, in about 0.15 s.
+    def __init__(self) -> None:
+        """Load the tokenizer, and the matrix unless this process has one, in about 0.15 s.
 
         Raises:
             ConfigError: A file is missing, or holds something else.
@@ -120,7 +132,7 @@ class BuiltinEmbedder:
         self._encode = create_encoder(TOKENIZER_FILE.read_text("utf-8"))
         [self._separator_id] = self._encode(TEXT_SEPARATOR)
         self._blank_ids = _pack_token_ids(self._encode("a ")[1:])
-        self._matrix = (weights or get_token_matrix()).matrix
+        self._matrix = get_token_matrix().matrix if _given_matrix is None else _given_matrix
         self._lexicon = get_lexicon()
         self._word_cache: dict[str, PackedTokenIds] = {}
 
@@ -184,7 +196,7 @@ class BuiltinEmbedder:
             [len(ids) // TOKEN_BYTES for ids in token_ids]
         )
         translated_vector = l2_normalize(
-            token_weights @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0)
+            token_weights @ self._read_vectors(np.frombuffer(b"".join(token_ids), np.uint16))
         )
         return l2_normalize(
             translated_vector + np.float32(max(TOKEN_VECTOR_WEIGHT_MIN, 1 / foreign_score)) * token_vector
@@ -245,18 +257,21 @@ class BuiltinEmbedder:
     def _sum_token_vectors(self, tokens: PackedTokenIds) -> Vectors:
         total: Vectors
         if len(tokens) == TOKEN_BYTES:  # as most words of a query
-            total = self._matrix[int.from_bytes(tokens, sys.byteorder)]
+            total = self._matrix[int.from_bytes(tokens, sys.byteorder)].astype(np.float32, copy=False)
             return total
         token_ids = np.frombuffer(tokens, np.uint16)
         if len(token_ids) <= TOKENS_PER_SUM:
-            total = np.add.reduce(self._matrix.take(token_ids, axis=0))
+            total = np.add.reduce(self._read_vectors(token_ids))
             return total
         token_id, count = np.unique(token_ids, return_counts=True)
         total = np.zeros(self.dimension, np.float32)
         for start in range(0, len(token_id), TOKENS_PER_SUM):
             block = slice(start, start + TOKENS_PER_SUM)
-            total += count[block].astype(np.float32) @ self._matrix.take(token_id[block], axis=0)
+            total += count[block].astype(np.float32) @ self._read_vectors(token_id[block])
         return total
+
+    def _read_vectors(self, token_ids: npt.NDArray[np.uint16]) -> Vectors:
+        return self._matrix.take(token_ids, axis=0).astype(np.float32, copy=False)
 
 
 @cache
@@ -280,7 +295,12 @@ def read_token_matrix(path: Path, rows: int = TOKEN_COUNT) -> Vectors:
     Raises:
         ConfigError: The file cannot be read, or holds something else.
     """
+    return map_token_matrix(path, rows).to_array()
+
+
+def map_token_matrix(path: Path = VECTORS_FILE, rows: int = TOKEN_COUNT) -> StoredTensor:
+    """Like `read_token_matrix`, but leave the vectors in their file."""
     try:
-        return SafetensorsFile(path).get_tensor("embedding.weight", rows, DIMENSION).to_array()
+        return SafetensorsFile(path).get_tensor("embedding.weight", rows, DIMENSION)
     except ConfigError as error:
         raise ConfigError(f"cannot read the built-in embedder's vectors: {error}") from error

@@ -186,7 +186,7 @@ def create_embedder(
         ConfigError: Its model cannot be loaded, or no server is configured.
     """
     if spec.kind == "builtin":
-        return BuiltinEmbedder()
+        return builtin_embedder.get_builtin_embedder()
     if spec.kind != "openai":
         return PretrainedEmbedder(_find_pretrained_model(spec.model, pretrained))
     is_other_server = spec.base_url is not None and spec.base_url != server.base_url

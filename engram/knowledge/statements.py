@@ -183,3 +183,9 @@ def _merge_into_periods(ended: Iterable[tuple[SourcedStatement, int | None]]) ->
 def _belongs_in_history(period: ValidityPeriod) -> bool:
     """Return whether a period belongs in the history: a client must be able to read what was accepted from it."""
     return period.to_ms != period.from_ms or any(source.by == "client" for source in period.sources)
+
+
+def format_statement(period: ValidityPeriod | Statement) -> str:
+    """Return `lives in: Porto`, preceded by the subject unless that is the user."""
+    relation = normalize_relation(period.relation) if "_" in period.relation else period.relation
+    return f"{period.subject} {relation}: {period.object}".lstrip()

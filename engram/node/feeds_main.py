@@ -3,6 +3,7 @@
 import socket
 from collections.abc import Sequence
 
+from engram.inference.builtin_embedder import map_token_matrix, use_token_matrix
 from engram.projections.feeds import process
 from engram.recall.documents.lance_fields import build_search_fields
 from engram.recall.lines.lance_rows import LINE_EMBEDDER
@@ -10,4 +11,5 @@ from engram.recall.lines.lance_rows import LINE_EMBEDDER
 
 async def serve(sockets: Sequence[socket.socket]) -> None:
     """Serve the node at the other end of the socket until that closes."""
+    use_token_matrix(map_token_matrix().numbers)  # it embeds too little to be worth a copy in float32
     await process.serve(sockets, build_search_fields, LINE_EMBEDDER)

@@ -152,13 +152,16 @@ def test_a_query_without_words_or_weight_is_zeros() -> None:
 
 
 @pytest.mark.node
-def test_another_process_shares_the_token_matrix() -> None:
-    program = """
+@pytest.mark.parametrize("matrix", ["SharedTokenMatrix(int(sys.argv[1])).matrix", "map_token_matrix().numbers"])
+def test_another_process_gets_the_same_vectors_without_a_copy_of_the_matrix(matrix: str) -> None:
+    texts = ["boat", "a boat on the lake", "a boat on the lake " * 100, "Das Boot liegt auf dem See"]
+    program = f"""
 import sys
 import numpy as np
 from engram.inference import builtin_embedder
-embedder = builtin_embedder.BuiltinEmbedder(builtin_embedder.SharedTokenMatrix(int(sys.argv[1])))
-sys.stdout.buffer.write(embedder.embed(["a boat on the lake"]).tobytes())
+builtin_embedder.use_token_matrix(builtin_embedder.{matrix})
+embedder = builtin_embedder.get_builtin_embedder()
+sys.stdout.buffer.write(embedder.embed({texts}).tobytes())
 assert not builtin_embedder.get_token_matrix.cache_info().currsize
 """
     number = get_token_matrix().fd
@@ -167,7 +170,7 @@ assert not builtin_embedder.get_token_matrix.cache_info().currsize
         [sys.executable, "-c", program, str(number)], capture_output=True, check=True, pass_fds=[number]
     )
 
-    np.testing.assert_array_equal(np.frombuffer(done.stdout, np.float32), EMBEDDER.embed(["a boat on the lake"])[0])
+    assert done.stdout == EMBEDDER.embed(texts).tobytes()
 
 
 @pytest.mark.node

@@ -52,6 +52,9 @@ def find_cached_folder(name: str, revision: str, files: Sequence[str]) -> Path:
     Raises:
         DownloadError: It is not there, or is known to lack some of `files`.
     """
+    folder = _locate_model(name) / "snapshots" / revision
+    if all(any(path.exists() for path in folder.glob(pattern)) for pattern in files):
+        return folder  # by the cache's documented layout: the client would take 14 MB in each process
     return _get_snapshot(name, revision, files, is_local=True)
 
 
@@ -100,12 +103,12 @@ def count_downloaded_bytes(name: str) -> int:
 
 def remove_partial_files(name: str) -> None:
     """Remove what interrupted downloads of a model have left, but no file that another process is downloading."""
-    from huggingface_hub.utils import WeakFileLock  # type: ignore[attr-defined]  # noqa: PLC0415 - as above
-
     folder = _locate_model(name)
     # A file that is locked, or in a cache that cannot be written, is another program's to remove.
     with suppress(OSError):
         for path in list(folder.glob("blobs/*.incomplete")):
+            from huggingface_hub.utils import WeakFileLock  # type: ignore[attr-defined]  # noqa: PLC0415 - as above
+
             etag = path.name.partition(".")[0]
             lock_path = folder.parent / ".locks" / folder.name / f"{etag}.lock"
             with suppress(OSError), WeakFileLock(lock_path, timeout=2 * POLL_S):

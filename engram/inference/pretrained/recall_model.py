@@ -23,6 +23,7 @@ from engram.inference.pretrained.sentence_model import (
     SentenceModel,
 )
 from engram.inference.unigram_tokenizer import UnigramTokenizer
+from engram.util.allocator import trim_memory
 
 _log = logging.getLogger(__name__)
 
@@ -62,6 +63,7 @@ def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> S
         _log.info("the recall model %s runs in numpy, which is slower than onnxruntime: %s", name, error)
     else:
         _log.info("the recall model %s runs in onnxruntime", name)
+    trim_memory()
     return model
 
 

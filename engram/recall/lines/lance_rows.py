@@ -6,11 +6,10 @@ from typing import Final
 import msgspec
 
 from engram.inference import builtin_embedder
-from engram.knowledge.statements import SourcedStatement, Statement
+from engram.knowledge.statements import SourcedStatement, Statement, format_statement
 from engram.learning.notes import Note
 from engram.projections.lance.line_feed import LineEmbedder
 from engram.projections.primary.rows import EmbeddedRow
-from engram.recall.context.kinds.knowledge import format_statement
 from engram.recall.index.builtin_vectors import BUILTIN_SPACE
 
 

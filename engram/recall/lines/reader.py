@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 
 from engram.errors import ScopeTooWideError
 from engram.events import SessionRestriction
-from engram.knowledge.statements import SourcedStatement, ValidityPeriod, compute_validity_periods
+from engram.knowledge.statements import SourcedStatement, ValidityPeriod, compute_validity_periods, format_statement
 from engram.learning.notes import NO_NOTES, NoteSet, StoredNote, parse_note_rows
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.inputs import ContextReads
-from engram.recall.context.kinds.knowledge import NO_STATEMENTS, StatementSet, format_statement, read_statements
+from engram.recall.context.kinds.knowledge import NO_STATEMENTS, StatementSet, read_statements
 from engram.recall.search_types import Line, LineKind, MemoryKind, SessionLines
 from engram.session_ids import is_client_session, is_home_session
 

@@ -9,14 +9,13 @@ from functools import cached_property
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from engram.knowledge.normalization import normalize_relation
 from engram.knowledge.statements import (
     COLLECTION,
     SourcedStatement,
-    Statement,
     Topic,
     ValidityPeriod,
     compute_validity_periods,
+    format_statement,
     group_by_topic,
     statement_from_row,
     topic_key,
@@ -229,12 +228,6 @@ def _build_line(period: ValidityPeriod, utc_offset_min: int) -> KnowledgeLine:
     return KnowledgeLine(
         first.statement_id, _format_period(period, utc_offset_min), UNCOUNTED, first.log_index, period.from_ms
     )
-
-
-def format_statement(period: ValidityPeriod | Statement) -> str:
-    """Return `lives in: Porto`, preceded by the subject unless that is the user."""
-    relation = normalize_relation(period.relation) if "_" in period.relation else period.relation
-    return f"{period.subject} {relation}: {period.object}".lstrip()
 
 
 def _format_period(period: ValidityPeriod, utc_offset_min: int) -> str:
