@@ -6,6 +6,7 @@ erased ones do not count.
 
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from itertools import chain, groupby
@@ -13,20 +14,33 @@ from typing import Final
 
 from engram.errors import ConfigError
 from engram.events import RecallModelName
-from engram.inference.pretrained.embedder import PretrainedEmbedder
-from engram.inference.pretrained.recall_model import RECALL_MODELS, load_recall_model, pool_compactly
+from engram.inference.pretrained.recall_model import (
+    RECALL_MODELS,
+    embed_compactly,
+    encode_question,
+    is_read_alike,
+    load_recall_model,
+)
+from engram.inference.pretrained.sentence_model import QueryTokens, SentenceModel
+from engram.observability.metrics import Metrics
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionRow
 from engram.recall.caches import RecallCache
 from engram.recall.index.recall_vectors import NO_VECTORS, RECALL_SPACES, MessageVectors, RecallVectors
-from engram.recall.ranking.query_vectors import FAILED_REMOTE_EMBEDDINGS, QueryEmbedder, RemoteEmbeddings
+from engram.recall.question_cache import QuestionCache, SharedQuestions, build_question_key
+from engram.recall.ranking import query_vectors
+from engram.recall.ranking.query_vectors import (
+    FAILED_REMOTE_EMBEDDINGS,
+    QUERY_CHARS_MAX,
+    RemoteEmbeddings,
+)
 
 COVERAGE_MIN: Final = 0.75
 """A model ranks once this share of the messages outside the conversation is read. The others keep their built-in vectors."""
 
 IDLE_S: Final = 60.0
-"""After so long without a query, the memory of its weights is given back."""
+"""After so long without a text, the memory of its weights is given back."""
 
 CACHE_SHARE: Final = 2
 """The limit of recall index memory divided by this is the limit for its vectors."""
@@ -35,58 +49,102 @@ _CacheKey = tuple[RecallModelName, tuple[int, ...]]
 
 
 class RecallModel:
-    """Embeds queries. Only the event loop may use it. It downloads nothing."""
+    """Embeds queries, and a few messages at a time. Only the event loop may use it. It downloads nothing."""
 
-    def __init__(self, name: RecallModelName, reads: PrimaryReads) -> None:
+    def __init__(
+        self, name: RecallModelName, reads: PrimaryReads, questions: SharedQuestions, metrics: Metrics
+    ) -> None:
         self.name: Final = name
+        self.passes: Final = metrics.recall_model_passes_total
         self._reads = reads
+        self._questions = questions
         self._has_vectors = False
-        self._embedder: PretrainedEmbedder | None = None
+        self._checked_index: int | None = None
+        self._model: SentenceModel | None = None
         self._load_lock = asyncio.Lock()
         self._idle_timer: asyncio.TimerHandle | None = None
-        self.queries: Final = QueryEmbedder([])
+        self._query_thread = ThreadPoolExecutor(1, "recall-query")
+        self._message_thread = ThreadPoolExecutor(1, "recall-message")
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether `load` has succeeded."""
+        return self._model is not None
 
     async def has_vectors(self) -> bool:
         """Return whether this memory has had any vectors of the model."""
-        if not self._has_vectors:
-            self._has_vectors = await self._reads.run_query(
-                partial(recall_vectors.has_any, model=self.name), is_small=True
-            )
+        applied_index = self._reads.applied_index
+        if not self._has_vectors and self._checked_index != applied_index:
+            if await self._reads.run_query(partial(recall_vectors.has_any, model=self.name), is_small=True):
+                self._has_vectors = True
+            self._checked_index = applied_index
         return self._has_vectors
 
     async def load(self) -> bool:
         """Load the model unless that is done; return whether this machine has it."""
         async with self._load_lock:
-            if self._embedder is None:
+            if self._model is None:
                 with suppress(ConfigError):
-                    model = await asyncio.to_thread(load_recall_model, self.name, downloads=False)
-                    self._embedder = PretrainedEmbedder(model)
-                    self._embedder.release_memory()
-                    self.queries.set_embedders([self._embedder])
-        return self._embedder is not None
+                    self._model = await asyncio.to_thread(load_recall_model, self.name, downloads=False)
+                    self._model.release_memory()
+        return self.is_loaded
 
     async def embed_query(self, query: str, tenant: str) -> RemoteEmbeddings:
         """Return the tokens of a query; degraded if the model is missing, or too slow."""
-        if not await self.load() or self._embedder is None:
-            return FAILED_REMOTE_EMBEDDINGS
+        if await self.load():
+            with suppress(TimeoutError):
+                tokens = await self._read_question(query[:QUERY_CHARS_MAX], tenant)
+                return RemoteEmbeddings({}, {RECALL_SPACES[self.name]: tokens}, degraded=False)
+        return FAILED_REMOTE_EMBEDDINGS
+
+    async def read_ahead(self, chunk: str, tenant: str) -> None:
+        """Read a message as the question that it may become, if that gives its vector, too. The model must be loaded."""
+        if is_read_alike(self._use_model(), chunk):
+            with suppress(TimeoutError):
+                await self._read_question(chunk, tenant)
+
+    async def embed_messages(self, chunks: Sequence[str]) -> list[bytes]:
+        """Return the vectors to store. Queries do not wait for them. The model must be loaded."""
+        self.passes.inc(len(chunks))
+        return await asyncio.wrap_future(self._message_thread.submit(embed_compactly, self._use_model(), chunks))
+
+    async def _read_question(self, text: str, tenant: str) -> QueryTokens:
+        key = build_question_key(self.name, tenant, text)
+        claim = await self._questions.claim(key)
+        if claim.tokens is not None:
+            return claim.tokens
+        question = None
+        try:
+            async with asyncio.timeout(query_vectors.QUERY_EMBEDDING_TIMEOUT_S):
+                question = await asyncio.wrap_future(
+                    self._query_thread.submit(encode_question, self._use_model(), text)
+                )
+        finally:
+            self._questions.hand_over(key, claim.generation, question)
+        self.passes.inc()
+        return question.tokens
+
+    def _use_model(self) -> SentenceModel:
+        """Return the model, and put off the release of its memory."""
+        assert self._model is not None
         if self._idle_timer is not None:
             self._idle_timer.cancel()
-        self._idle_timer = asyncio.get_running_loop().call_later(IDLE_S, self._embedder.release_memory)
-        return await self.queries.embed_remotely(query, tenant)
-
-    def find_query_vector(self, text: str, tenant: str) -> bytes | None:
-        """Return the vector to store for a text that was a query lately, as a user's message is for its prompt."""
-        tokens = self.queries.get_cached_tokens(RECALL_SPACES[self.name], text, tenant)
-        return None if tokens is None else pool_compactly(tokens)
+        self._idle_timer = asyncio.get_running_loop().call_later(IDLE_S, self._model.release_memory)
+        return self._model
 
 
 class RecallModels(RecallCache[_CacheKey, MessageVectors]):
     """Both models, and a cache of their vectors: by the keys of sessions that share an index. Only the event loop may use it."""
 
-    def __init__(self, reads: PrimaryReads, cache_bytes_max: int) -> None:
+    def __init__(
+        self, reads: PrimaryReads, cache_bytes_max: int, metrics: Metrics, main_questions: SharedQuestions | None = None
+    ) -> None:
+        """A frontend passes `main_questions`, and its own `questions` stay empty."""
         super().__init__(cache_bytes_max)
         self._reads = reads
-        self.by_name: Final = {name: RecallModel(name, reads) for name in RECALL_MODELS}
+        self.questions: Final = QuestionCache()
+        questions = main_questions or self.questions
+        self.by_name: Final = {name: RecallModel(name, reads, questions, metrics) for name in RECALL_MODELS}
 
     def _compute_size_limit(self, cache_bytes_max: int) -> int:
         return cache_bytes_max // CACHE_SHARE

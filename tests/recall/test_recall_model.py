@@ -1,17 +1,13 @@
 """When a recall model has read enough to rank, and which one ranks."""
 
-import asyncio
 from pathlib import Path
 
-import numpy as np
 import pytest
 
 from engram.events import RECALL_VECTOR_BYTES, RecallVectorsAdded
-from engram.inference.pretrained.recall_model import embed_compactly
+from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import PastReads
-from engram.recall.ranking import query_vectors
-from engram.recall.recall_model import RecallModel, RecallModels
-from tests.inference.pretrained.hub import minilm
+from engram.recall.recall_model import RecallModels
 from tests.projections.histories import MemoryLog, appended, deleted, open_store
 
 
@@ -39,7 +35,7 @@ async def test_erased_messages_count_neither_as_read_nor_as_unread(
     reads = PastReads(store, log, past_index) if is_past else store
     session = await reads.session("s", "default")
 
-    sessions = await RecallModels(store, 1_000_000).read_vectors(
+    sessions = await RecallModels(store, 1_000_000, Metrics(version="test")).read_vectors(
         ["minilm"], [[session]], reads.applied_index, conversation_count=0
     )
     await store.close()
@@ -74,25 +70,9 @@ async def test_an_english_query_gets_the_model_that_knows_its_scope(
     store = await open_store(tmp_path)
     await store.apply(log.committed)
     sessions = [await store.session(str(number), "default") for number in range(8)]
-    models = RecallModels(store, 1_000_000)
+    models = RecallModels(store, 1_000_000, Metrics(version="test"))
 
     vectors = await models.read_vectors(await models.list_in_use(), [sessions], store.applied_index, 0)
     await store.close()
 
     assert (vectors and vectors.model) == expected
-
-
-@pytest.mark.slow
-async def test_a_whole_query_has_the_vector_of_its_message_for_its_tenant_alone(monkeypatch) -> None:
-    monkeypatch.setattr(query_vectors, "QUERY_EMBEDDING_TIMEOUT_S", None)
-    text = "I can't find my 2nd-best kettle (the blue one).\nWhere did I put it?"
-    [expected] = embed_compactly(await asyncio.to_thread(minilm), [text])
-    model = RecallModel("minilm", None)
-    assert model.find_query_vector(text, "a") is None
-
-    for query in (text, 10 * text):
-        await model.embed_query(query, "a")
-
-    vector = np.frombuffer(model.find_query_vector(text, "a"), np.int8)
-    assert vector.tolist() == pytest.approx(np.frombuffer(expected, np.int8).tolist(), abs=1)
-    assert model.find_query_vector(text, "b") is model.find_query_vector(10 * text, "a") is None

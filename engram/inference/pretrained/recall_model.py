@@ -8,9 +8,8 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from engram.errors import ConfigError
-from engram.events import RecallModelName
-from engram.inference.embedder import Matrix
-from engram.inference.pretrained.loader import SAFETENSORS
+from engram.events import RECALL_VECTOR_BYTES, RecallModelName
+from engram.inference.pretrained.loader import SAFETENSORS, SPECIAL_TOKEN_COUNT
 from engram.inference.pretrained.model_files import resolve_model_folder
 from engram.inference.pretrained.sentence_model import (
     CHUNK_BYTES_MAX,
@@ -18,7 +17,6 @@ from engram.inference.pretrained.sentence_model import (
     MINILM_NAME,
     MULTILINGUAL,
     MULTILINGUAL_NAME,
-    QUERY_TOKENS_MAX,
     QueryTokens,
     SentenceModel,
 )
@@ -35,6 +33,14 @@ class RecallModelSpec(NamedTuple):
     vector_name: str
     download_mb: int
     chunk_bytes_max: int
+
+
+class EncodedQuestion(NamedTuple):
+    """What one pass over a question gives."""
+
+    tokens: QueryTokens
+    message_vector: bytes | None
+    """What `embed_compactly` gives for the same text; None unless it `is_read_alike`."""
 
 
 RECALL_MODELS: Final[Mapping[RecallModelName, RecallModelSpec]] = {
@@ -75,15 +81,32 @@ def _load_unigram_tokenizer(folder: Path) -> UnigramTokenizer:
 
 
 def embed_compactly(model: SentenceModel, texts: Sequence[str]) -> list[bytes]:
-    """Return each text's vector as signed bytes. They need no scale: the vector has length 1, or is zero."""
-    return _quantize(model.embed(texts))
+    """Return each text's vector as signed bytes. They need no scale: the vector has length 1, or is zero.
+
+    Each text is read alone and pooled like a question, so its bytes depend neither on its batch nor on who read it.
+    """
+    return [_pool_compactly(model.encode_input(model.tokenize_message(text))) for text in texts]
 
 
-def pool_compactly(query: QueryTokens) -> bytes | None:
-    """Return the vector that the text of a query gets as a message; None if the query may have been cut."""
-    return _quantize(query.weighted_pool({})[None])[0] if len(query.words) < QUERY_TOKENS_MAX else None
+def encode_question(model: SentenceModel, text: str) -> EncodedQuestion:
+    """Read a text as a query."""
+    query = model.tokenize_query(text)
+    tokens = model.encode_input(query)
+    is_alike = query.ids == model.tokenize_message(text).ids
+    return EncodedQuestion(tokens, _pool_compactly(tokens) if is_alike else None)
 
 
-def _quantize(vectors: Matrix) -> list[bytes]:
-    vectors *= np.iinfo(np.int8).max / np.abs(vectors).max(axis=1, keepdims=True, initial=1e-9)
-    return [vector.tobytes() for vector in np.rint(vectors).astype(np.int8)]
+def is_read_alike(model: SentenceModel, text: str) -> bool:
+    """Return whether one pass serves a text as a query and as a message.
+
+    It does not if the query is cut, or loses its question marks: the output for each token depends on all others.
+    """
+    return model.tokenize_query(text).ids == model.tokenize_message(text).ids
+
+
+def _pool_compactly(tokens: QueryTokens) -> bytes:
+    if len(tokens.words) == SPECIAL_TOKEN_COUNT:  # the text has nothing to read
+        return bytes(RECALL_VECTOR_BYTES)
+    vector = tokens.outputs.sum(axis=0, dtype=np.float32)
+    vector *= np.iinfo(np.int8).max / np.abs(vector).max(initial=1e-9)
+    return bytes(np.rint(vector).astype(np.int8))

@@ -49,9 +49,18 @@ QUERY_TOKENS_MAX: Final = 128
 BATCH_TOKENS_MAX: Final = 256
 """Tokens that are read at a time: bounds the working memory. With more, each layer frees its pages and gets new ones."""
 
+_TYPOGRAPHIC_APOSTROPHE: Final = "\u2019"
+
 _before_spaces = re.compile("(?= )")
 _question_marks = re.compile("[?\u00bf\uff1f\u061f]")
 _word = re.compile(r"[^\W_]+(?:'[^\W_]+)*")
+
+
+class ModelInput(NamedTuple):
+    """The ids that the model reads for a text, with `QueryTokens.words`."""
+
+    ids: list[int]
+    words: Sequence[str]
 
 
 class QueryTokens(NamedTuple):
@@ -140,8 +149,18 @@ class SentenceModel:
 
     def encode_query(self, query: str) -> QueryTokens:
         """Return the tokens of the beginning of a query."""
+        return self.encode_input(self.tokenize_query(query))
+
+    def tokenize_message(self, text: str) -> ModelInput:
+        """Return the input for a message, in which all tokens count alike."""
+        plain = text.replace(_TYPOGRAPHIC_APOSTROPHE, "'")
+        ids = self._add_special_tokens(self._tokenize(self._pooling.message_prefix + plain), self._pooling.tokens_max)
+        return ModelInput(ids, [""] * len(ids))
+
+    def tokenize_query(self, query: str) -> ModelInput:
+        """Return the input for the beginning of a query."""
         tokens_max = min(QUERY_TOKENS_MAX, self._pooling.tokens_max)
-        plain = query.replace("’", "'")  # noqa: RUF001 - the typographic apostrophe
+        plain = query.replace(_TYPOGRAPHIC_APOSTROPHE, "'")
         if self.name == MULTILINGUAL_NAME:  # trained on paraphrases, and a question is none of its answer
             plain = _question_marks.sub("", plain)
         ids = self._tokenize(self._pooling.query_prefix)
@@ -153,10 +172,13 @@ class SentenceModel:
             if len(ids) >= tokens_max:
                 break
         input_ids = self._add_special_tokens(ids, tokens_max)
-        (outputs,) = self._run_encoder([input_ids])
-        words = [*words[: len(input_ids) - 1], ""]
-        output_count = 1 if self._pooling.uses_cls_pooling else len(input_ids)
-        return QueryTokens(words[:output_count], outputs[:output_count].astype(np.float16))
+        return ModelInput(input_ids, [*words[: len(input_ids) - 1], ""])
+
+    def encode_input(self, text: ModelInput) -> QueryTokens:
+        """Run the model on one text."""
+        (outputs,) = self._run_encoder([text.ids])
+        output_count = 1 if self._pooling.uses_cls_pooling else len(text.ids)
+        return QueryTokens(text.words[:output_count], outputs[:output_count].astype(np.float16))
 
     def use_onnxruntime(self) -> None:
         """Run in onnxruntime from now on.

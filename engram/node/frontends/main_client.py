@@ -1,5 +1,6 @@
 """A frontend's stubs for parts of the main process: the log, Redis, the long-term store, and models."""
 
+import asyncio
 from collections.abc import Collection, Sequence
 from typing import Final, Never
 
@@ -9,11 +10,14 @@ import numpy.typing as npt
 from engram.api.handler_services import DependencyStatus
 from engram.disk.database import Connection
 from engram.disk.inline_queries import InlineReader
-from engram.errors import FatalError, UnavailableError
+from engram.errors import FatalError, TimedOutError, UnavailableError
 from engram.events import Event, encode
+from engram.inference.pretrained.recall_model import EncodedQuestion
 from engram.node.frontends.rpc_methods import (
     CATCH_UP,
+    CLAIM_QUESTION,
     EMBED_QUERY,
+    HAND_OVER_QUESTION,
     READ_LOG,
     RECORD,
     REPAIR_IN_REDIS,
@@ -33,6 +37,7 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import SessionName
 from engram.projections.redis.layout import RedisState
 from engram.recall.index.builtin_vectors import BUILTIN_SPACE
+from engram.recall.question_cache import CLAIM_S, Claim, QuestionKey
 from engram.recall.ranking.query_vectors import (
     FAILED_REMOTE_EMBEDDINGS,
     QUERY_CHARS_MAX,
@@ -44,6 +49,9 @@ from engram.util.remote_wait import remote_wait
 from engram.writes.recorder import Receipt
 
 UNREACHABLE_INDEX: Final = 2**62
+
+NO_CLAIM: Final = Claim(tokens=None, generation=-1)
+"""The frontend reads the question, and the result is not kept."""
 
 
 class FrontendReads(PrimaryReads):
@@ -177,6 +185,25 @@ class QueryVectorsStub(QueryEmbedder):
         except UnavailableError:  # too many queries wait there
             return FAILED_REMOTE_EMBEDDINGS
         return pools
+
+
+class QuestionCacheStub:
+    """The `SharedQuestions` of a frontend."""
+
+    def __init__(self, channel: RpcChannel) -> None:
+        self._channel = channel
+
+    async def claim(self, key: QuestionKey) -> Claim:
+        """Ask the main process. A prompt goes on without its response if that is late."""
+        try:
+            async with asyncio.timeout(CLAIM_S):
+                return await self._channel.call(CLAIM_QUESTION, key)
+        except (TimeoutError, TimedOutError):
+            return NO_CLAIM
+
+    def hand_over(self, key: QuestionKey, generation: int, question: EncodedQuestion | None) -> None:
+        """Send the result to the main process."""
+        self._channel.notify(HAND_OVER_QUESTION, (key, generation, question))
 
 
 class RerankerStub:

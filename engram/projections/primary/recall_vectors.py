@@ -48,12 +48,12 @@ SELECT session_key, (SELECT count(*) FROM messages m WHERE {_PENDING_MESSAGES})
   + (SELECT count(*) FROM records r INDEXED BY records_by_collection WHERE {_PENDING_RECORDS}) FROM s
 """
 _NEXT_MESSAGES: Final = f"""
-SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), 0
+SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), m.at_ms, 0
 FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
 WHERE s.session_key = ?1 ORDER BY m.ordinal LIMIT ?2
 """
 _NEXT_RECORDS: Final = f"""
-SELECT tenant, session_id, r.slot, '', NULL, '', (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
+SELECT tenant, session_id, r.slot, '', NULL, '', 0, (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
 FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
 """
 _COUNT_BEFORE: Final = """
@@ -86,6 +86,7 @@ class PendingText(NamedTuple):
     message_id: str
     role: Role | None
     text: str
+    at_ms: int
     first_passage: int
 
 

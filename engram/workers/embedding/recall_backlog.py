@@ -153,7 +153,7 @@ class RecallBacklog:
         settled = {owner for owner, choice in choices.items() if choice.texts_until_review >= 0}
         if due := set(owners.values()) - settled:
             query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=BROAD_TOKENS)
-            for owner, message_counts in (await self._store.run_query(query)).items():
+            for owner, message_counts in (await self._store.run_query(query, is_small=is_small)).items():
                 await self._assign_model(owner, message_counts)
 
     async def _choose_model(self, message_counts: Mapping[int, int]) -> RecallModelName:

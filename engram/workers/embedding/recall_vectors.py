@@ -6,6 +6,9 @@ today's limits still rank.
 
 The work takes one core. Tenants take turns, and within them owners: the user, else the agent, else the session. MiniLM
 reads only English. It stands in while the multilingual model cannot be downloaded, or a member is too old for it.
+
+A question shares one pass with its prompt (`recall/question_cache.py`). The other messages of running chats are read in
+this process, which has the model anyway. Downloads, notes, files and backlogs go to a process of low priority.
 """
 
 import asyncio
@@ -31,9 +34,11 @@ from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX
 from engram.processes.on_demand import OnDemandProcess
 from engram.projections.primary import recall_vectors
+from engram.projections.primary.recall_vectors import PendingText
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import slot_log_index
 from engram.recall.key_cache import format_note_keys
+from engram.recall.question_cache import build_question_key
 from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
 from engram.recall.recall_model import RecallModel, RecallModels
 from engram.workers.embedding.recall_backlog import RecallBacklog
@@ -57,6 +62,12 @@ MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
 
 ANSWER_BYTES_MAX: Final = 400
 """Answers are most of a chat's text, and their beginning names their topic. `benchmarks/README.md` compares other limits."""
+
+SMALL_BACKLOG_TEXTS: Final = 64
+"""Reading so many takes about as long as starting the model's process."""
+
+OPEN_QUESTION_MS: Final = 2_000
+"""During a backlog, only a question of at most this age is expected to get a prompt."""
 
 PAUSE_FACTOR: Final = 20
 """While the node is fully busy, the model rests so many times as long as it has lacked a core: a low priority spares
@@ -83,6 +94,11 @@ def choose_chunks(text: str, role: Role, model: RecallModelName) -> list[str]:
     if role == "assistant":
         return [text[start:end] for start, end in split_text(text, ANSWER_BYTES_MAX)[:1]]
     return [text[start:end] for start, end in split_text(text, RECALL_MODELS[model].chunk_bytes_max)]
+
+
+def can_read(model: RecallModelName, text: str) -> bool:
+    """Return whether a model knows the language of a text."""
+    return model == "multilingual" or get_lexicon().foreign_language_score(text) < FOREIGN_WORDS_MIN
 
 
 class RecallVectorWorker:
@@ -138,11 +154,12 @@ class RecallVectorWorker:
             await asyncio.sleep(POLL_S / 10 if self._backlog.is_behind else POLL_S)
             if await model.has_vectors() and not await model.load():
                 await self._prepare_model(model)
-            while await self.count_pending() and (turn := self._backlog.take_turn(model.name)):
+            while (count := await self.count_pending()) and (turn := self._backlog.take_turn(model.name)):
                 session_key, owner = turn
-                await self._prepare_model(model)
+                if not model.is_loaded:
+                    await self._prepare_model(model)
                 if self._may_record(LEVELS[model.name]):  # a download can take hours
-                    await self._embed_next(model, session_key, owner.tenant)
+                    await self._embed_next(model, session_key, owner.tenant, has_backlog=count > SMALL_BACKLOG_TEXTS)
                 await self._backlog.recount(model.name, session_key, owner)
 
     async def _prepare_model(self, model: RecallModel) -> None:
@@ -169,7 +186,7 @@ class RecallVectorWorker:
                     _log.info("downloading the recall model", extra=fields)
             await asyncio.sleep(DOWNLOAD_RETRY_S if status is not None and status.error else POLL_S)
 
-    async def _embed_next(self, model: RecallModel, session_key: int, tenant: str) -> None:
+    async def _embed_next(self, model: RecallModel, session_key: int, tenant: str, *, has_backlog: bool) -> None:
         """Give a session its turn: some messages, some notes, or a part of a file."""
         query = partial(
             recall_vectors.list_pending,
@@ -178,9 +195,16 @@ class RecallVectorWorker:
             limit=BATCH_TEXTS,
             characters_max=MESSAGE_CHARACTERS_MAX,
         )
+        generation = self._models.questions.generation
+        pending = await self._store.run_query(query, is_small=not has_backlog)
+        since_ms = self._recorder.next_timestamp_ms() - OPEN_QUESTION_MS if has_backlog else 0
+        if model.is_loaded and (question := _find_open_question(pending, model.name, since_ms)):
+            is_known = await self._find_known_vector(model.name, question, tenant) is not None
+            if not is_known and generation == self._models.questions.generation:  # else it may be erased by now
+                await model.read_ahead(question, tenant)
         events: list[partial[RecallVectorsAdded]] = []
         groups: list[Sequence[str]] = []
-        for each in await self._store.run_query(query):
+        for each in pending:
             name, texts, is_last = await self._read_texts(each, model.name)
             groups.append(texts)
             events.append(
@@ -191,7 +215,9 @@ class RecallVectorWorker:
             )  # fmt: skip
             if sum(map(len, groups)) >= BATCH_TEXTS:
                 break
-        if (vectors := await self._embed(model, [text for texts in groups for text in texts], tenant)) is None:
+        is_bulk = has_backlog or any(each.role is None for each in pending)
+        vectors = await self._embed(model, [text for texts in groups for text in texts], tenant, is_bulk=is_bulk)
+        if vectors is None:
             return
         at_ms = self._recorder.next_timestamp_ms()
         entries = [
@@ -202,9 +228,7 @@ class RecallVectorWorker:
             _log.info("vectors of the recall model were not recorded: %s", error)
             await asyncio.sleep(WRITE_RETRY_S)
 
-    async def _read_texts(
-        self, pending: recall_vectors.PendingText, model: RecallModelName
-    ) -> tuple[str, Sequence[str], bool]:
+    async def _read_texts(self, pending: PendingText, model: RecallModelName) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
         if pending.role is not None:
             return "", choose_chunks(pending.text, pending.role, model), True
@@ -215,24 +239,42 @@ class RecallVectorWorker:
             return record.name, [text for _, text in passages], passages[-1][0].is_last
         return "", (), True  # it was deleted, so the fold refuses the event
 
-    async def _embed(self, model: RecallModel, texts: Sequence[str], tenant: str) -> dict[str, bytes] | None:
-        """Return the vector of each text; None if the process has ended."""
-        vectors = {text: vector for text in texts if (vector := _find_known_vector(model, text, tenant))}
+    async def _embed(
+        self, model: RecallModel, texts: Sequence[str], tenant: str, *, is_bulk: bool
+    ) -> dict[str, bytes] | None:
+        """Return the vector of each text; None if the process was not ready, or has ended."""
+        vectors = {
+            text: vector for text in texts if (vector := await self._find_known_vector(model.name, text, tenant))
+        }
         missing = [text for text in dict.fromkeys(texts) if text not in vectors]
+        if not missing:
+            return vectors
+        if model.is_loaded and not is_bulk and len(missing) < BATCH_TEXTS:
+            return vectors | dict(zip(missing, await model.embed_messages(missing), strict=True))
+        if await self._process.call(PREPARE, ModelRequest(model.name)) != ModelStatus(is_done=True):
+            await self._prepare_model(model)
+            return None
         for start in range(0, len(missing), BATCH_TEXTS):
             batch, began_s, began_cpu_s = missing[start : start + BATCH_TEXTS], time.perf_counter(), time.process_time()
             if (embedded := await self._process.call(EMBED, ModelRequest(model.name, batch))) is None:
                 return None
+            model.passes.inc(len(batch))
             vectors.update(zip(batch, embedded.vectors, strict=True))
             load = (time.process_time() - began_cpu_s) / (time.perf_counter() - began_s)
             await asyncio.sleep(compute_pause_s(embedded, load))
         return vectors
 
+    async def _find_known_vector(self, model: RecallModelName, text: str, tenant: str) -> bytes | None:
+        """Return zeros for a text that the model cannot read, or the vector that the text got as a question."""
+        if not can_read(model, text):
+            return bytes(RECALL_VECTOR_BYTES)
+        return await self._models.questions.find_vector(build_question_key(model, tenant, text))
 
-def _find_known_vector(model: RecallModel, text: str, tenant: str) -> bytes | None:
-    """Return zeros for a text that the model cannot read, or the vector that the text got as a query."""
-    if model.name == "multilingual":  # it reads a query without question marks, so that vector is another
+
+def _find_open_question(pending: Sequence[PendingText], model: RecallModelName, since_ms: int) -> str | None:
+    """Return the text of a user's message that ends its chat, if it is one chunk, and came after a time."""
+    last = next((each for each in reversed(pending) if each.role != "system"), None)
+    if last is None or last.role != "user" or last.at_ms < since_ms or len(pending) == BATCH_TEXTS:
         return None
-    if get_lexicon().foreign_language_score(text) >= FOREIGN_WORDS_MIN:
-        return bytes(RECALL_VECTOR_BYTES)
-    return model.find_query_vector(text, tenant)
+    chunks = choose_chunks(last.text, "user", model)
+    return chunks[0] if len(chunks) == 1 else None

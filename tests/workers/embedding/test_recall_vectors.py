@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from engram.events import MULTILINGUAL_LEVEL, RECALL_VECTOR_BYTES, RecallVectorsAdded
+from engram.observability.metrics import Metrics
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.recall_model import RecallModels
 from engram.workers.embedding.owner_language import is_foreign_prose
@@ -153,7 +154,12 @@ async def test_minilm_goes_on_until_the_setting_and_all_members_allow_the_other(
     await say(store, log, SPANISH, 40, read_by="minilm")
     await say(store, log, SENTENCE, 1)
     worker = RecallVectorWorker(
-        store, None, RecallModels(store, 1_000), None, setting=setting, may_record=lambda needed: needed <= level
+        store,
+        None,
+        RecallModels(store, 1_000, Metrics(version="test")),
+        None,
+        setting=setting,
+        may_record=lambda needed: needed <= level,
     )
 
     assert [await worker.count_pending() for _ in range(2)] == [pending] * 2
