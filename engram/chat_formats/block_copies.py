@@ -7,8 +7,9 @@ import re
 from typing import Final
 
 MEMORY_TAG: Final = "recalled_memory"
-NOTICE_START: Final = "This is memory about the user, added automatically"
-FILES_NOTICE_START: Final = "These are passages of the app's own files, added automatically"
+_NOTICE_END: Final = ", added automatically"
+NOTICE_START: Final = f"This is memory about the user{_NOTICE_END}"
+FILES_NOTICE_START: Final = f"These are passages of the app's own files{_NOTICE_END}"
 TIME_NOTE_START: Final = "[Time now: "
 
 _TAG: Final = rf"(?:{MEMORY_TAG}|engram-memory)>"
@@ -24,7 +25,7 @@ _HINTS: Final = (MEMORY_TAG, "engram-memory", NOTICE_START, FILES_NOTICE_START)
 
 def strip_block_copies(text: str) -> str:
     """Return a text without its copies of the block. One that is cut off reaches to the end, if it has the block's notice."""
-    if not any(map(text.__contains__, _HINTS)):
+    if not (">" in text or _NOTICE_END in text) or not any(map(text.__contains__, _HINTS)):
         return text
     pieces: list[str] = []
     position = 0

@@ -16,7 +16,8 @@ _HINTS: Final = ("think", "thought>", "reasoning>", "THINK]", "<|channel|>")
 
 def strip_reasoning(text: str) -> str:
     """Return a model's answer alone: what follows the last closing tag. A chat template may have had the opening one."""
-    if not any(map(text.__contains__, _HINTS)):
+    has_tag = ">" in text or "]" in text or "▷" in text  # one character is found far faster than a word
+    if not (has_tag and any(map(text.__contains__, _HINTS))):
         return text
     start = len(text) if (is_open := bool(_OPENING.match(text))) else 0
     is_code = False

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar
 from weakref import WeakValueDictionary
 
+from engram.recall.text.text_cache import TEXT_CACHES
 from engram.util.lru import LRU
 
 FORGET_TIMEOUT_S: Final = 2.0
@@ -123,10 +124,13 @@ class SessionCache(RecallCache[int, Value]):
 class RecallCaches:
     """All caches of recall in one process."""
 
-    def __init__(self, caches: Sequence[RecallCache[Any, Any]], clear_texts: Callable[[], None]) -> None:
-        """`clear_texts` empties the small caches whose texts cannot be traced to a session."""
+    def __init__(
+        self, caches: Sequence[RecallCache[Any, Any]], clear_texts: Callable[[], None], cache_bytes_max: int
+    ) -> None:
+        """`clear_texts` empties the small caches besides `TEXT_CACHES` whose texts cannot be traced to a session."""
         self.members = caches
-        self._clear_texts = clear_texts
+        self._clear_other_texts = clear_texts
+        TEXT_CACHES.resize(cache_bytes_max)
 
     async def forget(self, session_keys: Collection[int]) -> None:
         """Return when no cache has anything that was deleted by now, from these sessions or in an earlier call."""
@@ -142,5 +146,10 @@ class RecallCaches:
 
     def resize(self, cache_bytes_max: int) -> None:
         """Give each cache its share of another limit."""
+        TEXT_CACHES.resize(cache_bytes_max)
         for cache in self.members:
             cache.resize(cache_bytes_max)
+
+    def _clear_texts(self) -> None:
+        TEXT_CACHES.clear()
+        self._clear_other_texts()

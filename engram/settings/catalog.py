@@ -414,7 +414,7 @@ RECALL_CACHE_MB = Setting(
     parsers.integer_parser(1, 1_048_576),
     group=Group.MEMORY,
     description="RAM for the search indexes of the sessions in use. The [caches](operations.md#what-a-node-needs) for documents, "
-    "facts, notes and files follow from it. All [processes](rules.md#frontend-processes) share it; unless it is set, "
+    "facts, notes, files and prompts follow from it. All [processes](rules.md#frontend-processes) share it; unless it is set, "
     "it grows to 64 for each frontend that `ENGRAM_FRONTS=auto` starts.",
 )
 REDIS_URL = Setting[str | None](

@@ -1,6 +1,7 @@
 """The contract of every cache of recall. A cache that is added to the searcher fails here until `LOADERS` can fill it."""
 
 import asyncio
+import tracemalloc
 from functools import partial
 
 import pytest
@@ -19,9 +20,12 @@ from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
 from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
+from engram.recall.ranking.top_hits import RankResult
+from engram.recall.ranking_cache import Ranking, RankingCache
 from engram.recall.recall_model import RecallModels
-from engram.recall.search_types import Line, SessionLines
-from engram.recall.text.text_cache import cache_by_text
+from engram.recall.scope_pruning import PrunedScope
+from engram.recall.search_types import Line, SearchRequest, SessionLines
+from engram.recall.text.text_cache import TEXT_CACHES, cache_by_text
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S
 
@@ -40,13 +44,19 @@ LOADERS = {
         session.tenant, MessageKeys(session.session_id, {(session.session_key, 0): [SearchKey("n", TEXT)]}), None
     ),
     RecallModels: lambda cache, session: cache.read_vectors(["minilm"], [[session]], PRESENT, 0),
+    RankingCache: lambda cache, session: cache.load([session], SearchRequest("garden", 5, 1), 1, lambda: rank(session)),
 }
+
+
+async def rank(session) -> Ranking:
+    return Ranking(RankResult(1, 1), PrunedScope([session]), [session])
 
 
 @pytest.fixture
 async def node(tmp_path):
     async with running_node(tmp_path) as node:
         yield node
+    TEXT_CACHES.resize(128 * 2**20)  # they are the process's
 
 
 @pytest.fixture(params=LOADERS, ids=lambda kind: kind.__name__)
@@ -115,6 +125,7 @@ async def test_a_value_that_is_built_across_a_deletion_is_not_kept(node, cache, 
         monkeypatch.setattr(node.store, name, partial(hold_first_result, getattr(node.store, name)))
     if isinstance(cache, RecallModels):
         monkeypatch.setattr(node.store, "run_query", partial(hold_first_result, node.store.run_query))
+    monkeypatch.setitem(globals(), "rank", partial(hold_first_result, rank))
     if isinstance(cache, LineIndexCache | KeyIndexCache):  # they are given their data
         monkeypatch.setattr(node.searcher.indexes, "run", partial(hold_first_result, node.searcher.indexes.run))
     async with asyncio.TaskGroup() as tasks:
@@ -148,7 +159,7 @@ async def test_what_is_derived_from_a_short_text_is_cached_until_any_erasure(nod
     calls = []
     measure = cache_by_text(calls.append)
     await write_session(node, None, "s")
-    texts = [TEXT, TEXT * 100]
+    texts = [TEXT, TEXT * 1_000]
 
     for text in texts * 2:
         measure(text)
@@ -156,3 +167,27 @@ async def test_what_is_derived_from_a_short_text_is_cached_until_any_erasure(nod
     measure(TEXT)
 
     assert calls == [*texts, texts[1], TEXT]
+
+
+async def test_what_is_derived_from_texts_stays_within_its_share_of_the_limit(node) -> None:
+    split = cache_by_text(lambda text, separator: text.split(separator))
+    node.searcher.caches.resize(800_000)
+    tracemalloc.start()
+    try:
+        for number in range(1_000):
+            split(f"{number} {TEXT * 10}", " ")
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert 50_000 < peak_bytes < 150_000
+
+
+def test_what_is_derived_from_a_text_during_an_erasure_is_not_kept() -> None:
+    calls = []
+    derive = cache_by_text(lambda text: calls.append(text) or TEXT_CACHES.clear())
+
+    derive(TEXT)
+    derive(TEXT)
+
+    assert calls == [TEXT, TEXT]

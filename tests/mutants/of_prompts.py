@@ -4,6 +4,22 @@ from tests.mutants.mutant import Mutant
 
 MUTANTS = (
     Mutant(
+        "ranking-cache-ignores-request",
+        "a prompt gets the ranking of one with other options",
+        "engram/recall/ranking_cache.py",
+        "request._replace(selector=None, preloaded_messages={}, keys=None, matches_only=False)",
+        "request.query",
+        ("tests/property/test_ranking_cache.py",),
+    ),
+    Mutant(
+        "follow-up-misses-correction",
+        "a follow-up carries a memory without its correction in another chat",
+        "engram/recall/prompt/follow_ups.py",
+        "if new_count != len(shown):",
+        "if False:",
+        ("tests/property/test_ranking_cache.py",),
+    ),
+    Mutant(
         "admission-private-turn",
         "a private message is recalled as a whole turn",
         "engram/recall/context/admission/rules.py",

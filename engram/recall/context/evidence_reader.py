@@ -27,6 +27,8 @@ async def read_evidence(
     ended_sources = await _read_ended_sources(reads, inputs, guessed)
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
     texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
+    whole = {message_key(hit.message) for hit in selection.long_answers if hit.anchor is None}
+    partners = [hit for hit in selection.partners if message_key(hit.message) not in whole]  # a partner is cut
     secrets = Secrets(
         result.standing.secrets,
         selection.list_proposed(),
@@ -47,7 +49,7 @@ async def read_evidence(
         secrets=secrets,
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
         pleas=_choose_pleas(inputs, result.standing.pleas, secrets),
-        partners=group_partners(selection.partners, texts),
+        partners=group_partners(partners, texts),
     )
 
 

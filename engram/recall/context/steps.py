@@ -1,7 +1,7 @@
 """The steps that a context and a prompt share: load the sources, recall, and build the response."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from engram.inference.tokens import TokenCounter
 from engram.observability import tracing
 from engram.projections.primary.recall_rows import is_indexed
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.assembly import admit_candidates
 from engram.recall.context.evidence_reader import read_evidence
@@ -161,19 +162,31 @@ class ContextSteps:
         return await choose_recall(inputs).search(self.searcher, profile.messages.search_keys, profile.wish_keys)
 
     async def admit_further(
-        self, recalled: Recalled, inputs: ContextInputs, result: SearchResult, question: ContextQuery
+        self,
+        recalled: Recalled,
+        inputs: ContextInputs,
+        result: SearchResult,
+        question: ContextQuery,
+        only: Collection[MessageKey] | None = None,
     ) -> Recalled:
-        """Return the messages of a further search, as far as they may be shown for `question`."""
-        return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question), result)
+        """Return further messages, as far as they may be shown for `question`. Matches besides `only` are mere evidence."""
+        return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question, only), result)
 
     async def _admit_further(
-        self, recalled: Recalled, inputs: ContextInputs, question: ContextQuery, result: SearchResult
+        self,
+        recalled: Recalled,
+        inputs: ContextInputs,
+        question: ContextQuery,
+        only: Collection[MessageKey] | None,
+        result: SearchResult,
     ) -> Recalled:
         notes = recalled.notes
         present = inputs._replace(question=question)
         evidence = await read_evidence(self._reads, present, result, recalled.instructions, notes.messages)
         admission = Admission(evidence, inputs.count_tokens)
-        candidates = admit_candidates(choose_recall(inputs), (), result.selection, notes, admission)
+        matches = [hit for hit in result.selection.matches if only is None or message_key(hit.message) in only]
+        selection = result.selection._replace(matches=matches)
+        candidates = admit_candidates(choose_recall(inputs), (), selection, notes, admission)
         return recalled._replace(inputs=inputs, candidates=replace(candidates, sections=()), result=result)
 
     def build_response(self, recalled: Recalled, packed: PackedContext) -> Context:

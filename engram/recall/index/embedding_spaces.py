@@ -90,7 +90,7 @@ def normalize_across_models(similarities: Similarities) -> Floats:
     cosines, has_vector, spaces = similarities
     if not np.count_nonzero(spaces):
         return cosines
-    numbers = np.unique(spaces[has_vector])
+    numbers = np.bincount(spaces[has_vector]).nonzero()[0]
     if len(numbers) == 1:
         return cosines
     values = cosines.astype(np.float64)

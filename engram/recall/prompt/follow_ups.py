@@ -2,15 +2,20 @@
 
 Whether a message follows up is a guess, so it keeps all its own matches, and its best guesses. The earlier memories
 pass admission again: a password that was asked for a turn ago is masked.
+
+The earlier request is searched as its own prompt did, so that its ranking is likely cached.
 """
 
-from collections.abc import Sequence
-from itertools import chain, zip_longest
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from itertools import chain, islice, zip_longest
 from typing import Final
 
 from msgspec.structs import replace
 
-from engram.projections.primary.rows import MessageKey, message_key
+from engram.projections.primary.rows import MessageKey, MessageRow, message_key
+from engram.projections.primary.wide_scope import WideScope
+from engram.recall.context.inputs import ContextSources
 from engram.recall.context.packing.candidates import CarriedMemories, ContextCandidates
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.context.selection.followed_requests import (
@@ -21,6 +26,7 @@ from engram.recall.context.selection.followed_requests import (
 from engram.recall.context.selection.guess_groups import take_guesses
 from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
+from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.search_types import SearchHit
 from engram.recall.text.first_person import is_about_author
 from engram.recall.text.requests import asks_for_something
@@ -39,7 +45,7 @@ EXTRA_TOKENS: Final = 1_000
 """What a likely follow-up can get on top. Adding for every possible one made a chat of short turns a fifth dearer."""
 
 
-async def carry_memories(steps: ContextSteps, own: Recalled) -> Recalled:
+async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recalled) -> Recalled:
     """Add the memories of the requests that the question may follow up on. A caller's own query or limit gets none."""
     request, sources, question, *_ = own.inputs
     has_limit = request.long_term_top_k is not None or request.similarity_threshold is not None
@@ -50,7 +56,7 @@ async def carry_memories(steps: ContextSteps, own: Recalled) -> Recalled:
     if not (request.guess_tokens or depends_on_earlier_turns(question.own_text)):
         return own
     followed = [each for each in find_followed_requests(sources.recent) if each.is_likely or request.guess_tokens]
-    earlier = {each: await _recall_earlier(steps, own, question, each) for each in followed}
+    earlier = {each: await _recall_earlier(turns, steps, own, question, each) for each in followed}
     rankings = [_rank_groups(earlier[each].candidates, each) for each in followed]
     groups = [group for group in chain(*zip_longest(*rankings)) if group]
     likely = [earlier[each] for each in followed if each.is_likely]
@@ -67,20 +73,65 @@ async def carry_memories(steps: ContextSteps, own: Recalled) -> Recalled:
 
 
 async def _recall_earlier(
-    steps: ContextSteps, own: Recalled, question: ContextQuery, followed: FollowedRequest
+    turns: ChatTurnReader, steps: ContextSteps, own: Recalled, question: ContextQuery, followed: FollowedRequest
 ) -> Recalled:
     """Return the memories of an earlier request, as they may be shown for `question`."""
     request, sources, *_ = own.inputs
+    asked = sources.recent[followed.position]
+    past, past_sources = await _rewind(turns, own, asked.log_index) or (steps, sources)
+    past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
-    inputs = steps.build_inputs(request, until_then)._replace(sources=sources)
-    if not followed.is_likely:  # selecting and reading the others takes most of the time
-        inputs = inputs._replace(
-            request=request._replace(max_matches=LEADING_MATCHES), guess_tokens=0, matches_only=True
-        )
-    result = await steps.search(inputs, own.notes)
+    inputs = past.build_inputs(past_request, until_then)
+    result = await past.search(inputs._replace(sources=past_sources, matches_only=not followed.is_likely), own.notes)
+    result = result._replace(standing=own.result.standing)  # later pleas and secrets count
+    inputs = inputs._replace(request=request, sources=sources, now_ms=own.inputs.now_ms)
+
     # Without its own words it asks for no secret. If it does, its own search finds that.
     present = question._replace(text=inputs.question_text, own_text="", offer="", includes_previous_turns=True)
-    return await steps.admit_further(own, inputs, result, present)
+    if followed.is_likely:
+        return await steps.admit_further(own, inputs, result, present)
+
+    # Admitting and cutting takes most of the time, so further matches wait until a leading one is withheld.
+    inputs = inputs._replace(request=request._replace(max_matches=LEADING_MATCHES), guess_tokens=0)
+    admit = partial(steps.admit_further, own, inputs, result, present)
+    leading = dict(islice(_group_by_match(result.selection.matches).items(), LEADING_MATCHES))
+    admitted = await admit(_list_needed_keys(leading))
+    return admitted if leading.keys() <= _group_admitted(admitted.candidates).keys() else await admit(None)
+
+
+def _choose_earlier_time(now_ms: int, question: MessageRow | None, asked: MessageRow) -> int:
+    """If the question is read at its own time, so is the earlier request: its "yesterday" stays the same after midnight."""
+    if question is None or now_ms not in {question.at_ms, question.when_ms}:
+        return now_ms
+    return asked.at_ms if now_ms == question.at_ms else asked.when_ms
+
+
+async def _rewind(turns: ChatTurnReader, own: Recalled, log_index: int) -> tuple[ContextSteps, ContextSources] | None:
+    """Return the steps and sources as of a log index; None if there is more to find now.
+
+    That is any new note, and any new message outside the conversation, such as a correction in another chat.
+    """
+    request, sources, *_ = own.inputs
+    keys = own.notes.messages.search_keys
+    if keys is not None and any(noted_index > log_index for _, _, noted_index in keys.notes):
+        return None
+    if turns.as_of is None or sources.session is None or isinstance(sources.scope, WideScope):
+        return None
+    past = turns.get_reader(log_index).open_steps(turns.tenant, turns.restriction)
+    scope = await past.loader.load_scope(sources.session, request)
+    new_count = sum([row.next_ordinal for row in sources.scope]) - sum([row.next_ordinal for row in scope])
+    shown = {each.ordinal for each in sources.recent if each.log_index > log_index and each.ordinal >= 0}
+    if new_count != len(shown):
+        return None
+    recent = [each for each in sources.recent if each.log_index <= log_index]
+    task = [each for each in sources.task if each.log_index <= log_index]
+    return past, sources._replace(scope=scope, recent=recent, task=task)
+
+
+def _list_needed_keys(groups: Mapping[MessageKey, Group]) -> set[MessageKey]:
+    """Return the keys of their messages, and of those before them: a short answer counts only after its question."""
+    keys = {*groups, *(message_key(hit.message) for hit in chain(*groups.values()))}
+    return keys | {(session_key, ordinal - 1) for session_key, ordinal in keys}
 
 
 def _grant_room(groups: Sequence[Group], own: Recalled, text: str, likely: Sequence[Recalled]) -> CarriedMemories:
@@ -97,17 +148,22 @@ def _grant_room(groups: Sequence[Group], own: Recalled, text: str, likely: Seque
 
 def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> list[Group]:
     """Return the memories about as the earlier prompt chose them."""
-    matches = _group_matches(candidates)
+    groups = _group_admitted(candidates).values()
+    matches: list[Group] = [[replace(hit, reason="carried") for hit in group] for group in groups]
     if not followed.is_likely:
         return matches[:LEADING_MATCHES]
     ranked = [*candidates.long_answers[:1], *matches, *candidates.guesses]
     return list(take_guesses(map(list, ranked), BROAD_TOKENS))
 
 
-def _group_matches(candidates: ContextCandidates) -> list[Group]:
+def _group_admitted(candidates: ContextCandidates) -> Mapping[MessageKey, Group]:
+    return _group_by_match(chain(candidates.hits, candidates.reserve))
+
+
+def _group_by_match(hits: Iterable[SearchHit]) -> Mapping[MessageKey, Group]:
     """Return each match outside the conversation, with the messages that it brings along."""
     groups: dict[MessageKey, list[SearchHit]] = {}
-    for hit in (*candidates.hits, *candidates.reserve):
+    for hit in hits:
         if hit.characters_max is not None:
-            groups.setdefault(hit.anchor or message_key(hit.message), []).append(replace(hit, reason="carried"))
-    return list(groups.values())
+            groups.setdefault(hit.anchor or message_key(hit.message), []).append(hit)
+    return groups

@@ -168,7 +168,7 @@ class _PromptReader(NamedTuple):
         recalled = await steps.recall(
             self.request, self.sources._replace(opening=chat.opening, recent=window, task=task)
         )
-        recalled = await carry_memories(steps, recalled)
+        recalled = await carry_memories(self.turns, steps, recalled)
         # A turn that has outgrown the budget needs its first layout only to tell which thinking is still valid.
         needs_layout = self.turn.is_complete or self.turn.thinking_start is not None
         has_small_memory = is_whole and chat.is_complete and window and needs_layout

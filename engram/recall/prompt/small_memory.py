@@ -3,30 +3,22 @@
 Its messages are guesses, and pass admission as such in every turn.
 """
 
-import sys
-from collections.abc import Collection, Sequence
-from functools import partial
+from collections.abc import Sequence
 from itertools import chain
-from typing import Final
-
-import numpy as np
-from msgspec.structs import replace
 
 from engram.projections.primary.rows import message_key
 from engram.projections.primary.speaker_role import has_user_text
-from engram.recall.context.message_recall import build_search_request
+from engram.recall.context.inputs import ContextInputs
+from engram.recall.context.message_recall import build_search_request, choose_recall
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import order_chronologically
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.context.selection import guess_ranking
-from engram.recall.context.selection.actions import GUESSED_CALLS_MAX
-from engram.recall.context.selection.exchanges import select_partners
 from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.selection.small_memory import UNLIMITED, add_small_memory
 from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow, Selection
-from engram.recall.search_types import ANY_QUERY, SearchHit
-
-UNLIMITED: Final = sys.maxsize
+from engram.recall.search_types import ANY_QUERY, SearchHit, SearchResult
 
 
 async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequence[SearchHit] | None:
@@ -40,14 +32,11 @@ async def recall_small_memory(steps: ContextSteps, recalled: Recalled) -> Sequen
         return None
     if recalled.outside_count * guess_ranking.SPEAKER_TOKENS > BROAD_TOKENS:
         return None
-    inputs = inputs._replace(question=None, guess_tokens=UNLIMITED, recall_horizon=0)
-    search = build_search_request(inputs, None, ())._replace(
-        query=recalled.inputs.question_text or ANY_QUERY,  # a remote embedder has the question's vector already
-        top_k=1,
-        selector=partial(_select_all, own_sessions=sources.own_session_keys),
-        rerank=False,
-    )
-    result = await steps.searcher.search(sources.scope, search)
+    has_selected = question is not None and choose_recall(inputs).memories_max
+    result = recalled.result if has_selected else await _search_without_question(steps, inputs)
+    found = result.selection
+    result = result._replace(selection=Selection(guesses=found.small_memory, partners=found.small_memory_partners))
+    inputs = inputs._replace(question=None, guess_tokens=UNLIMITED)
     tokens = sum(hit.message.tokens for hit in result.selection.guesses if hit.anchor is None)
     if not 0 < tokens <= BROAD_TOKENS:
         return None
@@ -72,15 +61,12 @@ def _list_messages(candidates: ContextCandidates) -> list[SearchHit]:
     return list(order_chronologically(hits, candidates.utc_offset_min))
 
 
-def _select_all(candidates: RankedCandidates, own_sessions: Collection[int]) -> Selection[SelectedRow]:
-    """Return all rows that may be guessed, uncut; none if they cannot fit."""
-    timeline = candidates.timeline
-    is_eligible = guess_ranking.mark_eligible_rows(candidates, own_sessions)
-    if (timeline.frame.is_action & timeline.frame.has_call).sum() > GUESSED_CALLS_MAX:
-        is_eligible &= ~timeline.frame.is_action  # the question has chosen among them
-    if (timeline.term_counts[is_eligible] + guess_ranking.SPEAKER_TOKENS).sum() > BROAD_TOKENS:
-        return Selection()
-    leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
-    guesses = guess_ranking.add_neighbours(leads, timeline, is_eligible)
-    detach = partial(replace, characters_max=UNLIMITED, fit=0.0)
-    return Selection(guesses=list(map(detach, guesses)), partners=list(map(detach, select_partners(guesses, timeline))))
+async def _search_without_question(steps: ContextSteps, inputs: ContextInputs) -> SearchResult:
+    def select(candidates: RankedCandidates) -> Selection[SelectedRow]:
+        is_eligible = guess_ranking.mark_eligible_rows(candidates, inputs.sources.own_session_keys)
+        return add_small_memory(Selection(), candidates.timeline, is_eligible, BROAD_TOKENS)
+
+    search = build_search_request(inputs, None, ())._replace(
+        query=inputs.question_text or ANY_QUERY, top_k=1, selector=select, rerank=False, recall_horizon=0
+    )
+    return await steps.searcher.search(inputs.sources.scope, search)

@@ -21,6 +21,9 @@ SCORE_TOLERANCE: Final = 0.5
 NUMBER_VARIANTS_MIN: Final = 12
 """Messages that differ in their numbers count as repeats only if there are so many: the nine days of a journey are nine plans."""
 
+LONG_ORDER_ROWS: Final = 512
+"""Beyond this, as in a diary of thousands of like entries, numpy thins the rows out first."""
+
 Floats = npt.NDArray[np.floating]
 Numbers = npt.NDArray[np.integer]
 
@@ -43,6 +46,9 @@ def deduplicate(
     may_repeat = rows.may_have_repeats[order]
     if not any(may_repeat.tolist()):
         return DeduplicatedRows(order[:top_k], np.array([1] * min(top_k, len(order)), np.intp))
+    if len(order) > LONG_ORDER_ROWS:
+        order = _drop_later_variants(shapes, order)
+        may_repeat = rows.may_have_repeats[order]
     ordered_shapes = shapes[order]
     target_shapes = set(ordered_shapes[may_repeat].tolist())
     members = _find_rows_with_words(shapes, rows, target_shapes, marked)
@@ -79,6 +85,16 @@ def find_repeats(rows: ScopeFrame, shapes: Uint32s, positions: Sequence[int]) ->
     members = _find_rows_with_words(shapes, rows, target_shapes, None)
     groups = _group_repeats(shapes[members], target_shapes)
     return {each: members[groups[shape]] for each, shape in shape_by_position.items() if shape in groups}
+
+
+def _drop_later_variants(shapes: Uint32s, order: Numbers) -> Numbers:
+    """Keep only the first row of each group that is evident within `order`."""
+    words = shapes[order] >> NUMBERS_BITS
+    _, firsts, groups, counts = np.unique(words, return_index=True, return_inverse=True, return_counts=True)
+    is_kept = counts[groups] < NUMBER_VARIANTS_MIN
+    is_kept[firsts] = True
+    kept: Numbers = order[is_kept]
+    return kept
 
 
 def _find_rows_with_words(

@@ -165,8 +165,8 @@ def _find_pleas(timeline: Timeline, is_own: Booleans) -> list[PleaKeys]:
     rows = np.flatnonzero(is_own & timeline.by_user & (ratings >= POSSIBLE))
     surest = rows[np.lexsort((-frame.whens_ms[rows], -ratings[rows]))]
     # A plea that is said every day must not push out the others. "Drop that" is another plea after another request.
-    pairs = np.column_stack([frame.shapes[surest], frame.shapes[frame.requests[surest - 1]]])
-    distinct = surest[np.sort(np.unique(pairs, axis=0, return_index=True)[1])] if len(surest) > 1 else surest
+    pairs = frame.shapes[surest].astype(np.uint64) << 32 | frame.shapes[frame.requests[surest - 1]]
+    distinct = surest[np.sort(np.unique(pairs, return_index=True)[1])] if len(surest) > 1 else surest
     return [
         PleaKeys(_flag_key(timeline, row), ratings.item(row), _find_previous_exchange(timeline, row))
         for row in distinct[:ROWS_MAX].tolist()

@@ -52,6 +52,8 @@ _REFERENCE_WORDS: Final = frozenset(_REFERENCES.split())
 _SENTENCE_END: Final = re.compile(r"[.!?] |[\n。]")
 _FULL_STOP: Final = re.compile(r"([.!?]\s|。)")
 _has_digit: Final = re.compile(r"[0-9]").search
+_has_joined_digit: Final = re.compile(r"[0-9](?:(?<=\S\S)|[^\s.]|[ .][0-9]|\.[a-z])").search
+"""Most answers have only the numbers of a list."""
 
 
 def mask_secrets(text: str, secrets: Iterable[str]) -> str:
@@ -90,14 +92,14 @@ def mask_codes(text: str, previous: str = "", *, by_shape: bool = False) -> str:
     A code needs a label in its sentence, or in the `previous` message if that asks for it or has it, too.
     `by_shape`: it needs none.
     """
-    if not _has_digit(text):
+    if not _may_have_code(text):
         return text
     return _mask_codes(text, previous[-2 * NEAR_CHARACTERS :], by_shape=by_shape)
 
 
 def mask_repeated_codes(text: str, answer: str, question: str) -> str:
     """Return a text without the codes of a short answer: "Your PIN?", "4821", and then "4821 has worked"."""
-    if len(answer) > 2 * NEAR_CHARACTERS or not _has_digit(text):
+    if len(answer) > 2 * NEAR_CHARACTERS or not _may_have_code(answer) or not _has_digit(text):
         return text
     masked = mask_codes(answer, question)
     if masked == answer:
@@ -116,16 +118,28 @@ def _mask_codes(text: str, previous: str, *, by_shape: bool) -> str:
     return _RUN.sub(lambda run: MASK if _is_code(run, previous, by_shape=by_shape) else run[0], text)
 
 
-def _is_code(run: re.Match[str], previous: str, *, by_shape: bool) -> bool:
+@cache_by_text
+def _may_have_code(text: str) -> bool:
+    return bool(_has_joined_digit(text)) and any(
+        _locate_value(run) for run in _RUN.finditer(text) if not run["verbatim"]
+    )
+
+
+def _locate_value(run: re.Match[str]) -> tuple[int, int] | None:
+    """Return the span of a run without its markup, if that has the shape of a code."""
     value = run[0].strip("!*_#-")
     if run["verbatim"] or len(value) < CODE_CHARACTERS_MIN or not _has_digit(value):
-        return False
-    text = run.string
-    start = text.index(value, run.start())
+        return None
+    start = run.string.index(value, run.start())
     end = start + len(value)
-    if _NAME.fullmatch(value) or is_quantity(text, start, end):
+    return None if _NAME.fullmatch(value) or is_quantity(run.string, start, end) else (start, end)
+
+
+def _is_code(run: re.Match[str], previous: str, *, by_shape: bool) -> bool:
+    if (span := _locate_value(run)) is None:
         return False
-    around = f"{_find_introduction(previous, value)} {_take_words_around(text, start, end)}"
+    value = run.string[slice(*span)]
+    around = f"{_find_introduction(previous, value)} {_take_words_around(run.string, *span)}"
     if value[0].isdigit() and speaks_of_quantity(around):
         return False
     meanings = list_meanings(around)

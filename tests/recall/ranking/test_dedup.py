@@ -56,3 +56,13 @@ def test_equal_messages_collapse_from_the_fourth_repeat_on() -> None:
 
 def test_short_answers_with_other_numbers_are_not_the_same() -> None:
     assert {row.repeat_count for row in search(["room 4", "room 5", "room 6", "room 7", "room 8"], "room")} == {1}
+
+
+def test_a_long_diary_does_not_hide_the_few_other_messages() -> None:
+    diary = [f"I paid {number} for my {thing}." for number in range(300) for thing in ("coffee", "taxi")]
+    texts = ["The bus leaves at 8.", "The bus leaves at 9.", *diary]
+
+    found = [(texts[row.ordinal], row.repeat_count) for row in search(texts, "What have I paid for coffee?")]
+
+    assert found[0] == ("I paid 299 for my coffee.", 300)
+    assert sorted(count for _, count in found) == [1, 1, 300, 300]

@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.inference.secret_detection import find_secrets
+from engram.recall.text import masking
 from engram.recall.text.masking import MASK, mask_codes, mask_secrets
 from engram_hooks.redaction import redact
 
@@ -104,3 +105,8 @@ def test_masking_only_replaces(parts):
 def test_a_code_needs_a_label(previous, text, is_masked):
     assert (MASK in mask_codes(text, previous)) == is_masked
     assert MASK in mask_codes(text, previous, by_shape=True)
+
+
+@given(st.lists(st.sampled_from([*"17 .,:/'-_#*aZé\n", "4821", "PIN ", "abc"]), max_size=10).map("".join))
+def test_the_shortcut_for_texts_without_codes_misses_none(text):
+    assert mask_codes(text, by_shape=True) == masking._mask_codes(text, "", by_shape=True)  # noqa: SLF001

@@ -38,6 +38,8 @@ class Rule(NamedTuple):
     name: str
     kinds: Collection[LineKind]
     check: Callable[[Line, Evidence], Verdict]
+    flag: int = 0
+    """If given, it covers only the lines that have this."""
 
 
 class Decision(NamedTuple):
@@ -70,13 +72,11 @@ def _is_off_the_record(line: Line, evidence: Evidence) -> bool:
 
 
 def _is_unasked(line: Line, evidence: Evidence, flag: int) -> bool:
-    if not line.flags & flag:
-        return False
     return evidence.private == "never" or not evidence.secrets.is_clearly_asked_for(line, flag)
 
 
 def _withhold_if_guessed(keys: Callable[[Evidence], Collection[MessageKey]]) -> Callable[[Line, Evidence], Verdict]:
-    return _withhold_if(lambda line, evidence: line.key in keys(evidence) and _is_guessed(line))
+    return lambda line, evidence: Withhold() if line.key in keys(evidence) and _is_guessed(line) else None
 
 
 def _is_guessed(line: Line) -> bool:
@@ -86,7 +86,7 @@ def _is_guessed(line: Line) -> bool:
 
 def _is_open_question(line: Line, evidence: Evidence) -> bool:
     """A model could take a mere "yes" for the answer to it."""
-    if not (evidence.is_mere_reply and line.flags & IS_OPEN_QUESTION):
+    if not evidence.is_mere_reply:
         return False
     return line.hit is not None and line.hit.session.session_key != evidence.session_key
 
@@ -110,10 +110,10 @@ PLEA_SUBJECTS: Final[tuple[LineKind, ...]] = ("match", *_GUESSES, "fact", "state
 
 RULES: Final = (
     Rule("excluded", get_args(MessageKind), _withhold_if(_is_excluded)),
-    Rule("private", (*_MEMORIES, "turn"), _withhold_if(_is_private)),
-    Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record)),
+    Rule("private", (*_MEMORIES, "turn"), _withhold_if(_is_private), IS_PRIVATE),
+    Rule("off_the_record", _MEMORIES, _withhold_if(_is_off_the_record), OFF_THE_RECORD),
     Rule("other_prompt", _MATCHES, _withhold_if(lambda line, evidence: line.key in evidence.other_prompts)),
-    Rule("open_question", _MEMORIES, _withhold_if(_is_open_question)),
+    Rule("open_question", _MEMORIES, _withhold_if(_is_open_question), IS_OPEN_QUESTION),
     Rule("outdated", (*_GUESSES, "partner"), _withhold_if_guessed(lambda evidence: evidence.outdated)),
     Rule("delicate", (*_GUESSES, "partner"), _withhold_if_guessed(lambda evidence: evidence.delicate)),
     Rule("listed_wish", _MATCHES, _withhold_if(lambda line, evidence: evidence.wishes.is_listed(line.key, line.text))),
@@ -143,7 +143,9 @@ def admit(line: Line, evidence: Evidence) -> Decision:
     applied: tuple[str, ...] = ()
     companions: list[SearchHit] = []
     is_shortened = False
-    for name, _, check in _RULES_BY_KIND[line.kind]:
+    for name, _, check, flag in _RULES_BY_KIND[line.kind]:
+        if flag and not line.flags & flag:
+            continue
         match check(line, evidence):
             case None:
                 pass

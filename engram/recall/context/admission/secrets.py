@@ -11,6 +11,7 @@ withheld, and a sentence with a secret is no standing instruction. A *code* has 
 
 import re
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec.structs import replace
@@ -88,12 +89,25 @@ class Secrets:
         self._by_shape = by_shape
         self._asked = question
         self._question = "" if question is None else f"{question.offer} {question.own_text}".strip()
-        self._is_general = is_about_secrets_in_general(self._question)
-        self._names_secret = names_secret(self._question, in_doubt=False) and not self._is_general
-        self._may_name_secret = names_secret(self._question, in_doubt=True) and not self._is_general
         # A short question is searched together with the turns before it, which then have a share in every fit.
         self._earlier_turns = question.text if question is not None and question.includes_previous_turns else ""
-        self._follows_secret = names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
+
+    # Most contexts have nothing to mask, and need none of these.
+    @cached_property
+    def _is_general(self) -> bool:
+        return is_about_secrets_in_general(self._question)
+
+    @cached_property
+    def _names_secret(self) -> bool:
+        return names_secret(self._question, in_doubt=False) and not self._is_general
+
+    @cached_property
+    def _may_name_secret(self) -> bool:
+        return names_secret(self._question, in_doubt=True) and not self._is_general
+
+    @cached_property
+    def _follows_secret(self) -> bool:
+        return names_secret(self._earlier_turns[:TYPED_CHARACTERS_MAX], in_doubt=True)
 
     def is_clearly_asked_for(self, line: Line, flag: int) -> bool:
         """Return whether the present question asks for a line, or for another message of its exchange that has `flag`, too."""
@@ -114,6 +128,8 @@ class Secrets:
 
     def check_secret(self, line: Line) -> Verdict:
         """Mask the secrets of a line, unless the question asks for them."""
+        if line.hit is not None and not (line.flags & HAS_SECRET or self._sure or self._in_calls):
+            return None
         own = self._find_own_secrets(line)
         secrets = {*own, *self._find_repeats(line)}
         if secrets and self._asks_for_secret(_detach_later_message(line)):

@@ -10,6 +10,7 @@ from typing import Final
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.text.identifiers import extract_query_identifiers
 from engram.recall.text.terms import extract_query_terms
+from engram.recall.text.text_cache import cache_by_text
 from engram.recall.text.word_rarity import informativeness
 
 WORDS_MAX: Final = 32
@@ -50,7 +51,7 @@ class PassageFinder:
         """Return the sentences that match best and those around them, with marks for the rest; the beginning if nothing matches."""
         searched = text[: max(self._characters_left, BEGINNING_CHARACTERS, characters_max)]
         self._characters_left -= len(searched)
-        sentences = _SENTENCE.findall(searched)[:-1]  # the last match is the empty one at the end
+        sentences = _split_sentences(searched)
         gains = self._score_sentences(sentences)
         chosen: dict[int, str] = {}
         for number in sorted(range(len(gains)), key=gains.__getitem__, reverse=True):
@@ -106,6 +107,11 @@ class PassageFinder:
             _spread_gain_to_neighbours(gains, gain, range(start, len(gains)), NEXT_SHARE)
             _spread_gain_to_neighbours(gains, gain * PREVIOUS_SHARE, range(start - 1, -1, -1), PREVIOUS_SHARE)
         return gains
+
+
+@cache_by_text
+def _split_sentences(text: str) -> Sequence[str]:
+    return _SENTENCE.findall(text)[:-1]  # the last match is the empty one at the end
 
 
 def _spread_gain_to_neighbours(gains: list[float], gain: float, numbers: range, share: float) -> None:

@@ -14,6 +14,7 @@ from engram.projections.primary.rows import MessageKey, MessageRow, SummaryRow, 
 from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.terms import WEEKDAYS
+from engram.recall.text.text_cache import cache_by_text
 from engram.util.clock import DAY_MS
 
 TODAY_HEADING = "Today:"
@@ -80,12 +81,11 @@ class TextSection(NamedTuple):
     @property
     def text(self) -> str:
         """The section as text."""
-        lines = [
-            prefix + (text if text.isprintable() else indent_continuation_lines(text)) for prefix, text in self.lines
-        ]
+        lines = [prefix + indent_continuation_lines(text) for prefix, text in self.lines]
         return LINE_JOINER.join([self.heading, *lines]) if lines else ""
 
 
+@cache_by_text
 def indent_continuation_lines(text: str) -> str:
     """Return a text as it appears in its section: all lines but the first are indented."""
     if text.isprintable():
@@ -139,12 +139,13 @@ def format_memory_prefix(
     message: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None, *, has_reference: bool = False
 ) -> str:
     """Return the prefix of a memory: its day, perhaps its time and its reference, and its speaker."""
-    days = (message.when_ms + MINUTE_MS * utc_offset_min) // DAY_MS
-    time = f" {format_time_of_day(message.when_ms, utc_offset_min)}" if has_hour(message, hours_from_ms) else ""
+    when_ms = message.when_ms
+    if hours_from_ms is not None and when_ms >= hours_from_ms:
+        time = _format_epoch_minute(when_ms // MINUTE_MS + utc_offset_min)
+    else:
+        time = _format_epoch_day((when_ms + MINUTE_MS * utc_offset_min) // DAY_MS)
     reference = f" {format_reference(message_key(message))}" if has_reference else ""
-    if message.name is None and message.original is None and not (time or reference):
-        return _format_plain_prefix(days, message.role)
-    return f"- [{_format_epoch_day(days)}{time}{reference}] {format_speaker(message)}: "
+    return f"- [{time}{reference}] {format_speaker(message)}: "
 
 
 def format_continuation_prefix(message: MessageRow) -> str:
@@ -156,14 +157,15 @@ def is_continuation(
     message: MessageRow, earlier: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None
 ) -> bool:
     """Return whether two memories are shown as one: the next message of the session, of the same day."""
-    if has_hour(message, hours_from_ms) and message.when_ms - earlier.when_ms > CONTINUATION_MS_MAX:
+    when_ms, earlier_ms = message.when_ms, earlier.when_ms
+    if when_ms - earlier_ms > CONTINUATION_MS_MAX and has_hour(message, hours_from_ms):
         return False
     utc_offset_ms = MINUTE_MS * utc_offset_min
     return (
         message.ordinal == earlier.ordinal + 1
         and message.session_key == earlier.session_key
-        and message.when_ms >= earlier.when_ms
-        and (message.when_ms + utc_offset_ms) // DAY_MS == (earlier.when_ms + utc_offset_ms) // DAY_MS
+        and when_ms >= earlier_ms
+        and (when_ms + utc_offset_ms) // DAY_MS == (earlier_ms + utc_offset_ms) // DAY_MS
     )
 
 
@@ -177,7 +179,7 @@ def format_speaker(message: MessageRow) -> str:
     """Return the speaker: the name, or the role if the name is missing, blank or itself a role."""
     name = message.name
     if name is None:
-        return speaker_role(message) if message.role == "user" else message.role
+        return message.role if message.original is None else speaker_role(message)
     if not name.isprintable():
         name = " ".join(name.split())
     return name if name and name.lower() not in ROLES else speaker_role(message)
@@ -260,8 +262,8 @@ def join_sections(texts: Iterable[str]) -> str:
 
 
 @lru_cache(_DATE_CACHE_MAX)
-def _format_plain_prefix(days: int, role: Role) -> str:
-    return f"- [{_format_epoch_day(days)}] {role}: "
+def _format_epoch_minute(minutes: int) -> str:
+    return f"{format_date(minutes * MINUTE_MS)} {format_time_of_day(minutes * MINUTE_MS)}"
 
 
 def _format_utc_date(when_ms: int) -> str:

@@ -22,7 +22,7 @@ FOLLOW_UPS_MAX: Final = 4
 """In a row."""
 
 REQUESTS_MAX: Final = 2
-"""Each takes a search. One is too few, since a real request may look like a follow-up, too."""
+"""Each may take a search. One is too few, since a real request may look like a follow-up, too."""
 
 
 class FollowedRequest(NamedTuple):

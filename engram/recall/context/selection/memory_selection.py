@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from engram.projections.primary.rows import message_key
 from engram.recall.context.selection.actions import (
     CALL_CHARACTERS,
     ActionBudget,
@@ -42,6 +43,7 @@ from engram.recall.context.selection.relevance import (
     find_self_statements,
 )
 from engram.recall.context.selection.repeats import add_repeats
+from engram.recall.context.selection.small_memory import add_small_memory
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
@@ -129,6 +131,14 @@ class MemorySelector(NamedTuple):
     clear_matches_max: int = 0
     """Clear matches are selected up to this rank, if it exceeds `matches_max`."""
     shows_private: bool = False
+    small_memory_tokens: int = 0
+    """With `has_long_answers`: a memory of up to so many tokens is selected whole, too."""
+
+    @property
+    def cache_key(self) -> str:
+        """All its fields. Of the question's message, which may be a document, only the key."""
+        message = self.question.message
+        return repr((self._replace(question=self.question._replace(message=None)), message and message_key(message)))
 
     def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
         """Return the rows to read."""
@@ -150,14 +160,13 @@ class MemorySelector(NamedTuple):
             selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
         )
         proposed = [each for each in selection.list_proposed() if each.row not in candidates.conversation]
-        whole = {each.row for each in selection.long_answers if each.anchor is None}  # a passage would take their place
-        return selection._replace(
-            partners=[each for each in select_partners(proposed, timeline) if each.row not in whole]
-        )
+        return selection._replace(partners=select_partners(proposed, timeline))
 
     def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
+        if self.small_memory_tokens:
+            selection = add_small_memory(selection, timeline, is_eligible, self.small_memory_tokens)
         may_be_whole = is_eligible & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)

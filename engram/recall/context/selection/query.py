@@ -30,6 +30,7 @@ from engram.recall.text.small_talk import (
     translate_roughly,
 )
 from engram.recall.text.terms import split_words
+from engram.recall.text.text_cache import cache_by_text
 from engram.recall.text.translation import has_non_latin_letters
 from engram.util.clock import DAY_MS
 
@@ -189,6 +190,7 @@ def build_context_query(
     )
 
 
+@cache_by_text
 def _may_ask_for_memories(sentence: str) -> bool:
     if is_about_addressee(sentence) and not is_about_author(sentence):
         return False
