@@ -11,7 +11,7 @@ The vectors know English. A text in another language is embedded by what its wor
 import re
 import sys
 from array import array
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from itertools import filterfalse
 from mmap import ACCESS_READ, mmap
@@ -117,6 +117,12 @@ def use_token_matrix(matrix: StoredVectors) -> None:
     _given_matrix = matrix
 
 
+@cache
+def load_tokenizer() -> Callable[[str], list[int]]:
+    """Return the function from a text to its tokens, which is loaded once."""
+    return create_encoder(TOKENIZER_FILE.read_text("utf-8"))
+
+
 class BuiltinEmbedder:
     """Embeds texts on the CPU, a short one in about 30 microseconds. Any thread may call it."""
 
@@ -129,7 +135,7 @@ class BuiltinEmbedder:
         Raises:
             ConfigError: A file is missing, or holds something else.
         """
-        self._encode = create_encoder(TOKENIZER_FILE.read_text("utf-8"))
+        self._encode = load_tokenizer()
         [self._separator_id] = self._encode(TEXT_SEPARATOR)
         self._blank_ids = _pack_token_ids(self._encode("a ")[1:])
         self._matrix = get_token_matrix().matrix if _given_matrix is None else _given_matrix

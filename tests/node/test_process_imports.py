@@ -31,3 +31,17 @@ def test_a_downloaded_recall_model_loads_without_the_client_of_the_hub() -> None
     assert imports & {"huggingface_hub.constants", "huggingface_hub.file_download", "filelock"} == {
         "huggingface_hub.constants"
     }
+
+
+@pytest.mark.linux("frontends run only there")
+def test_what_frontends_preload_starts_no_thread_and_is_not_loaded_again() -> None:
+    require_model(MINILM)
+    code = """
+import os
+from engram.inference.pretrained.recall_model import load_recall_model
+from engram.node.frontends.process import preload
+preload("minilm")
+print(len(os.listdir("/proc/self/task")), load_recall_model(downloads=False) is load_recall_model(downloads=False))
+"""
+
+    assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["1", "True"]

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -51,12 +52,23 @@ RECALL_MODELS: Final[Mapping[RecallModelName, RecallModelSpec]] = {
 }
 
 
+_preloaded: Final[dict[RecallModelName, SentenceModel]] = {}
+
+
+def preload_recall_model(name: RecallModelName) -> None:
+    """Load a model now, if this machine has it, for later calls of `load_recall_model`."""
+    with suppress(ConfigError):  # such a call reports it
+        _preloaded[name] = load_recall_model(name, downloads=False)
+
+
 def load_recall_model(name: RecallModelName = "minilm", *, downloads: bool) -> SentenceModel:
     """Load a model from the cache of the hub's client; with `downloads`, fill that first if need be.
 
     Raises:
         ConfigError: It cannot be had.
     """
+    if name in _preloaded:
+        return _preloaded[name]
     spec = RECALL_MODELS[name]
     folder = resolve_model_folder(spec.hub_name, ["config.json", "tokenizer.json"], [SAFETENSORS], downloads=downloads)
     encode = _load_unigram_tokenizer(folder).encode if name == "multilingual" else None

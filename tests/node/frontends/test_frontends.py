@@ -419,3 +419,13 @@ def test_usage_counts_the_writes_and_recalls_of_all_frontends(clients: Sequence[
         assert client.request("GET", "/sessions/counted/context").status == 200
 
     wait_until(lambda: read_totals() == (writes + FRONTENDS, recalls + FRONTENDS), "all are counted")
+
+
+def test_frontends_share_the_memory_of_what_they_load(tmp_path: Path) -> None:
+    with ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": str(FRONTENDS)}) as server:
+        wait_until(lambda: len(frontend_pids(server)) == FRONTENDS, "all fronts serve")
+
+        usage = Path(f"/proc/{frontend_pids(server)[0]}/smaps_rollup").read_text()
+
+    sizes_kb = {name: int(size) for name, size in re.findall(r"(\w+): +(\d+) kB", usage)}
+    assert sizes_kb["Pss_Anon"] < 0.8 * sizes_kb["Anonymous"]
