@@ -23,7 +23,7 @@ from engram.recall.prompt import look_ups, result_excerpts, shortening, step_lin
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
-from engram.workers.embedding import recall_vectors
+from engram.workers.embedding import message_chunks, recall_vectors
 from tools.reference import cli_page, events_page, metrics_page, settings_page
 from tools.reference.markup import BANNER
 from tools.reference.pages import DOCS, render_all_pages
@@ -114,7 +114,7 @@ class TestRulesPage:
             ("forgetting a user takes over {} seconds", REQUEST_WAIT_S * LARGE_ERASURE_WAIT_FACTOR),
             ("A passage has up to {} bytes", PASSAGE_BYTES),
             ("A parser has {} seconds", PARSER_LIMITS.time_s),
-            ("the first {} bytes of an assistant's message", recall_vectors.ANSWER_BYTES_MAX),
+            ("the first {} bytes of an assistant's message", message_chunks.ANSWER_BYTES_MAX),
             ("and {} characters of any other", recall_vectors.MESSAGE_CHARACTERS_MAX),
             ("handles {} requests at a time", fair_queue.ACTIVE_REQUESTS_MAX),
             ("after waiting {} seconds", fair_queue.QUEUE_TIMEOUT_S),

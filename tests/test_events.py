@@ -272,6 +272,10 @@ GOLDEN: dict[str, tuple[Event, str]] = {
         ),
         "f0ff2c7b5f42f589224609c75215e51050fc61675899ff97028aeeb11f80ca76",
     ),
+    "recall_vectors_added_shared": (
+        RecallVectorsAdded(session_id="s", at_ms=1, message_id="m", source_index=42, vectors=b"", shares_previous=True),
+        "ba326d5d47c008fa34880a4a0cffce4f7ece32f41da45afabdacb759e52a9243",
+    ),
     "request_answered": (
         RequestAnswered(session_id="", at_ms=1, request=RequestTag(bytes(range(16)), 7)),
         "7755bd49465074cfe2dd1c3ef2af2f0e61e82ee597ed5121a0ae91a73d972433",

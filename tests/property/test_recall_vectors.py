@@ -29,6 +29,7 @@ def add_vectors(history, choices):
             index, event = written[-1 - choice % len(written)]
             source = {"record": event.name} if isinstance(event, RecordPut) else {"message_id": event.message_id}
             source["model"] = "multilingual" if len(entries) % 3 else "minilm"
+            source["shares_previous"] = "message_id" in source and choice == 1
             vectors = RecallVectorsAdded(
                 session_id=event.session_id, at_ms=1, source_index=index, vectors=MARK + b"%d" % len(entries), **source
             )

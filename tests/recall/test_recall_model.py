@@ -1,5 +1,6 @@
 """When a recall model has read enough to rank, and which one ranks."""
 
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from engram.events import RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import PastReads
+from engram.projections.primary.recall_vectors import read_message_vectors
 from engram.recall.recall_model import RecallModels
 from tests.projections.histories import MemoryLog, appended, deleted, open_store
 
@@ -76,3 +78,23 @@ async def test_an_english_query_gets_the_model_that_knows_its_scope(
     await store.close()
 
     assert (vectors and vectors.model) == expected
+
+
+async def test_an_answer_has_the_vector_of_its_request_by_the_same_model_until_that_is_deleted(tmp_path: Path) -> None:
+    log = MemoryLog()
+    log.append(appended("earlier"), appended("request"), appended("answer", role="assistant"))
+    added = partial(RecallVectorsAdded, session_id="s", at_ms=1, source_index=1)
+    log.append(added(message_id="request", vectors=b"other", model="multilingual"))
+    log.append(added(message_id="earlier", vectors=b"earlier"))
+    log.append(added(message_id="request", vectors=b"request"))
+    index = log.append(added(message_id="answer", vectors=b"", shares_previous=True)).index
+    store = await open_store(tmp_path)
+    await store.apply(log.committed)
+    query = partial(read_message_vectors, model="minilm", firsts=[(1, 2)])
+
+    before = await store.run_query(query)
+    await store.apply([log.append(deleted("request"))])
+    after = await store.run_query(query)
+    await store.close()
+
+    assert (before, after) == ([(1, 2, index, b"request")], [(1, 2, index, b"")])

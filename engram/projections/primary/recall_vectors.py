@@ -2,6 +2,9 @@
 
 A row is blanked when its entry is erased, so a replaced file keeps its vectors for `as_of` as long as it keeps its text. The messages of
 a session get theirs in order: those after a model's last row are pending for it.
+
+A row with `shares_previous` has no vector: readers take that of the previous message. So erasing a request leaves no copy,
+and its answer then ranks by its built-in vector, like a text that the model cannot read.
 """
 
 # ruff: noqa: S608 - statements are put together from this module's own constants and the names of models; other values are bound
@@ -22,9 +25,15 @@ _IS_INDEXED: Final = "likelihood(v.session_key > 0, 1.0)"
 """The condition of the partial index. Without the hint, SQLite 3.40 searches by this range, and so through all users."""
 
 _OF_SESSION: Final = f"v.model = '{{model}}' AND v.session_key = s.session_key AND {_IS_INDEXED}"
+_OF_PREVIOUS_MESSAGE: Final = """
+SELECT p.vectors FROM messages request CROSS JOIN recall_vectors p
+ON p.model = v.model AND p.session_key = v.session_key AND likelihood(p.session_key > 0, 1.0) AND p.name = '' AND p.number = request.ordinal
+WHERE request.session_key = v.session_key AND request.ordinal = v.number - 1
+"""
+"""A deleted message is gone from `messages` at once, while its vector waits for the eraser."""
 _OF_MESSAGES: Final = f"""
 WITH s (session_key, first) AS (VALUES (?,?))
-SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, vectors
+SELECT v.session_key, number, v.slot >> {ENTRY_BITS}, iif(shares_previous, coalesce(({_OF_PREVIOUS_MESSAGE}), x''), vectors)
 FROM s CROSS JOIN recall_vectors v ON {_OF_SESSION} AND name = '' AND number >= first
 CROSS JOIN messages m ON m.session_key = v.session_key AND m.ordinal = number
 """
@@ -48,12 +57,12 @@ SELECT session_key, (SELECT count(*) FROM messages m WHERE {_PENDING_MESSAGES})
   + (SELECT count(*) FROM records r INDEXED BY records_by_collection WHERE {_PENDING_RECORDS}) FROM s
 """
 _NEXT_MESSAGES: Final = f"""
-SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), m.at_ms, 0
+SELECT tenant, session_id, m.slot, message_id, role, substr(text, 1, ?3), m.ordinal, m.at_ms, 0
 FROM sessions s CROSS JOIN messages m ON {_PENDING_MESSAGES} CROSS JOIN contents c ON c.slot = m.slot
 WHERE s.session_key = ?1 ORDER BY m.ordinal LIMIT ?2
 """
 _NEXT_RECORDS: Final = f"""
-SELECT tenant, session_id, r.slot, '', NULL, '', 0, (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
+SELECT tenant, session_id, r.slot, '', NULL, '', 0, 0, (SELECT coalesce(max(number + length(vectors) / {RECALL_VECTOR_BYTES}), 0) {_OF_RECORD})
 FROM sessions s CROSS JOIN records r INDEXED BY records_by_collection ON {_PENDING_RECORDS} WHERE s.session_key = ? LIMIT ?
 """
 _COUNT_BEFORE: Final = """
@@ -86,6 +95,7 @@ class PendingText(NamedTuple):
     message_id: str
     role: Role | None
     text: str
+    ordinal: int
     at_ms: int
     first_passage: int
 

@@ -149,9 +149,11 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         "recall_vectors v",
         f"v.session_key > 0 AND {_SESSION_EXISTS} AND {_TEXT_EXISTS}",
         (SLOT,),
-        _split_columns("session_key name number source_index is_last vectors nullif(model,'minilm')"),
+        _split_columns(
+            "session_key name number source_index is_last vectors nullif(model,'minilm') nullif(shares_previous,0)"
+        ),
         (),
-        added_column_counts=(1,),
+        added_column_counts=(1, 1),
         is_new_table=True,
     ),
     ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),

@@ -42,9 +42,8 @@ class _RecallVectorsRules(EventRules[RecallVectorsAdded]):
             batch.add_trace(session, record_trace_subject(record.name))
         number = message.ordinal if message else event.first_passage
         slot = batch.allocate_slot()
-        batch.recall_vectors.append(
-            (slot, event.model, session.key, event.record, number, event.source_index, event.is_last, event.vectors)
-        )
+        text_key = (session.key, event.record, number, event.source_index)
+        batch.recall_vectors.append((slot, event.model, *text_key, event.is_last, event.vectors, event.shares_previous))
         return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 

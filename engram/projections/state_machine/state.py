@@ -328,7 +328,7 @@ class BatchState:
         self.traces: list[tuple[int, str, int]] = []
         """(session key, subject, log index) of entries with data of the subject that the eraser cannot find otherwise."""
         self.replaced_versions: list[ReplacedVersion] = []
-        self.recall_vectors: list[tuple[int, str, int, str, int, int, bool, bytes]] = []
+        self.recall_vectors: list[tuple[int, str, int, str, int, int, bool, bytes, bool]] = []
         """New rows of that table."""
         self.erasures: list[Erasure] = []
         self.tombstones: list[Tombstone] = []

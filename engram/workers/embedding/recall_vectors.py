@@ -18,18 +18,15 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, Never
 
-from engram.chat_formats.reasoning import choose_embedded_text
 from engram.events import (
     MULTILINGUAL_LEVEL,
     NOTES_COLLECTION,
     RECALL_VECTOR_BYTES,
     RECALL_VECTORS_LEVEL,
+    SHARED_VECTORS_LEVEL,
     RecallModelName,
     RecallVectorsAdded,
-    Role,
 )
-from engram.inference.chunking import split_text
-from engram.inference.lexicon import get_lexicon
 from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX
 from engram.processes.on_demand import OnDemandProcess
@@ -39,8 +36,8 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import slot_log_index
 from engram.recall.key_cache import format_note_keys
 from engram.recall.question_cache import build_question_key
-from engram.recall.ranking.rank import FOREIGN_WORDS_MIN
 from engram.recall.recall_model import RecallModel, RecallModels
+from engram.workers.embedding.message_chunks import can_read, can_share_vector, choose_chunks, is_long
 from engram.workers.embedding.recall_backlog import RecallBacklog
 from engram.workers.embedding.recall_rpc_methods import EMBED, PREPARE, EmbeddedBatch, ModelRequest, ModelStatus
 from engram.workers.embedding.records import BATCH_TEXTS, read_passages
@@ -59,9 +56,6 @@ DOWNLOAD_RETRY_S: Final = 3_600.0
 
 MESSAGE_CHARACTERS_MAX: Final = 16 * CHUNK_BYTES_MAX
 """The rest of a longer message is found by its words."""
-
-ANSWER_BYTES_MAX: Final = 400
-"""Answers are most of a chat's text, and their beginning names their topic. `benchmarks/README.md` compares other limits."""
 
 SMALL_BACKLOG_TEXTS: Final = 64
 """Reading so many takes about as long as starting the model's process."""
@@ -86,19 +80,6 @@ def compute_pause_s(batch: EmbeddedBatch, load: float) -> float:
     """Return how long the model rests after a batch, during which the main process used `load` cores."""
     starved_s = max(0.0, batch.took_s - FREE_CORE_SLOWDOWN_MAX * batch.processor_s)
     return min(PAUSE_FACTOR * min(load, 1.0) ** 2 * starved_s, PAUSE_S_MAX)
-
-
-def choose_chunks(text: str, role: Role, model: RecallModelName) -> list[str]:
-    """Return the parts of a message that get a vector each."""
-    text = choose_embedded_text(text)
-    if role == "assistant":
-        return [text[start:end] for start, end in split_text(text, ANSWER_BYTES_MAX)[:1]]
-    return [text[start:end] for start, end in split_text(text, RECALL_MODELS[model].chunk_bytes_max)]
-
-
-def can_read(model: RecallModelName, text: str) -> bool:
-    """Return whether a model knows the language of a text."""
-    return model == "multilingual" or get_lexicon().foreign_language_score(text) < FOREIGN_WORDS_MIN
 
 
 class RecallVectorWorker:
@@ -205,12 +186,14 @@ class RecallVectorWorker:
         events: list[partial[RecallVectorsAdded]] = []
         groups: list[Sequence[str]] = []
         for each in pending:
-            name, texts, is_last = await self._read_texts(each, model.name)
+            is_shared = await self._shares_previous(each, session_key, model.name)
+            name, texts, is_last = ("", (), True) if is_shared else await self._read_texts(each, model.name)
             groups.append(texts)
             events.append(
                 partial(
                     RecallVectorsAdded, tenant=each.tenant, session_id=each.session_id, message_id=each.message_id, record=name,
                     source_index=slot_log_index(each.slot), first_passage=each.first_passage, is_last=is_last, model=model.name,
+                    shares_previous=is_shared,
                 )
             )  # fmt: skip
             if sum(map(len, groups)) >= BATCH_TEXTS:
@@ -227,6 +210,16 @@ class RecallVectorWorker:
         if (error := (await self._recorder.record_in_order(entries)).error) is not None:
             _log.info("vectors of the recall model were not recorded: %s", error)
             await asyncio.sleep(WRITE_RETRY_S)
+
+    async def _shares_previous(self, pending: PendingText, session_key: int, model: RecallModelName) -> bool:
+        """Return whether a text is an answer that refers to the vector of its request."""
+        if pending.role != "assistant" or not is_long(pending.text) or not self._may_record(SHARED_VECTORS_LEVEL):
+            return False
+        match await self._store.messages_at([(session_key, pending.ordinal - 1), (session_key, pending.ordinal)]):
+            case [request, answer]:
+                return can_share_vector(request, answer, model)
+            case _:
+                return False
 
     async def _read_texts(self, pending: PendingText, model: RecallModelName) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""

@@ -10,10 +10,11 @@ from engram.events import MULTILINGUAL_LEVEL, RECALL_VECTOR_BYTES, RecallVectors
 from engram.observability.metrics import Metrics
 from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.recall_model import RecallModels
+from engram.workers.embedding.message_chunks import choose_chunks
 from engram.workers.embedding.owner_language import is_foreign_prose
 from engram.workers.embedding.recall_backlog import RecallBacklog
 from engram.workers.embedding.recall_rpc_methods import EmbeddedBatch
-from engram.workers.embedding.recall_vectors import RecallVectorWorker, choose_chunks, compute_pause_s
+from engram.workers.embedding.recall_vectors import RecallVectorWorker, compute_pause_s
 from tests.projections.histories import MemoryLog, appended, created, open_store, session_deleted
 from tests.projections.primary.sql_recorder import Recorder
 
