@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from benchmarks.measurement.http_connection import HttpConnection, build_request, session_path
-from benchmarks.speed.bench_chat import CLIENTS, DEFAULTS, ChatLoad
+from benchmarks.speed.chat_load import CLIENTS, DEFAULTS, ChatLoad
 from engram.inference.pretrained.recall_model import load_recall_model
 from tests.server_process import ServerProcess, find_free_port
 from tests.soak.monitor import NodeMonitor

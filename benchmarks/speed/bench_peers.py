@@ -1,7 +1,8 @@
-"""How long does a note take to be kept, and to be found, beside other stores of memories?
+"""What do a note, a search and a whole chat turn cost, beside other stores of memories?
 
-    make peers                       a thousand notes; writes results/peers.json
-    make peers ARGS=--quick          a few notes; writes nothing
+    make peers                        about five minutes; writes results/peers.json and peer_turns.json; needs `make data`
+    make peers ARGS='--only notes'    a thousand notes, which need no data; or `--only turns`
+    make peers ARGS=--quick           a few notes and turns; writes nothing
 
 engram answers over HTTP from a process of its own, the others in the process that asks them; `speed/peer_stores.py` says how each is used.
 All have the same embedder, notes and queries, and are measured in turns, so the ratios of one run hold on any machine. Nothing is sent
@@ -21,8 +22,11 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
+from benchmarks.recall.datasets import FILES
+from benchmarks.speed.exchanges import DATASETS
 from engram import __version__
 from tests.server_process import PROJECT, ServerProcess, find_free_port
+from tools.public_data import CONVERSATIONS_DIR
 
 RESULTS = Path(__file__).parents[1] / "results"
 PYTHON = PROJECT / ".venv" / "peers" / "bin" / "python"
@@ -30,6 +34,11 @@ PYTHON = PROJECT / ".venv" / "peers" / "bin" / "python"
 
 NOTES, QUERIES = 1_000, 500
 QUICK_NOTES, QUICK_QUERIES = 50, 25
+
+HISTORY_MESSAGES = {"assistant": 600, "short": 1_000}
+QUICK_MESSAGES = 100
+"""Enough for a node to use the recall model."""
+CHATS = 12
 
 
 class StoreResult(msgspec.Struct, kw_only=True):
@@ -42,6 +51,15 @@ class StoreResult(msgspec.Struct, kw_only=True):
     stands_for: str = ""
 
 
+class TurnResult(msgspec.Struct, kw_only=True):
+    """The results of `speed/peer_turns.py` for one memory."""
+
+    name: str
+    processor_ms: float
+    """The mean of a turn, in all processes."""
+    timing: Timing
+
+
 class Report(msgspec.Struct, kw_only=True):
     """The results of one run, as they are written to the file."""
 
@@ -51,34 +69,82 @@ class Report(msgspec.Struct, kw_only=True):
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Measure, show a table, and keep the results of a full run."""
+    """Measure, show the tables, and keep the results of a full run."""
     parser = argparse.ArgumentParser(prog="bench_peers", description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("--quick", action="store_true", help="a few notes, and keep nothing")
+    parser.add_argument("--quick", action="store_true", help="a few notes and turns, and keep nothing")
     parser.add_argument("--notes", type=int, help=f"how many notes each keeps (default: {NOTES})")
+    parser.add_argument("--only", choices=("notes", "turns"), help="measure only these")
     options = parser.parse_args(arguments)
     if not PYTHON.exists():
         print("the peers are not installed: `make peers` does that", file=sys.stderr)
         return 2
-    notes, queries = (QUICK_NOTES, QUICK_QUERIES) if options.quick else (NOTES, QUERIES)
-    machine = describe_machine()
-    with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name) / "node", find_free_port()) as node:
-        stores = _measure(node, Path(name), options.notes or notes, queries)
-    Console().print(_build_table(stores))
-    if not options.quick:
-        results = [
-            summarize_timing(what, each.name, getattr(each, what)) for what in ("add", "search") for each in stores
-        ]
-        report = Report(version=__version__, machine=machine, results=results)
-        RESULTS.mkdir(exist_ok=True)
-        (RESULTS / "peers.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
+    if options.only != "turns":
+        _compare_notes(options.notes, is_quick=options.quick)
+    if options.only != "notes":
+        if not all((CONVERSATIONS_DIR / FILES[name]).exists() for name in DATASETS.values()):
+            parser.error(f"the turns need the conversations in {CONVERSATIONS_DIR}: run `make data`")
+        _compare_turns(is_quick=options.quick)
     return 0
 
 
-def _measure(node: ServerProcess, folder: Path, notes: int, queries: int) -> list[StoreResult]:
+def _compare_notes(note_count: int | None, *, is_quick: bool) -> None:
+    notes, queries = (QUICK_NOTES, QUICK_QUERIES) if is_quick else (NOTES, QUERIES)
+    machine = describe_machine()
+    with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name) / "node", find_free_port()) as node:
+        output = _run_with_peers("peer_stores", Path(name), [node.port, name, note_count or notes, queries])
+    stores = msgspec.json.decode(output, type=list[StoreResult])
+    Console().print(_build_table(stores))
+    if not is_quick:
+        results = [
+            summarize_timing(what, each.name, getattr(each, what)) for what in ("add", "search") for each in stores
+        ]
+        _write_report("peers.json", machine, results)
+
+
+def _compare_turns(*, is_quick: bool) -> None:
+    machine = describe_machine()
+    results = []
+    for kind, full_count in HISTORY_MESSAGES.items():
+        message_count, chat_count = (QUICK_MESSAGES, 1) if is_quick else (full_count, CHATS)
+        with tempfile.TemporaryDirectory() as name:
+            output = _run_with_peers("peer_turns", Path(name), [name, kind, message_count, chat_count])
+        memories = msgspec.json.decode(output, type=list[TurnResult])
+        title = f"a turn after {message_count} {kind} messages"
+        Console().print(_build_turn_table(title, memories))
+        for each in memories:
+            result = summarize_timing(title, each.name, each.timing)
+            result.value = round(each.processor_ms, 1)
+            result.unit = "ms of processor time"
+            results.append(result)
+    if not is_quick:
+        _write_report("peer_turns.json", machine, results)
+
+
+def _run_with_peers(module: str, folder: Path, arguments: Sequence[object]) -> bytes:
+    """Run a module in the peers' environment, and return its output."""
     environ = {**os.environ, "MEM0_TELEMETRY": "False", "MEM0_DIR": str(folder / "mem0")}
-    command = [str(PYTHON), "-m", "benchmarks.speed.peer_stores", str(node.port), str(folder), str(notes), str(queries)]
-    done = subprocess.run(command, cwd=PROJECT, env=environ, stdout=subprocess.PIPE, check=True)
-    return msgspec.json.decode(done.stdout, type=list[StoreResult])
+    # As in a node. Further threads would spin, which counts as processor time.
+    environ |= {"OPENBLAS_NUM_THREADS": "1", "TOKENIZERS_PARALLELISM": "false"}
+    command = [str(PYTHON), "-m", f"benchmarks.speed.{module}", *map(str, arguments)]
+    return subprocess.run(command, cwd=PROJECT, env=environ, stdout=subprocess.PIPE, check=True).stdout
+
+
+def _write_report(name: str, machine: dict[str, str], results: list[BenchmarkResult]) -> None:
+    report = Report(version=__version__, machine=machine, results=results)
+    RESULTS.mkdir(exist_ok=True)
+    (RESULTS / name).write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
+
+
+def _build_turn_table(title: str, memories: Sequence[TurnResult]) -> Table:
+    table = Table("", "processor ms", "engram to this one", "p50 ms", "p95 ms", title=title)
+    for each in memories:
+        table.add_row(
+            each.name,
+            f"{each.processor_ms:.1f}",
+            f"{memories[0].processor_ms / each.processor_ms:.2f}",
+            *(f"{each.timing.quantile_ms(share):.1f}" for share in (0.5, 0.95)),
+        )
+    return table
 
 
 def _build_table(stores: Sequence[StoreResult]) -> Table:

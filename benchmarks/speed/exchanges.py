@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from benchmarks.recall.datasets import Conversation, load_conversations
 
-KINDS: Final = ("assistant", "short")
-"""Requests to a chat model with its long answers, from LongMemEval; and friends who chat, from LoCoMo."""
+DATASETS: Final = {"assistant": "LongMemEval", "short": "LoCoMo"}
+"""By the kind of their texts: requests to a chat model with its long answers, and friends who chat."""
 
 
 class Exchange(NamedTuple):
@@ -19,13 +19,13 @@ class Exchange(NamedTuple):
 
 
 def load_exchanges(kind: str, folder: Path) -> list[Exchange]:
-    """Return the exchanges of one of `KINDS`, in order. No request repeats: a cache would have its vector.
+    """Return the exchanges of a kind, in order. No request repeats: a cache would have its vector.
 
     Raises:
         FileNotFoundError: The data is not in `folder`.
     """
-    name, pair = ("LongMemEval", _pair_by_role) if kind == "assistant" else ("LoCoMo", _pair_without_names)
-    exchanges = (exchange for each in load_conversations(name, folder) for exchange in pair(each))
+    pair = _pair_by_role if kind == "assistant" else _pair_without_names
+    exchanges = (exchange for each in load_conversations(DATASETS[kind], folder) for exchange in pair(each))
     return list({exchange.request: exchange for exchange in exchanges}.values())
 
 

@@ -32,6 +32,7 @@ from benchmarks.measurement.http_connection import HttpConnection, build_request
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import Timing
 from engram.inference.builtin_embedder import BuiltinEmbedder
+from engram.inference.embedder import Matrix
 from engram_client.langgraph import EngramStore
 
 SEED = 20260501
@@ -53,6 +54,17 @@ class StoreResult(msgspec.Struct, kw_only=True):
     search: Timing
     stands_for: str = ""
     """The store whose interface it has."""
+
+
+class TextEmbedder(Protocol):
+    """The model of a peer."""
+
+    @property
+    def dimension(self) -> int:
+        """The numbers in a vector."""
+
+    def embed(self, texts: Sequence[str]) -> Matrix:
+        """Return a vector for each text."""
 
 
 class NoteStore(Protocol):
@@ -107,14 +119,14 @@ class LangGraphSqliteStore:
     name = "LangGraph SqliteStore"
     stands_for = ""
 
-    def __init__(self, folder: Path, embedder: BuiltinEmbedder) -> None:
+    def __init__(self, folder: Path, embedder: TextEmbedder) -> None:
         connection = pysqlite3.connect(str(folder / "langgraph.db"), check_same_thread=False, isolation_level=None)
         self._store: BaseStore = SqliteStore(
             connection,
             index={
                 "dims": embedder.dimension,
                 "embed": lambda texts: embedder.embed(texts).tolist(),
-                "fields": ["text"],
+                "text_fields": ["text"],  # it ignores `fields`, and would embed the value's JSON
             },
         )
         self._store.setup()
@@ -155,7 +167,7 @@ class Mem0LocalStore:
     name = "mem0"
     stands_for = ""
 
-    def __init__(self, folder: Path, embedder: BuiltinEmbedder) -> None:
+    def __init__(self, folder: Path, embedder: TextEmbedder) -> None:
         unused = {"provider": "openai", "config": {"api_key": "unused"}}
         vectors = {"path": str(folder / "qdrant"), "embedding_model_dims": embedder.dimension, "on_disk": True}
         self.memory = Memory.from_config(
@@ -199,7 +211,7 @@ class Mem0OnEngram(Mem0LocalStore):
 class _Mem0EmbedderAdapter:
     """The embedder with the method that mem0 calls."""
 
-    def __init__(self, embedder: BuiltinEmbedder) -> None:
+    def __init__(self, embedder: TextEmbedder) -> None:
         self._embedder = embedder
 
     def embed(self, text: str, memory_action: str | None = None) -> list[float]:  # noqa: ARG002 - it is given

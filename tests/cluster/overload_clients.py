@@ -12,7 +12,7 @@ import httpx2
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request
-from benchmarks.speed.bench_chat import ChatLoad
+from benchmarks.speed.chat_load import ChatLoad
 from engram_client import EngramError, OutcomeUnknownError
 from engram_client.http import routes
 from engram_client.http.call import ApiCall, Route, ignore_response

@@ -25,7 +25,7 @@ from typing import NamedTuple
 
 import uvloop
 
-from benchmarks.speed.bench_chat import CLIENTS, DEFAULTS, ChatLoad, read_metric, write_histories
+from benchmarks.speed.chat_load import CLIENTS, DEFAULTS, ChatLoad, read_metric, write_histories
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.settings.catalog import ELECTION_MS, HEARTBEAT_MS
 from engram.util.system import raise_open_files_limit
