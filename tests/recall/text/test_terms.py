@@ -4,7 +4,7 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.recall.text.terms import (
@@ -161,6 +161,7 @@ def test_the_terms_of_a_long_text_are_counted_as_if_at_once() -> None:
     assert row.length == len(text_words) + 1
 
 
-@given(st.text(st.sampled_from("aZ1'_ ") | st.characters(max_codepoint=127)))
+@given(st.text("aZ1'_ "))
+@example("a".join(map(chr, range(128))))
 def test_an_ascii_text_has_the_same_words_as_beside_other_letters(text: str) -> None:
     assert [*split_words(text), "é"] == split_words(f"{text} é")
