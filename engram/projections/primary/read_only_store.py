@@ -44,7 +44,7 @@ class ReadOnlyStore(PrimaryReads):
 
     async def refresh_applied_index(self) -> None:
         """Read the writer's applied index."""
-        self._applied_index = await self.run_query(_read_applied_index)
+        self._applied_index = await self.run_query(_read_applied_index, is_small=True)
 
     async def poll_applied_index(self) -> None:
         """Call `refresh_applied_index` every POLL_S, until cancelled."""
