@@ -1,6 +1,9 @@
 """Reads the tensors of a safetensors file. `onnx.py` implements the same interface for ONNX files."""
 
 import json
+import os
+import sys
+import weakref
 from collections.abc import Callable, Mapping
 from functools import partial
 from mmap import ACCESS_READ, mmap
@@ -16,9 +19,6 @@ from engram.util.system import release_mapped_pages
 TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
 """NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
 
-RESIDENT_BYTES_MAX: Final = 100_000_000
-"""A larger table gives its pages back after each read. The kernel maps many with each row, so it would soon be resident as a whole."""
-
 Tensor = NDArray[np.float32]
 
 
@@ -28,7 +28,8 @@ class StoredTensor(NamedTuple):
     numbers: NDArray[Any]
     scale: Tensor | None = None
     zero: NDArray[Any] | None = None
-    release_pages: Callable[[], None] | None = None
+    read_bytes: Callable[[int, int], bytes] | None = None
+    """Reads so many bytes of `numbers` at an offset, without mapping them."""
 
     def to_array(self) -> Tensor:
         """Return the tensor; without a copy if the file holds it like that."""
@@ -36,10 +37,13 @@ class StoredTensor(NamedTuple):
 
     def read_rows(self, indexes: NDArray[np.integer]) -> Tensor:
         """Return some rows of a table, and read no others: a vocabulary is most of a small model."""
-        rows = self.numbers[indexes]
-        if self.release_pages is not None and self.numbers.nbytes > RESIDENT_BYTES_MAX:
-            self.release_pages()
-        return self._to_float32(rows)
+        if self.read_bytes is None:
+            return self._to_float32(self.numbers[indexes])
+        # The kernel would map many pages with each row, so the table would soon be resident as a whole.
+        row_bytes = self.numbers.strides[0]
+        offsets = range(0, self.numbers.nbytes, row_bytes)
+        data = bytearray().join([self.read_bytes(row_bytes, offsets[index]) for index in indexes.tolist()])
+        return self._to_float32(np.frombuffer(data, self.numbers.dtype).reshape(len(indexes), self.numbers.shape[1]))
 
     def _to_float32(self, numbers: NDArray[Any]) -> Tensor:
         if self.scale is None and numbers.dtype == TYPES["BF16"]:
@@ -79,7 +83,9 @@ class SafetensorsFile:
         """
         self._path = path
         try:
-            self._data = mmap_file(path)
+            self._fd = os.open(path, os.O_RDONLY)
+            weakref.finalize(self, os.close, self._fd)
+            self._data = mmap(self._fd, 0, access=ACCESS_READ)
             self._start = 8 + int.from_bytes(self._data[:8], "little")
             self._entries: Mapping[str, Any] = json.loads(self._data[8 : self._start])
         except (OSError, ValueError) as error:
@@ -97,7 +103,7 @@ class SafetensorsFile:
         if end > len(self._data):
             raise ConfigError(f"{self._path} is cut off: {name} ends at byte {end} of {len(self._data)}")
         numbers = np.frombuffer(self._data, TYPES[entry["dtype"]], end - start >> 1 + (entry["dtype"] == "F32"), start)
-        return StoredTensor(numbers.reshape(shape), release_pages=partial(release_mapped_pages, self._data, start, end))
+        return StoredTensor(numbers.reshape(shape), read_bytes=partial(self._read_bytes, start))
 
     def __contains__(self, name: str) -> bool:
         return name in self._entries
@@ -105,6 +111,14 @@ class SafetensorsFile:
     def release_memory(self) -> None:
         """Give back the pages that were read; they return when they are used."""
         release_mapped_pages(self._data, 0, len(self._data))
+
+    def _read_bytes(self, start: int, size: int, offset: int) -> bytes:
+        start += offset
+        if sys.platform == "win32":  # it has no pread, and takes unused pages away by itself
+            data = self._data[start : start + size]
+        else:
+            data = os.pread(self._fd, size, start)
+        return data
 
 
 def mmap_file(path: Path) -> mmap:
