@@ -1,4 +1,6 @@
-"""Runs the layers of `bert.py` in onnxruntime, in float32: the same outputs but for rounding, in two thirds of the time.
+"""Runs the layers of `bert.py` in onnxruntime, in float32: the same outputs but for rounding.
+
+A single text takes two thirds of the time; many short ones take a tenth longer than in a batch of numpy.
 
 The matrices are inputs of the graph, and the left factor of each product, which onnxruntime reads in place. So they
 stay in the mapped file, which all processes share. As constants it would pack them into a copy for each process:
