@@ -201,7 +201,9 @@ async def run_drill(name: str, drill_options: DrillOptions, folder: Path, tick: 
 def _build_context(drill: Drill, drill_options: DrillOptions, cluster: Cluster, rng: random.Random) -> DrillContext:
     options = replace(drill.workload_options, access=cluster.access)
     if drill_options.gentle:
-        options = replace(options, writers=3, pause_s=0.05, read_every_s=0.1)
+        options = replace(
+            options, writers=min(options.writers, 3), pause_s=max(options.pause_s, 0.05), read_every_s=0.1
+        )
     every_write = None
     if cluster.access.key is not None:
         options = replace(options, timeout_s=max(options.timeout_s, FORWARDED_TIMEOUT_S))

@@ -1,11 +1,13 @@
 """Drill: a rolling upgrade from a released version to this one while clients write. Each version leads for a time."""
 
 import os
+from contextlib import nullcontext
 from time import perf_counter
 
 from tests.cluster.cluster_process import MODES, ClusterOptions, Mode
 from tests.cluster.context import WRITTEN_S_MAX, DrillContext
 from tests.cluster.http_requests import UnexpectedResponseError
+from tests.cluster.upgrade_chat import ENVIRON, FEW_WRITES, ChatClient
 from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
 from tests.cluster.upgrade_learning import LearningClient, UpgradeNoteTaker
 from tests.cluster.workload import WorkloadOptions
@@ -21,8 +23,11 @@ SUPPORTED_MODES: tuple[Mode, ...] = ("plain",) if RELEASED_REVISION.startswith(R
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a slightly lagging node."""
 
-PLAN = ClusterOptions(revision=RELEASED_REVISION)
-WORKLOAD_OPTIONS = WorkloadOptions(pause_s=0.05, timeout_s=5.0)
+HAS_CHAT = bool(os.environ.get("UPGRADE_CHAT"))
+"""Whether the recall model is on, and a user chats. That needs a release from 0.5.0 on."""
+
+PLAN = ClusterOptions(revision=RELEASED_REVISION, environ=ENVIRON if HAS_CHAT else {})
+WORKLOAD_OPTIONS = FEW_WRITES if HAS_CHAT else WorkloadOptions(pause_s=0.05, timeout_s=5.0)
 """Starting nodes take CPU time from the others, and clients that retry too soon only add to the load."""
 
 
@@ -39,7 +44,11 @@ async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient)
         release_has_documents=not RELEASED_REVISION.startswith(REVISIONS_WITHOUT_DOCUMENTS)
     )
     first, second, last = context.rng.sample(sorted(cluster.ports), 3)
-    async with DeletingClient(cluster.ports, cluster.access, context.rng) as deleting_client:
+    chat_client = ChatClient(context)
+    async with (
+        chat_client.running() if HAS_CHAT else nullcontext(),
+        DeletingClient(cluster.ports, cluster.access, context.rng) as deleting_client,
+    ):
         await context.let_clients_write(1.0)
         if learning_client.release_has_learning:
             for node_id in (first, second, last):  # this gives them the model
@@ -50,6 +59,8 @@ async def _upgrade_nodes(context: DrillContext, learning_client: LearningClient)
             await _rotate_leadership(context, new_feature_client, learning_client)
         await _restart_as_version(context, last, learning_client, is_older=True, missed=new_feature_client)
         await _rotate_leadership(context, new_feature_client, learning_client)
+        if HAS_CHAT:
+            chat_client.check_old_members()
         await _restart_as_version(context, last, learning_client, is_older=False)
         await _rotate_leadership(context, new_feature_client, learning_client)
     await learning_client.check_learning(cluster)
