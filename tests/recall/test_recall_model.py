@@ -83,14 +83,14 @@ async def test_an_english_query_gets_the_model_that_knows_its_scope(
 async def test_an_answer_has_the_vector_of_its_request_by_the_same_model_until_that_is_deleted(tmp_path: Path) -> None:
     log = MemoryLog()
     log.append(appended("earlier"), appended("request"), appended("answer", role="assistant"))
-    added = partial(RecallVectorsAdded, session_id="s", at_ms=1, source_index=1)
-    log.append(added(message_id="request", vectors=b"other", model="multilingual"))
+    added = partial(RecallVectorsAdded, session_id="s", at_ms=1, source_index=1, model="multilingual")
+    log.append(added(message_id="request", vectors=b"other", model="minilm"))
     log.append(added(message_id="earlier", vectors=b"earlier"))
     log.append(added(message_id="request", vectors=b"request"))
     index = log.append(added(message_id="answer", vectors=b"", shares_previous=True)).index
     store = await open_store(tmp_path)
     await store.apply(log.committed)
-    query = partial(read_message_vectors, model="minilm", firsts=[(1, 2)])
+    query = partial(read_message_vectors, model="multilingual", firsts=[(1, 2)])
 
     before = await store.run_query(query)
     await store.apply([log.append(deleted("request"))])

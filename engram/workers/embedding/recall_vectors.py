@@ -29,6 +29,7 @@ from engram.events import (
 )
 from engram.inference.pretrained.recall_model import RECALL_MODELS
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX
+from engram.observability.analysis_failures import log_analysis_failure
 from engram.processes.on_demand import OnDemandProcess
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import PendingText
@@ -48,6 +49,9 @@ ENTRY_POINT: Final = "engram.node.recall_model_process:serve"
 LEVELS: Final = {"minilm": RECALL_VECTORS_LEVEL, "multilingual": MULTILINGUAL_LEVEL}
 
 POLL_S: Final = 0.5
+UNUSED_POLL_S: Final = 3.0
+"""For the second model, which most nodes never need."""
+
 PROGRESS_BYTES: Final = 20_000_000
 """A download is logged after each so many."""
 
@@ -132,7 +136,7 @@ class RecallVectorWorker:
 
     async def _work(self, model: RecallModel) -> Never:
         while True:
-            await asyncio.sleep(POLL_S / 10 if self._backlog.is_behind else POLL_S)
+            await asyncio.sleep(self._choose_poll_s(model))
             if await model.has_vectors() and not await model.load():
                 await self._prepare_model(model)
             while (count := await self.count_pending()) and (turn := self._backlog.take_turn(model.name)):
@@ -142,6 +146,12 @@ class RecallVectorWorker:
                 if self._may_record(LEVELS[model.name]):  # a download can take hours
                     await self._embed_next(model, session_key, owner.tenant, has_backlog=count > SMALL_BACKLOG_TEXTS)
                 await self._backlog.recount(model.name, session_key, owner)
+
+    def _choose_poll_s(self, model: RecallModel) -> float:
+        if self._backlog.is_behind:
+            return POLL_S / 10
+        is_unused = not model.is_loaded and any(each.is_loaded for each in self._models.by_name.values())
+        return UNUSED_POLL_S if is_unused else POLL_S
 
     async def _prepare_model(self, model: RecallModel) -> None:
         """Return once the process has the model, however long that takes."""
@@ -215,11 +225,16 @@ class RecallVectorWorker:
         """Return whether a text is an answer that refers to the vector of its request."""
         if pending.role != "assistant" or not is_long(pending.text) or not self._may_record(SHARED_VECTORS_LEVEL):
             return False
-        match await self._store.messages_at([(session_key, pending.ordinal - 1), (session_key, pending.ordinal)]):
-            case [request, answer]:
-                return can_share_vector(request, answer, model)
-            case _:
-                return False
+        keys = [(session_key, pending.ordinal - 1), (session_key, pending.ordinal)]
+        messages = await self._store.messages_at(keys)
+        if len(messages) < len(keys):
+            return False
+        request, answer = messages
+        try:
+            return can_share_vector(request, answer, model)
+        except Exception as error:  # noqa: BLE001 - one text must not stop the node, again after each start
+            log_analysis_failure("the answer gets a vector of its own", error, log_index=answer.log_index)
+            return False
 
     async def _read_texts(self, pending: PendingText, model: RecallModelName) -> tuple[str, Sequence[str], bool]:
         """Return the name of its record, the texts that get a vector each, and whether those are the last."""
