@@ -19,7 +19,8 @@ from pathlib import Path
 import numpy as np
 
 from benchmarks.measurement.http_connection import HttpConnection
-from benchmarks.speed.bench_chat import DEFAULTS, FRONTENDS, ChatLoad, Client, read_metric, write_histories
+from benchmarks.speed.bench_chat import FRONTENDS
+from benchmarks.speed.chat_load import DEFAULTS, ChatLoad, Client, read_metric, write_histories
 from engram.inference.pretrained.recall_model import load_recall_model
 from tests.server_process import ServerProcess, find_free_port
 from tests.soak.monitor import NodeMonitor

@@ -23,7 +23,7 @@ from benchmarks.speed.plain_hybrid import PlainHybridStore
 from engram.inference.embedder import Matrix
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.pretrained.sentence_model import MINILM_NAME
-from engram.workers.embedding.recall_vectors import choose_chunks
+from engram.workers.embedding.message_chunks import choose_chunks
 from engram_client import Engram
 from tests.server_process import ServerProcess, find_free_port
 from tools.public_data import CONVERSATIONS_DIR
