@@ -84,9 +84,10 @@ class ServerProcess:
         self._log_path = folder / "server.log"
         self._python = str(python or sys.executable)
         self._environ = {**({} if python else local_node_environ()), **(environ or {})}
-        is_this_checkout = str(PROJECT) in self._environ.get("PYTHONPATH", "").split(os.pathsep)
-        if not is_this_checkout and "ENGRAM_RECALL_MODEL" not in (environ or {}):
-            self._environ.pop("ENGRAM_RECALL_MODEL", None)  # a released version would refuse the name
+        sources = self._environ.get("PYTHONPATH", "").split(os.pathsep)
+        has_recall_model = any(Path(each, "engram/recall/recall_model.py").exists() for each in sources)
+        if not has_recall_model and "ENGRAM_RECALL_MODEL" not in (environ or {}):
+            self._environ.pop("ENGRAM_RECALL_MODEL", None)  # an early version would refuse the name
         self._process: subprocess.Popen[bytes] | ForkedProcess | None = None
 
     def __enter__(self) -> Self:

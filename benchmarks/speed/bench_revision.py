@@ -2,7 +2,7 @@
 
     python -m benchmarks.speed.bench_revision --against REV                   five rounds, ten minutes; writes nothing
     python -m benchmarks.speed.bench_revision --against REV --only context    the lines that have this in their name
-    TEST_RECALL_MODEL=minilm python -m benchmarks.speed.bench_revision ...    this checkout uses the recall model
+    TEST_RECALL_MODEL=minilm python -m benchmarks.speed.bench_revision ...    both use the recall model, if they have it
     python -m benchmarks.speed.bench_revision --against REV --quick           one small round, which leaves out deferred work
 
 A node of this checkout and one of the other revision run side by side and are measured in short alternating turns, so that changes in
