@@ -37,6 +37,15 @@ async def _play_turns(port: int, load: ChatLoad, numbers: Iterator[int]) -> None
                 assert response.status in {200, 204}, response.body
 
 
+def _read_memory_mib(pid: int) -> float:
+    """Return its share of the pages that no file backs: frontends have many in common. 0 if it has just ended."""
+    try:
+        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    except OSError:
+        return 0.0
+    return sum(int(line.split()[1]) for line in lines if line.startswith(("Pss_Anon:", "Pss_Shmem:"))) / 1024
+
+
 async def _measure(server: ServerProcess, load: ChatLoad, turn_count: int, client_count: int) -> None:
     monitor = NodeMonitor("node", server)
     for first in range(0, turn_count, ROUND_TURNS):
@@ -44,7 +53,7 @@ async def _measure(server: ServerProcess, load: ChatLoad, turn_count: int, clien
         numbers = iter(range(first, end))
         await asyncio.gather(*(_play_turns(server.port, load, numbers) for _ in range(client_count)))
         await asyncio.to_thread(monitor.sample)
-        memory_mib = {pid: monitor.processes[pid][-1].memory_mib for pid in sorted(monitor.live_pids)}
+        memory_mib = {pid: _read_memory_mib(pid) for pid in sorted(monitor.live_pids)}
         processes = ", ".join(f"{monitor.titles[pid]} {mib:.0f}" for pid, mib in memory_mib.items())
         print(f"{end} turns: {sum(memory_mib.values()):.0f} MiB ({processes})", flush=True)
 

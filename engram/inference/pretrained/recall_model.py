@@ -95,9 +95,9 @@ def _load_unigram_tokenizer(folder: Path) -> UnigramTokenizer:
 def embed_compactly(model: SentenceModel, texts: Sequence[str]) -> list[bytes]:
     """Return each text's vector as signed bytes. They need no scale: the vector has length 1, or is zero.
 
-    Each text is read alone and pooled like a question, so its bytes depend neither on its batch nor on who read it.
+    Each text is pooled like a question, so with onnxruntime its bytes depend neither on its batch nor on who read it.
     """
-    return [_pool_compactly(model.encode_input(model.tokenize_message(text))) for text in texts]
+    return list(map(_pool_compactly, model.encode_inputs([model.tokenize_message(text) for text in texts])))
 
 
 def encode_question(model: SentenceModel, text: str) -> EncodedQuestion:

@@ -176,9 +176,17 @@ class SentenceModel:
 
     def encode_input(self, text: ModelInput) -> QueryTokens:
         """Run the model on one text."""
-        (outputs,) = self._run_encoder([text.ids])
-        output_count = 1 if self._pooling.uses_cls_pooling else len(text.ids)
-        return QueryTokens(text.words[:output_count], outputs[:output_count].astype(np.float16))
+        return self.encode_inputs([text])[0]
+
+    def encode_inputs(self, texts: Sequence[ModelInput]) -> list[QueryTokens]:
+        """Run the model on several texts. numpy is faster with batches, and onnxruntime reads each alone."""
+        batches = _batch_by_tokens(range(len(texts)), [len(text.ids) for text in texts])
+        outputs = (rows for batch in batches for rows in self._run_encoder([texts[index].ids for index in batch]))
+        pooled = slice(1 if self._pooling.uses_cls_pooling else None)
+        return [
+            QueryTokens(text.words[pooled], rows[pooled].astype(np.float16))
+            for text, rows in zip(texts, outputs, strict=True)
+        ]
 
     def use_onnxruntime(self) -> None:
         """Run in onnxruntime from now on.

@@ -145,8 +145,12 @@ class PastReads(SessionReads):
 
     async def all_sessions(self, selection: SessionSelection) -> list[SessionRow]:
         """Take the present's cached rows of the sessions that have not changed since."""
+        return await self.rewind_sessions(await self.present.all_sessions(selection))
+
+    async def rewind_sessions(self, later: Sequence[SessionRow]) -> list[SessionRow]:
+        """Return those sessions that existed at the horizon, given their rows of a later log index."""
         horizon = self.horizon
-        rows = [row for row in await self.present.all_sessions(selection) if row.session_key <= horizon]
+        rows = [row for row in later if row.session_key <= horizon]
         changed = [row for row in rows if row.updated_index > horizon]
         if not changed:
             return rows

@@ -179,14 +179,6 @@ class SourceLoader(NamedTuple):
             raise NotFoundError("session", session_id)
         return conversation, await read_conversation_messages(self.reads, conversation, self.short_term_count, request)
 
-    async def load_scope(self, session: SessionRow, request: ContextRequest) -> Sequence[SessionRow]:
-        """Return only the sessions to search for a conversation, whose row may be of a later log index."""
-        scope = await self._read_scope(session, request.scope, session.agent_id if request.same_agent else None)
-        if scope != [session]:
-            return scope
-        own = await self.reads.session(session.session_id, self.tenant)
-        return [own] if own is not None and own.session_key == session.session_key else ()
-
     async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
         conversation, messages = await self.load_conversation(session_id, request)
         session = conversation.session

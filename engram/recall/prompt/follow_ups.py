@@ -111,21 +111,22 @@ async def _rewind(turns: ChatTurnReader, own: Recalled, log_index: int) -> tuple
 
     That is any new note, and any new message outside the conversation, such as a correction in another chat.
     """
-    request, sources, *_ = own.inputs
+    sources = own.inputs.sources
     keys = own.notes.messages.search_keys
     if keys is not None and any(noted_index > log_index for _, _, noted_index in keys.notes):
         return None
-    if turns.as_of is None or sources.session is None or isinstance(sources.scope, WideScope):
+    if turns.as_of is None or isinstance(sources.scope, WideScope):
         return None
-    past = turns.get_reader(log_index).open_steps(turns.tenant, turns.restriction)
-    scope = await past.loader.load_scope(sources.session, request)
+    past = turns.as_of.services_at(log_index)
+    scope = await past.reads.rewind_sessions(sources.scope)
     new_count = sum([row.next_ordinal for row in sources.scope]) - sum([row.next_ordinal for row in scope])
     shown = {each.ordinal for each in sources.recent if each.log_index > log_index and each.ordinal >= 0}
     if new_count != len(shown):
         return None
     recent = [each for each in sources.recent if each.log_index <= log_index]
     task = [each for each in sources.task if each.log_index <= log_index]
-    return past, sources._replace(scope=scope, recent=recent, task=task)
+    steps = past.context_reader.open_steps(turns.tenant, turns.restriction)
+    return steps, sources._replace(scope=scope, recent=recent, task=task)
 
 
 def _list_needed_keys(groups: Mapping[MessageKey, Group]) -> set[MessageKey]:
