@@ -49,11 +49,11 @@ class ExchangeEmbedder:
             exchange.request: choose_chunks(exchange.request, "user", "minilm")[:1],
             exchange.answer: choose_chunks(exchange.answer, "assistant", "minilm")[:1],
         }
-        self._vectors = {text: self._model.embed(chunks) for text, chunks in beginnings.items()}
+        self._vectors = {text.strip(): self._model.embed(chunks) for text, chunks in beginnings.items()}
 
     def embed(self, texts: Sequence[str]) -> Matrix:
         """Return the vectors of texts of the last exchange."""
-        return np.concatenate([self._vectors[text] for text in texts])
+        return np.concatenate([self._vectors[text.strip()] for text in texts])  # mem0 strips a query
 
 
 class ChatMemory(Protocol):
