@@ -2,7 +2,6 @@
 
 import json
 import os
-import sys
 import weakref
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -14,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
-from engram.util.system import release_mapped_pages
+from engram.util.system import read_unmapped, release_mapped_pages
 
 TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
 """NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
@@ -113,12 +112,7 @@ class SafetensorsFile:
         release_mapped_pages(self._data, 0, len(self._data))
 
     def _read_bytes(self, start: int, size: int, offset: int) -> bytes:
-        start += offset
-        if sys.platform == "win32":  # it has no pread, and takes unused pages away by itself
-            data = self._data[start : start + size]
-        else:
-            data = os.pread(self._fd, size, start)
-        return data
+        return read_unmapped(self._fd, self._data, start + offset, size)
 
 
 def mmap_file(path: Path) -> mmap:
