@@ -16,7 +16,8 @@ from engram.recall import search
 from engram.recall.as_of import AsOfReader
 from engram.recall.ranking.top_hits import rank_scope
 from engram.recall.ranking_cache import RankingCache
-from tests.api.node import Words, running_node
+from engram.util.clock import DAY_MS
+from tests.api.node import NOW_MS, Words, running_node
 from tests.client.prompts import DOINGS, THINGS
 
 pytestmark = pytest.mark.slow
@@ -166,3 +167,14 @@ async def test_a_follow_up_does_not_carry_what_was_erased_meanwhile(memory: Memo
     await memory.call("DELETE", path)
 
     assert "Halvorsen" not in await memory.ask(FOLLOW_UP)
+
+
+async def test_a_follow_up_of_the_next_day_is_searched_as_of_now(memory: Memory, monkeypatch) -> None:
+    await memory.add_history(len(THINGS))
+    await memory.ask(QUESTION)
+    queries = []
+    monkeypatch.setattr("tests.api.node.NOW_MS", NOW_MS + DAY_MS)
+    monkeypatch.setattr(search, "rank_scope", lambda *inputs: queries.append(inputs[1].query) or rank_scope(*inputs))
+
+    assert BOILER in await memory.ask(FOLLOW_UP)
+    assert QUESTION in queries

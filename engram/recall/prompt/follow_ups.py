@@ -44,6 +44,9 @@ OTHER_SHARE: Final = 1 / 12
 EXTRA_TOKENS: Final = 1_000
 """What a likely follow-up can get on top. Adding for every possible one made a chat of short turns a fifth dearer."""
 
+REWIND_MS_MAX: Final = 60 * 60 * 1000
+"""An older request is searched as of now: its ranking is hardly cached, and the embedder may have changed since."""
+
 
 async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recalled) -> Recalled:
     """Add the memories of the requests that the question may follow up on. A caller's own query or limit gets none."""
@@ -78,7 +81,9 @@ async def _recall_earlier(
     """Return the memories of an earlier request, as they may be shown for `question`."""
     request, sources, *_ = own.inputs
     asked = sources.recent[followed.position]
-    past, past_sources = await _rewind(turns, own, asked.log_index) or (steps, sources)
+    is_recent = question.message is not None and question.message.at_ms - asked.at_ms < REWIND_MS_MAX
+    rewound = await _rewind(turns, own, asked.log_index) if is_recent else None
+    past, past_sources = rewound or (steps, sources)
     past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
     inputs = past.build_inputs(past_request, until_then)
