@@ -85,7 +85,10 @@ nav:
       - reliability.md
       - benchmarks.md
   - Reference:
+      - contexts.md
       - rules.md
+      - rules-integrations.md
+      - rules-operations.md
       - routes.md
       - errors.md
       - settings.md

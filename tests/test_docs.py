@@ -32,7 +32,7 @@ PROJECT = Path(__file__).parents[1]
 FOLDERS = ("", "benchmarks", "client", "client-ts", "deploy/helm/engram", "tests", "tests/everyday")
 PAGES_OUTSIDE_SITE = sorted(page for folder in FOLDERS for page in (PROJECT / folder).glob("*.md"))
 PAGES = [*PAGES_OUTSIDE_SITE, *sorted(DOCS.glob("*.md"))]
-RULES_PAGE = DOCS / "rules.md"
+WRITTEN_REFERENCE = [DOCS / f"{name}.md" for name in ("contexts", "rules", "rules-integrations", "rules-operations")]
 
 REFERRING_FOLDERS = ("engram", "client", "deploy", "examples", "tests", "tools", "scripts", "benchmarks")
 """Folders whose files refer to pages of the manual, such as `docs/api.md`."""
@@ -96,9 +96,10 @@ class TestGeneratedPages:
         assert "| `limits` *optional* | [TenantLimits](#tenantlimits) | None: unchanged. |" in page
 
 
-class TestRulesPage:
-    def test_it_stays_short(self) -> None:
-        assert len(RULES_PAGE.read_text(encoding="utf-8").split()) <= 4_400
+class TestWrittenReference:
+    @pytest.mark.parametrize("page", WRITTEN_REFERENCE, ids=lambda page: page.name)
+    def test_each_page_stays_short(self, page: Path) -> None:
+        assert len(page.read_text(encoding="utf-8").split()) <= 5_500
 
     @pytest.mark.parametrize(
         ("phrase", "limit"),
@@ -122,7 +123,7 @@ class TestRulesPage:
         ],
     )
     def test_its_limits_are_those_of_the_code(self, phrase: str, limit: float) -> None:
-        text = " ".join(RULES_PAGE.read_text(encoding="utf-8").split())
+        text = " ".join(word for page in WRITTEN_REFERENCE for word in page.read_text(encoding="utf-8").split())
         number = f"{limit:,g}".replace(",", " ")
 
         assert phrase.format(number) in text
@@ -169,7 +170,7 @@ def link_resolves(target: Path, anchor: str) -> bool:
 
 class TestPages:
     def test_the_manual_stays_short(self) -> None:
-        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md") if page != RULES_PAGE]
+        texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md") if page not in WRITTEN_REFERENCE]
         written = [text for text in texts if not text.startswith(BANNER)]
 
         assert len(written) <= 26

@@ -3,7 +3,7 @@
 A standalone node is a cluster of one that no other node can join. With NODE_ID set it also has a transport to other nodes, and
 waits until it belongs to a cluster.
 
-Besides the files in docs/rules.md#data-folder, the folder has `raft/spare` (reserved space), `address` (the node's
+Besides the files in docs/rules-operations.md#data-folder, the folder has `raft/spare` (reserved space), `address` (the node's
 URL), `feeds.lock`, `.tmp*/` and `clock`. That is the last time that expiry trusted; without it, the log's last time is
 trusted.
 

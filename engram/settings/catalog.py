@@ -141,7 +141,7 @@ LANCE_URI = Setting[str | None](
     is_path=True,
     group=Group.NODE,
     default_text="`lancedb` in the data folder",
-    description="The location of the [long-term store](rules.md#lancedb): a folder, or a LanceDB URI "
+    description="The location of the [long-term store](rules-operations.md#lancedb): a folder, or a LanceDB URI "
     f"with one of the schemes {_LANCE_SCHEMES}. Outside the data folder each node writes to its own table, "
     "`memories_{store id}`, so nodes can share a location. Delete the table yourself when you retire its "
     "node.",
@@ -153,7 +153,7 @@ FRONTENDS = Setting[int | None](
     group=Group.NODE,
     default_text="`auto`",
     description="The number of frontend processes, which serve HTTP beside the main process so that a node uses [more "
-    "than one core](rules.md#frontend-processes). `auto` starts them when several clients keep the "
+    "than one core](rules-operations.md#frontend-processes). `auto` starts them when several clients keep the "
     "node busy: one per core, but at most 8 and at most one per 512 MB of memory beyond the first 512, and none on a single "
     "core. Frontends need Linux.",
 )
@@ -414,7 +414,7 @@ RECALL_CACHE_MB = Setting(
     parsers.integer_parser(1, 1_048_576),
     group=Group.MEMORY,
     description="RAM for the search indexes of the sessions in use. The [caches](operations.md#what-a-node-needs) for documents, "
-    "facts, notes, files and prompts follow from it. All [processes](rules.md#frontend-processes) share it; unless it is set, "
+    "facts, notes, files and prompts follow from it. All [processes](rules-operations.md#frontend-processes) share it; unless it is set, "
     "it grows to 64 for each frontend that `ENGRAM_FRONTS=auto` starts.",
 )
 REDIS_URL = Setting[str | None](

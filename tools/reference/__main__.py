@@ -13,7 +13,7 @@ def main() -> None:
     counts_words = parser.parse_args().words
     pages = render_all_pages()
     if counts_words:
-        reference = {*pages, "rules.md"}
+        reference = {*pages, "contexts.md", "rules.md", "rules-integrations.md", "rules-operations.md"}
         texts = [page.read_text(encoding="utf-8") for page in DOCS.glob("*.md") if page.name not in reference]
         sys.stdout.write(f"{sum(len(text.split()) for text in texts)}\n")
         return
