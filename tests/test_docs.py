@@ -130,7 +130,7 @@ class TestWrittenReference:
 
 
 def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
-    text = re.sub(r"(?<=\d) (?=\d)", "", (DOCS / "recall.md").read_text(encoding="utf-8"))
+    text = re.sub(r"(?<=\d) (?=\d)", "", (DOCS / "rules.md").read_text(encoding="utf-8"))
     phrases = [
         f"must be at least {look_ups.MAX_TOKENS_MIN}.",
         f"at most {look_ups.RESERVE_TOKENS_MAX} tokens",

@@ -581,7 +581,7 @@ SUMMARIZER = Setting[SummarizerChoice](
     "extractive",
     parsers.choice_parser(SUMMARIZERS),
     group=Group.SUMMARIES,
-    description="What writes the [summaries](recall.md#summaries) of long sessions.\n\n"
+    description="What writes the [summaries](contexts.md#summaries) of long sessions.\n\n"
     "* `extractive`: selects sentences from the messages, without a model.\n"
     "* `openai`: a [chat model](models.md#use-a-chat-model). Requires an API key or a base URL.\n"
     "* `mock`: a stand-in for tests.\n"

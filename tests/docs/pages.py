@@ -16,15 +16,25 @@ PAGES = [PROJECT / "README.md", PROJECT / "docs" / "tutorial.md", PROJECT / "doc
 
 PASSED_VARIABLES = ("PATH", "SYSTEMROOT", "TEMP", "USERPROFILE", "USERNAME")
 
+START_NODE = """\
+import atexit, os, engram_client
+_node = engram_client.Engram.local()
+atexit.register(_node.close)
+os.environ["ENGRAM_URL"] = _node.console_url
+"""
+"""Stands in for `make serve`: a page's `Engram()` finds a temporary node on a free port."""
+
 
 def code_blocks(page: Path, language: str) -> str:
     return "".join(re.findall(rf"^```{language}\n(.*?)^```$", page.read_text("utf-8"), re.DOTALL | re.MULTILINE))
 
 
 def mask_variable_parts(output: str) -> str:
-    """Replace dates, times and ports, which differ from run to run."""
+    """Replace dates, times, ports and the numbers of sessions, which differ from run to run."""
     return re.sub(
-        r"(?:\w+day, )?\d{4}-\d\d-\d\d(?: \d\d:\d\d(?=\]))?|(?<=Time now: )\d\d:\d\d|(?<=127\.0\.0\.1:)\d+", "…", output
+        r"(?:\w+day, )?\d{4}-\d\d-\d\d(?: \d\d:\d\d(?=\]))?|(?<=Time now: )\d\d:\d\d|(?<=127\.0\.0\.1:)\d+|(?<=#)\d+(?=:)",
+        "…",
+        output,
     )
 
 
@@ -35,7 +45,7 @@ def check_page(page: Path, folder: Path, python: Path | None = None) -> None:
     """
     environ = {name: os.environ[name] for name in PASSED_VARIABLES if name in os.environ}
     result = subprocess.run(
-        [python or sys.executable, "-W", "error", "-c", code_blocks(page, "python")],
+        [python or sys.executable, "-W", "error", "-c", START_NODE + code_blocks(page, "python")],
         cwd=folder,
         env=environ if python else {"PYTHONPATH": f"{PROJECT}{os.pathsep}{PROJECT / 'client'}"},
         capture_output=True,

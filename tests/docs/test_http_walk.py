@@ -14,7 +14,7 @@ from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PAGE = PROJECT / "docs" / "api.md"
 
-PAGES = [PAGE, PAGE.with_name("debugging.md"), PAGE.with_name("chat.md"), PROJECT / "README.md"]
+PAGES = [PAGE, PAGE.with_name("debugging.md"), PROJECT / "README.md"]
 
 DEFINE_ENGRAM = f'engram() {{ PYTHONPATH={shlex.quote(str(PROJECT))} {shlex.quote(sys.executable)} -m engram "$@"; }}; '
 

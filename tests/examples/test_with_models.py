@@ -41,7 +41,7 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
 
-SHOWN = {"openai_sdk": "chat.md", "anthropic_tools": "chat.md", "look_ups": "chat.md"}
+SHOWN = {"look_ups": "chat.md"}
 """Examples of which a page shows a part."""
 
 
