@@ -413,7 +413,7 @@ RECALL_CACHE_MB = Setting(
     128,
     parsers.integer_parser(1, 1_048_576),
     group=Group.MEMORY,
-    description="RAM for the search indexes of the sessions in use. The [caches](operations.md#what-a-node-needs) for documents, "
+    description="RAM for the search indexes of the sessions in use. The [caches](rules-operations.md#memory-and-disk) for documents, "
     "facts, notes, files and prompts follow from it. All [processes](rules-operations.md#frontend-processes) share it; unless it is set, "
     "it grows to 64 for each frontend that `ENGRAM_FRONTS=auto` starts.",
 )

@@ -1,4 +1,4 @@
-"""Run the commands of docs/cluster.md verbatim: they form, grow, move, repair and recover a cluster of real processes."""
+"""Run the manual's commands verbatim: they form, grow, move, repair and recover a cluster of real processes."""
 
 import os
 import re
@@ -18,7 +18,7 @@ import pytest
 
 from tests.server_process import PROJECT, find_free_port
 
-MANUAL = PROJECT / "docs" / "cluster.md"
+PAGES = [PROJECT / "docs" / "cluster.md", PROJECT / "docs" / "rules-operations.md"]
 COMMAND_S_MAX = 90.0
 BECOMES_S_MAX = 60.0
 POLL_S = 0.05
@@ -153,8 +153,9 @@ class Reader:
 
 def section(title: str) -> str:
     """Return a section of the manual."""
-    match = re.search(rf"^## {re.escape(title)}\n(.*?)(?=^## |\Z)", MANUAL.read_text(), re.DOTALL | re.MULTILINE)
-    assert match is not None, f"the page has no section {title!r}"
+    manual = "".join(page.read_text() for page in PAGES)
+    match = re.search(rf"^##+ {re.escape(title)}\n(.*?)(?=^##+ |\Z)", manual, re.DOTALL | re.MULTILINE)
+    assert match is not None, f"the manual has no section {title!r}"
     return match[1]
 
 
@@ -245,7 +246,7 @@ def test_cluster_recovers_as_documented(reader: Reader) -> None:
     shutil.rmtree(reader.folder / "data/3")
     reader.restart("3")
     reader.until(lambda: bool(reader.send_request(3002, "/health")), "node 3 answers")
-    for line in block("Replace a node that lost its disk"):
+    for line in block("Replace a node by hand"):
         reader.run(line)
     _write_and_find(reader, texts, "replaced", (3000, 3001, 3002))
     for name in ("2", "3"):

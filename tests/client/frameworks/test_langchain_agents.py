@@ -1,5 +1,7 @@
 """`EngramMiddleware` with LangChain's real agents and model clients."""
 
+import subprocess
+import sys
 from typing import ClassVar
 
 import httpx2
@@ -45,7 +47,8 @@ from tests.client.frameworks.working_model import (
     read,
     serve_working_model,
 )
-from tests.server_process import find_free_port
+from tests.docs.pages import code_blocks
+from tests.server_process import PROJECT, find_free_port
 
 BUDGET = 2000
 THREAD = {"configurable": {"thread_id": "1"}}
@@ -90,6 +93,26 @@ def ask(agent, *messages, **options):
 
 def list_texts(session):
     return [message.content for message in session.messages()]
+
+
+def test_the_support_agent_of_the_manual_calls_its_own_tool_and_looks_up_an_earlier_ticket(model, node):
+    model.plan = [[("track_order", {"order": 101})], [], [("search_memory", {"exact": "kettle"})]]
+    program = code_blocks(PROJECT / "docs" / "agents.md", "python")
+    environ = {
+        "ENGRAM_URL": node.url,
+        "OPENAI_BASE_URL": model.url,
+        "OPENAI_API_KEY": "none",
+        "PYTHONPATH": str(PROJECT / "client"),
+    }
+
+    printed = subprocess.check_output([sys.executable, "-c", program], env=environ, text=True, timeout=100)
+
+    _, tracked, asked, looked_up = (request["messages"][-1] for request in model.requests)
+    assert printed.splitlines() == [ANSWER, ANSWER]
+    assert tracked["content"] == "Order 101 is in Porto."
+    assert "my kettle" in asked["content"]
+    assert looked_up["role"] == "tool"
+    assert "matching messages" in looked_up["content"]
 
 
 def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(model, node, session):
