@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.pages import code_blocks, mask_variable_parts
+from tests.docs.pages import START_NODE, code_blocks, mask_variable_parts
 from tests.server_process import PROJECT
 
 pytestmark = [pytest.mark.node, pytest.mark.linux("it hides /proc with `unshare`")]
@@ -42,7 +42,7 @@ def run(folder: Path, *command: str, **environ: str) -> subprocess.CompletedProc
 
 def test_the_readme_runs_without_what_only_linux_has(tmp_path: Path) -> None:
     readme, log = PROJECT / "README.md", tmp_path / "processes"
-    program = [sys.executable, "-W", "error", "-c", code_blocks(readme, "python") + WAIT_FOR_LANCE]
+    program = [sys.executable, "-W", "error", "-c", START_NODE + code_blocks(readme, "python") + WAIT_FOR_LANCE]
 
     result = run(tmp_path, *build_hiding_command(), *program, LIKE_MACOS_LOG=str(log))
 
