@@ -167,11 +167,12 @@ def _parse_probing_question(
 ) -> BenchmarkQuestion:
     is_retrieval = group in BEAM_ABILITIES
     answer = next((question[key] for key in ANSWER_FIELDS if question.get(key)), None)
+    rubric = question.get("rubric", [])
     return BenchmarkQuestion(
         question_id=f"{name}:{group}:{position}",
         kind=group,
         text=str(question["question"]).strip(),
-        answer=str(answer) if answer is not None else json.dumps(question.get("rubric", [])),
+        answer=str(answer) if answer is not None else json.dumps(rubric),
         now=day,
         turns=frozenset(extract_numbers(question.get("source_chat_ids") or [])) & turn_ids
         if is_retrieval
@@ -180,6 +181,7 @@ def _parse_probing_question(
         is_abstention=group == "abstention",
         tier=tier,
         location=(name, group, position),
+        rubric=tuple(map(str, rubric)) if isinstance(rubric, list) else (),
     )
 
 

@@ -1,9 +1,10 @@
-"""`--compare`: a model answers from engram's prompt, with and without look-ups, from top-k with as many tokens, and from the whole history.
+"""`--compare`: a model answers from engram's prompt, with and without look-ups, from plain methods with as many tokens, and from the whole history.
 
 The model has the same instructions each time, and the judge is not told the source of an answer.
 """
 
 import argparse
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import datetime
@@ -15,15 +16,19 @@ from typing import Final
 from rich.console import Console
 
 from benchmarks.quality import cost, servers
+from benchmarks.quality.accuracy import ALL
+from benchmarks.quality.answers import build_rubric_request, parse_rubric_verdict
 from benchmarks.quality.benchmark import Benchmark
 from benchmarks.quality.client import ServerError
 from benchmarks.quality.data import BenchmarkQuestion, Haystack, InvalidDatasetError, Turn
 from benchmarks.quality.look_ups import LookUpLoop
 from benchmarks.quality.models import ChatModel, Usage
 from benchmarks.quality.qa import QaRun
-from benchmarks.quality.results import LookUps, QaResult
+from benchmarks.quality.report import format_table
+from benchmarks.quality.results import LookUps, QaResult, Verdict
 from benchmarks.quality.run import LONG_AGO, collect_answer, create_progress
-from benchmarks.recall.plain_contexts import PlainContexts
+from benchmarks.quality.sources import LOOK_UPS, PROMPT, WHOLE_HISTORY
+from benchmarks.recall.plain_contexts import PlainChatContexts
 from benchmarks.recall.prompt_client import PromptClient
 from benchmarks.recall.public_histories import REQUEST_DELAY
 from engram.errors import ConfigError
@@ -31,16 +36,9 @@ from engram.inference.chat import ChatMessage, ChatRequest
 from engram.inference.pretrained.recall_model import load_recall_model
 from engram.inference.tokens import TokenCounter
 
-PROMPT: Final = "prompt"
-TOP_K: Final = "top-k"
-WHOLE_HISTORY: Final = "whole history"
-LOOK_UPS: Final = "prompt and look-ups"
-SINGLE_CALL_SOURCES: Final = (PROMPT, TOP_K, WHOLE_HISTORY)
-SOURCES: Final = (*SINGLE_CALL_SOURCES, LOOK_UPS)
-
-SYSTEM: Final = """Answer the question at the end of the user's message from the earlier conversations that it shows. Be brief. \
-Turn a time such as "last week" into a date, by the date of its message. You may draw conclusions. If nothing points to an answer, \
-reply exactly: I don't know"""
+SYSTEM: Final = """You are an assistant with a memory of earlier conversations. Reply to the end of the user's message, and build on \
+what was said before where that matters. Be brief, but complete. Turn a time such as "last week" into a date, by the date of its message. \
+You may draw conclusions. If you are asked about the past and nothing points to an answer, say that you do not know."""
 
 ESTIMATED_PROMPT_TOKENS: Final = 3_000
 ESTIMATED_LOOK_UP_TOKENS: Final = 2_000
@@ -54,7 +52,12 @@ class ComparisonRun(QaRun):
         """Raise InvalidDatasetError if the options do not suit a comparison."""
         if options.learn or not (options.judge and options.start_engram):
             raise InvalidDatasetError("--compare needs --judge and --start-engram, and does not work with --learn")
-        haystacks = [each._replace(questions=list(_repeat_for_sources(each.questions))) for each in benchmark.haystacks]
+        self._sources: list[str] = list(dict.fromkeys(options.sources))
+        self._kinds = {each.question_id: each.kind for haystack in benchmark.haystacks for each in haystack.questions}
+        haystacks = [
+            each._replace(questions=list(_repeat_for_sources(each.questions, self._sources)))
+            for each in benchmark.haystacks
+        ]
         super().__init__(options, benchmark._replace(haystacks=haystacks))
         self._tokens = TokenCounter()
 
@@ -104,15 +107,36 @@ class ComparisonRun(QaRun):
         messages = [ChatMessage(role="system", content=SYSTEM), ChatMessage(role="user", content=turn)]
         return self._complete("answers", model, ChatRequest(messages, {"temperature": 0}))
 
+    def _judge(self, model: ChatModel, question: BenchmarkQuestion, hypothesis: str) -> Verdict:
+        if not question.rubric:
+            return super()._judge(model, question, hypothesis)
+        reply = self._complete("judging", model, build_rubric_request(question, hypothesis))
+        return parse_rubric_verdict(reply, len(question.rubric))
+
     def _describe_run(self, rows: Sequence[QaResult]) -> list[str]:
         lines = [
             f"- Data: `{self._options.dataset.name}`; model: `{self._options.llm_model}`",
             f"- Prompts and answers: `{self._results.path.name}`",
         ]
-        for source in SINGLE_CALL_SOURCES:
-            tokens = self._tokens.count_all([row.context for row in rows if row.question_type == source])
-            lines.append(f"- Mean tokens, {source}: {fmean(tokens):.0f}")
-        return lines + self._describe_look_ups([row.look_ups for row in rows if isinstance(row.look_ups, LookUps)])
+        for source in self._sources:
+            if source == LOOK_UPS:
+                lines += self._describe_look_ups([row.look_ups for row in rows if isinstance(row.look_ups, LookUps)])
+            else:
+                tokens = self._tokens.count_all([row.context for row in rows if row.question_type == source])
+                lines.append(f"- Mean tokens, {source}: {fmean(tokens):.0f}")
+        return [*lines, "", "## Mean score, with partial credit for a rubric", "", *self._format_scores(rows)]
+
+    def _format_scores(self, rows: Sequence[QaResult]) -> list[str]:
+        scores: defaultdict[tuple[str, str], list[float]] = defaultdict(list)
+        for row in rows:
+            if row.verdict is not None:
+                question_id, _, source = row.question_id.rpartition("/")
+                for kind in (self._kinds[question_id], ALL):
+                    scores[kind, source].append(row.verdict.score)
+        means = {key: f"{fmean(values):.3f}" for key, values in scores.items()}
+        kinds = (*sorted(set(self._kinds.values())), ALL)
+        cells = [[kind, *(means.get((kind, source), "none") for source in self._sources)] for kind in kinds]
+        return format_table(("kind", *self._sources), cells)
 
     def _describe_look_ups(self, loops: Sequence[LookUps]) -> list[str]:
         # The other sources are counted without the instructions, too.
@@ -138,10 +162,13 @@ class _History:
         self._lines = [_format_line(turn) for turn in haystack.turns]
         for number, (_, group) in enumerate(groupby(haystack.turns, lambda turn: turn.session)):
             turns = list(group)
-            messages = [{"role": turn.role, "content": turn.text} for turn in turns]
+            messages = [
+                {"role": turn.role, "content": turn.text, "timestamp": _get_time(turn).isoformat()} for turn in turns
+            ]
             client.write(f"{user_id}-{number}", user_id, _get_time(turns[0]), messages)
         texts = [turn.text for turn in haystack.turns]
-        self._plain = PlainContexts(texts, tokens.count_all(self._lines), list(self._model.embed(texts)))
+        roles = [turn.role for turn in haystack.turns]
+        self._plain = PlainChatContexts(roles, texts, tokens.count_all(self._lines), list(self._model.embed(texts)))
         client.wait_for_vectors()
 
     def create_loop(self) -> LookUpLoop:
@@ -156,19 +183,21 @@ class _History:
         if source == PROMPT:
             return prompt.text
         budget = self._tokens.count(prompt.text) - self._tokens.count(self._format_turn([], question))
-        positions = dict(self._plain.fill(question, self._model.embed([question])[0], budget))["top-k"]
+        positions = self._plain.fill(question, self._model.embed([question])[0], budget)[source]
         return self._format_turn([self._lines[each] for each in sorted(positions)], question)
 
     def _format_turn(self, lines: Sequence[str], question: str) -> str:
         return f"Today is {self._now:%A, %Y-%m-%d}. From earlier conversations:\n{''.join(lines)}\n{question}"
 
 
-def _repeat_for_sources(questions: Sequence[BenchmarkQuestion]) -> Iterator[BenchmarkQuestion]:
+def _repeat_for_sources(questions: Sequence[BenchmarkQuestion], sources: Sequence[str]) -> Iterator[BenchmarkQuestion]:
     for question in questions:
-        if question.is_abstention:
-            raise InvalidDatasetError(f"--compare is for questions with an answer, and {question.question_id} has none")
-        for source in SOURCES:
-            yield question._replace(question_id=f"{question.question_id}/{source}", kind=source)
+        if question.is_abstention and not question.rubric:
+            raise InvalidDatasetError(
+                f"--compare is for questions with an answer or a rubric, and {question.question_id} has none"
+            )
+        for source in sources:
+            yield question._replace(question_id=f"{question.question_id}/{source}", kind=source, is_abstention=False)
 
 
 def _format_line(turn: Turn) -> str:

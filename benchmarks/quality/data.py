@@ -1,4 +1,4 @@
-"""Loads LongMemEval and LoCoMo from their published files as conversations with questions (for BEAM see `beam`).
+"""Loads LongMemEval, LoCoMo and LoCoMo-Plus from their published files as conversations with questions (for BEAM see `beam`).
 
 Nothing is guessed: a missing field is an error that names its location.
 """
@@ -12,7 +12,15 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from benchmarks.recall.datasets import STEP, corrected_evidence, parse_locomo_time, parse_longmemeval_time
+from benchmarks.recall.datasets import (
+    STEP,
+    Conversation,
+    corrected_evidence,
+    parse_locomo_entries,
+    parse_locomo_time,
+    parse_longmemeval_time,
+)
+from benchmarks.recall.public_histories import CUE_HISTORY_COUNT, insert_cues
 
 Json = Any
 
@@ -51,6 +59,8 @@ class BenchmarkQuestion(NamedTuple):
     tier: str = ""
     location: tuple[str, str, int] | None = None
     """BEAM only: the conversation, the group, and the position in that group, in the file that its evaluator reads."""
+    rubric: tuple[str, ...] = ()
+    """BEAM only: the criteria of a full answer."""
 
 
 class Haystack(NamedTuple):
@@ -122,6 +132,45 @@ def load_locomo(path: Path, audit: Path | None, categories: frozenset[int]) -> l
     return [
         _parse_locomo_entry(entry, errors, categories, position, path.name) for position, entry in enumerate(data, 1)
     ]
+
+
+def load_locomo_plus(path: Path, locomo: Path) -> list[Haystack]:
+    """Return LoCoMo-Plus's requests, with their cues among the first conversations of the file `locomo`.
+
+    Raises:
+        InvalidDatasetError: A file is something else.
+    """
+    samples = read_json(path)
+    if not isinstance(samples, list):
+        raise InvalidDatasetError(f"{path} holds {_describe_value_type(samples)}; LoCoMo-Plus is a list of requests")
+    for position, sample in enumerate(samples, 1):
+        for name in ("cue_dialogue", "trigger_query"):
+            require_field(sample, name, str, f"request {position} of {path.name}")
+    if not all(each.turns for each in load_locomo(locomo, None, frozenset())):
+        raise InvalidDatasetError(f"{locomo} has a conversation without messages")
+    backgrounds = parse_locomo_entries(read_json(locomo)[:CUE_HISTORY_COUNT], locomo.parent)
+    conversations = insert_cues(samples, backgrounds)
+    return [_convert_cue_history(f"history-{number}", each) for number, each in enumerate(conversations, 1)]
+
+
+def _convert_cue_history(name: str, conversation: Conversation) -> Haystack:
+    turns = {each.message_id: Turn(*each) for each in conversation.messages}
+    session_starts = {each.session: each.when for each in reversed(conversation.messages)}
+    questions = []
+    for position, question in enumerate(conversation.questions):
+        [cue] = (turns[each] for each in question.messages)
+        questions.append(
+            BenchmarkQuestion(
+                question_id=f"{name}:{position}",
+                kind="implied",
+                text=question.text,
+                answer=f"A good reply takes into account that the user once said: {cue.text}",
+                now=question.now,
+                turns=question.messages,
+                sessions=frozenset({cue.session}),
+            )
+        )
+    return Haystack(name, sorted(turns.values(), key=lambda turn: session_starts[turn.session]), questions)
 
 
 def _parse_longmemeval_entry(entry: Json, where: str) -> Haystack:

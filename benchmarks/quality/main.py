@@ -1,4 +1,4 @@
-"""The common part of the three quality benchmarks: check the options, start servers, run, write the results and show them."""
+"""The common part of the quality benchmarks: check the options, start servers, run, write the results and show them."""
 
 import argparse
 import hashlib

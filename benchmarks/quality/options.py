@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from benchmarks.quality.sources import DEFAULT_SOURCES, SOURCES
+
 TOP_K_MAX = 200
 """The most hits that a search can return."""
 
@@ -194,7 +196,10 @@ def _add_judged_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--compare",
         action="store_true",
-        help="answer from a `prompt` with and without look-ups, plain top-k and the whole history; needs --judge and --start-engram",
+        help="answer each question from each of --sources; needs --judge and --start-engram",
+    )
+    group.add_argument(
+        "--sources", nargs="+", choices=SOURCES, default=DEFAULT_SOURCES, help=f"default: {shlex.join(DEFAULT_SOURCES)}"
     )
     for prefix in ("notes", "judge"):
         group.add_argument(f"--{prefix}-model", help="default: --llm-model")

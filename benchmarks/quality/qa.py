@@ -20,7 +20,15 @@ from benchmarks.quality.interruption import Interruption
 from benchmarks.quality.learning import Learner, build_node_settings
 from benchmarks.quality.ledger import Ledger
 from benchmarks.quality.models import OPTION_PREFIXES, ChatModel, Step, Usage, check_keys, select_endpoints
-from benchmarks.quality.results import QaResult, ResultsFile, RunConfig, resume_run, to_pretty_json, write_atomically
+from benchmarks.quality.results import (
+    QaResult,
+    ResultsFile,
+    RunConfig,
+    Verdict,
+    resume_run,
+    to_pretty_json,
+    write_atomically,
+)
 from benchmarks.quality.run import BenchmarkRunner, create_progress
 from engram import __version__
 from engram.inference.chat import ChatError, ChatRequest
@@ -157,14 +165,17 @@ class QaRun:
         ]
         with closing(self._open_model("judging")) as model, create_progress(Console(stderr=True)) as progress:
             for count, (position, row) in enumerate(progress.track(unjudged, description="judging"), 1):
-                request = build_judge_request(self._questions[row.question_id], row.hypothesis)
+                question = self._questions[row.question_id]
                 try:
-                    row.verdict, row.verdict_error = parse_verdict(self._complete("judging", model, request)), None
+                    row.verdict, row.verdict_error = self._judge(model, question, row.hypothesis), None
                 except ChatError as error:
                     row.verdict_error = str(error)
                 self._results.update(position, row)
                 if count % self._options.progress_every == 0:
                     sys.stderr.write(f"{count} of {len(unjudged)} judged\n")
+
+    def _judge(self, model: ChatModel, question: BenchmarkQuestion, hypothesis: str) -> Verdict:
+        return parse_verdict(self._complete("judging", model, build_judge_request(question, hypothesis)))
 
     def _open_model(self, step: Step) -> ChatModel:
         return ChatModel(step, self._endpoints[step], self._options, self._interruption)

@@ -6,6 +6,7 @@ Files are replaced atomically, so that they are always readable, even if the run
 import time
 from collections.abc import Collection, Sequence
 from pathlib import Path
+from statistics import fmean
 from typing import Generic, TypeVar
 
 import msgspec
@@ -95,6 +96,13 @@ class Verdict(msgspec.Struct, kw_only=True):
 
     correct: bool
     reason: str = ""
+    criteria_met: list[bool] | msgspec.UnsetType = msgspec.UNSET
+    """For each criterion, if the answer was judged by a rubric."""
+
+    @property
+    def score(self) -> float:
+        """From 0 to 1: only a rubric gives partial credit."""
+        return fmean(self.criteria_met or [self.correct])
 
 
 class LookUps(msgspec.Struct, kw_only=True):

@@ -4,7 +4,7 @@
     python -m benchmarks.recall.baselines --budget 8000
 
 Each public conversation is one user's history, and each question the `query` of that user's context. The baselines fill the budget with lines of engram's
-form: the newest messages, the best by BM25, or the nearest by the cosine of the same vectors (top-k). The recall model is not used. A figure is the
+form: the newest messages, the best by BM25, by the cosine of the same vectors (top-k), or by both. The recall model is not used. A figure is the
 share of questions with all their evidence shown. A message counts if at least half of it is shown. LongMemEval names only sessions, so there any user message of
 each counts.
 """

@@ -105,7 +105,7 @@ def load_conversations(name: str, folder: Path) -> list[Conversation]:
         case "LoCoMo":
             return parse_locomo_entries(data, folder)
         case _:
-            return [parse_beam_entry(entry) for entry in data.values()]
+            return [parse_beam_entry(entry, BEAM_ABILITIES) for entry in data.values()]
 
 
 def read_xz_json(path: Path) -> Json:
@@ -189,8 +189,11 @@ def corrected_evidence(questions: Json, audit: Json) -> dict[int, Sequence[str]]
     return {position: error.get("correct_evidence") or [] for number, position, error in numbered if number == mine}
 
 
-def parse_beam_entry(entry: Json) -> Conversation:
-    """Return a chat of BEAM: a person with an assistant over weeks; messages are the answer."""
+def parse_beam_entry(entry: Json, abilities: Sequence[str] | None = None) -> Conversation:
+    """Return a chat of BEAM: a person with an assistant over weeks; messages are the answer.
+
+    It has the questions that name their evidence, by default of all abilities.
+    """
     messages: list[DatasetMessage] = []
     day = datetime(2024, 1, 1, tzinfo=UTC)
     for batch in entry["chat"]:
@@ -203,7 +206,7 @@ def parse_beam_entry(entry: Json) -> Conversation:
             messages.append(DatasetMessage(str(turn["id"]), turn["role"], text, when, str(batch["batch_number"])))
     message_ids = {message.message_id for message in messages}
     questions = []
-    for ability in BEAM_ABILITIES:
+    for ability in abilities or entry["probing_questions"]:
         for raw_question in entry["probing_questions"].get(ability, ()):
             gold_ids = frozenset(extract_numbers(raw_question.get("source_chat_ids") or [])) & message_ids
             if gold_ids:

@@ -6,7 +6,8 @@
 
 A node without settings gets each history, and each request as a new chat. A figure is the number of requests with all their needs
 shown; a message counts if half of it is. The baselines get as many tokens as engram's prompts for that history have on average.
-Top-k has one vector for each message, of the built-in embedder or of MiniLM, which is downloaded.
+Top-k has one vector of MiniLM, which is downloaded, for each message. The hybrid adds the z-scores of that and of BM25. With `-user`, a
+method searches only the user's messages, and with `built-in` it uses the built-in embedder.
 
 The sets `implicit`, `changing`, `projects` and `files` are read from two files of your own, in the folder `data` of DATA_DIR:
 
@@ -34,7 +35,7 @@ from rich.progress import track
 from rich.table import Table
 
 from benchmarks.recall import datasets
-from benchmarks.recall.plain_contexts import METHODS, PlainContexts
+from benchmarks.recall.plain_contexts import CHAT_METHODS, PlainChatContexts
 from benchmarks.recall.prompt_client import Prompt, PromptClient
 from benchmarks.recall.public_histories import (
     PUBLISHED_FILES,
@@ -58,7 +59,8 @@ HISTORIES: Final = CONVERSATIONS_DIR / "histories_dev.json.xz"
 FILES: Final = CONVERSATIONS_DIR / "files_everyday.json"
 HISTORY_SETS: Final = ("implicit", "changing", "projects")
 PUBLIC_SETS: Final = (*PUBLISHED_FILES, *datasets.FILES)
-ALL_METHODS: Final = (*METHODS, "top-k, MiniLM", "engram")
+BUILTIN_METHODS: Final = {"top-k, built-in": "top-k", "top-k-user, built-in": "top-k-user"}
+ALL_METHODS: Final = (*CHAT_METHODS, *BUILTIN_METHODS, "engram")
 
 
 class Outcome(NamedTuple):
@@ -66,6 +68,14 @@ class Outcome(NamedTuple):
 
     prompt: Prompt
     is_met: Mapping[str, bool]
+
+
+class Corpus(NamedTuple):
+    """What the baselines search, and the line that shows each text."""
+
+    roles: Sequence[str]
+    texts: Sequence[str]
+    lines: Sequence[str]
 
 
 class Run:
@@ -80,10 +90,10 @@ class Run:
         """Yield the outcome of each request."""
         conversations = sorted(user["conversations"], key=lambda each: each["time"])
         messages = [(each["time"][:10], message) for each in conversations for message in each["messages"]]
-        ids, texts = ([message[field] for _, message in messages] for field in ("id", "content"))
+        ids, roles, texts = ([message[field] for _, message in messages] for field in ("id", "role", "content"))
         lines = [f"- [{day}] {each['role']}: {each['content']}\n" for day, each in messages]
         chats = [request["turns"] for request in user["requests"]]
-        results = self._ask_all(user["id"], datetime.fromisoformat(user["now"]), chats, texts, lines)
+        results = self._ask_all(user["id"], datetime.fromisoformat(user["now"]), chats, Corpus(roles, texts, lines))
         for request, (prompt, baselines) in zip(user["requests"], results, strict=True):
             shown = {method: {ids[each] for each in positions} for method, positions in baselines.items()}
             shown["engram"] = {
@@ -97,28 +107,30 @@ class Run:
         texts = [passage for file in owner["files"] for passage in _split_file(file)]
         chats = [[{"role": "user", "content": each["question"]}] for each in owner["questions"]]
         now = datetime.fromtimestamp(SystemClock().now_ms() / 1000, UTC)
-        results = self._ask_all(user_id, now, chats, texts, [f"- {text}\n" for text in texts])
+        corpus = Corpus(["user"] * len(texts), texts, [f"- {text}\n" for text in texts])
+        results = self._ask_all(user_id, now, chats, corpus)
         for question, (prompt, baselines) in zip(owner["questions"], results, strict=True):
             shown = {method: [texts[each] for each in sorted(positions)] for method, positions in baselines.items()}
             shown["engram"] = [each["text"] for each in prompt.recalled if "file" in each]
             yield Outcome(prompt, {method: _has_needs(each, question["needs"]) for method, each in shown.items()})
 
     def _ask_all(
-        self, user_id: str, now: datetime, chats: Sequence[Json], texts: Sequence[str], lines: Sequence[str]
+        self, user_id: str, now: datetime, chats: Sequence[Json], corpus: Corpus
     ) -> Iterator[tuple[Prompt, dict[str, list[int]]]]:
         """Yield each chat's prompt, and the positions of the texts that each baseline shows."""
         prompts = [self.client.ask(user_id, now, turns, max_tokens=self._budget) for turns in chats]
         mean_tokens = round(fmean(self._tokens.count_all([prompt.text for prompt in prompts])))
-        costs = self._tokens.count_all(lines)
+        costs = self._tokens.count_all(corpus.lines)
         builtin, minilm = (
-            PlainContexts(texts, costs, list(each.embed(texts))) for each in (self._builtin, self._model)
+            PlainChatContexts(corpus.roles, corpus.texts, costs, list(each.embed(corpus.texts)))
+            for each in (self._builtin, self._model)
         )
         for turns, prompt in zip(chats, prompts, strict=True):
             query = turns[-1]["content"]
             budget = mean_tokens - self._tokens.count(query)
-            baselines = dict(builtin.fill(query, self._builtin.embed([query])[0], budget))
-            baselines["top-k, MiniLM"] = dict(minilm.fill(query, self._model.embed([query])[0], budget))["top-k"]
-            yield prompt, baselines
+            baselines = minilm.fill(query, self._model.embed([query])[0], budget)
+            shown = builtin.fill(query, self._builtin.embed([query])[0], budget)
+            yield prompt, baselines | {name: shown[method] for name, method in BUILTIN_METHODS.items()}
 
 
 def _has_needs(passages: Sequence[str], needs: Json) -> bool:
@@ -156,15 +168,19 @@ def measure(run: Run, users: Sequence[Json], owners: Sequence[Json]) -> dict[str
 
 
 def _build_table(outcomes_by_set: Mapping[str, Sequence[Outcome]]) -> Table:
-    table = Table("set", "requests", "mean tokens", *ALL_METHODS, "median ms", title="All needs shown")
-    counter = TokenCounter()
-    for name, outcomes in outcomes_by_set.items():
-        tokens = fmean(counter.count_all([each.prompt.text for each in outcomes]))
-        counts = [sum(each.is_met[method] for each in outcomes) for method in ALL_METHODS]
-        cells = [f"{count} ({count / len(outcomes):.0%})" for count in counts]
-        duration_ms = 1000 * median(each.prompt.duration_s for each in outcomes)
-        table.add_row(name, str(len(outcomes)), f"{tokens:.0f}", *cells, f"{duration_ms:.0f}")
+    table = Table("", *outcomes_by_set, title="All needs shown")
+    labels = ("requests", "mean tokens", *ALL_METHODS, "median ms")
+    for row in zip(labels, *map(_format_column, outcomes_by_set.values()), strict=True):
+        table.add_row(*row)
     return table
+
+
+def _format_column(outcomes: Sequence[Outcome]) -> list[str]:
+    tokens = fmean(TokenCounter().count_all([each.prompt.text for each in outcomes]))
+    counts = [sum(each.is_met[method] for each in outcomes) for method in ALL_METHODS]
+    cells = [f"{count} ({count / len(outcomes):.0%})" for count in counts]
+    duration_ms = 1000 * median(each.prompt.duration_s for each in outcomes)
+    return [str(len(outcomes)), f"{tokens:.0f}", *cells, f"{duration_ms:.0f}"]
 
 
 def _load_users(sets: Sequence[str], locomo: Path | None, beam: Path | None) -> list[Json]:

@@ -29,6 +29,9 @@ PUBLISHED_FILES: Final = {
 }
 """The sets of docs/benchmarks.md."""
 
+CUE_HISTORY_COUNT: Final = 2
+"""So each history has some 200 cues of LoCoMo-Plus. With fewer, a prompt has room for most, and hardly needs to choose."""
+
 REQUEST_DELAY: Final = timedelta(days=1)
 """A request comes so long after the last message, unless the data has a later time for it."""
 
@@ -48,7 +51,7 @@ def load_set(name: str, folder: Path) -> list[Conversation]:
         case "BEAM-11-20":
             return [parse_beam_entry(entry) for entry in data.values()]
         case _:
-            return insert_cues(data, load_set("LoCoMo-6-10", folder))
+            return insert_cues(data, load_set("LoCoMo-6-10", folder)[:CUE_HISTORY_COUNT])
 
 
 def insert_cues(samples: Sequence[Json], backgrounds: Sequence[Conversation]) -> list[Conversation]:

@@ -1,15 +1,22 @@
 """The README's figures compare like with like."""
 
 import json
+from itertools import groupby
 from pathlib import Path
 
+import numpy as np
 import pytest
 
-from benchmarks import locomo_engram
-from benchmarks.quality.comparison import SOURCES, SYSTEM
+from benchmarks import beam_engram, locomo_engram, locomo_plus_engram
+from benchmarks.quality.answers import parse_rubric_verdict
+from benchmarks.quality.comparison import SYSTEM
+from benchmarks.quality.data import load_locomo_plus
+from benchmarks.quality.sources import DEFAULT_SOURCES, SOURCES
 from benchmarks.recall import long_histories
-from benchmarks.recall.datasets import parse_locomo_entries
+from benchmarks.recall.datasets import parse_beam_entry, parse_locomo_entries
+from benchmarks.recall.plain_contexts import PlainChatContexts
 from benchmarks.recall.public_histories import insert_cues
+from engram.inference.chat import ChatError
 from engram.inference.tokens import TokenCounter
 from tests.benchmarks import quality_sets
 from tests.benchmarks.quality_sets import write_json
@@ -25,6 +32,8 @@ class Models(FakeNoteTaker):
     def answer(self, prompt: str) -> str:
         if prompt.startswith('{"question"'):
             case = json.loads(prompt)
+            if "criteria" in case:
+                return json.dumps({"criteria_met": [each in case["answer"] for each in case["criteria"]]})
             return json.dumps({"correct": case["answer"] == case["reference"]})
         return "a greyhound" if "greyhound" in prompt else "I don't know"
 
@@ -53,6 +62,85 @@ def test_each_request_of_locomo_plus_needs_its_own_cue(tmp_path: Path) -> None:
     assert conversations[0].messages[1][1:3] == ("assistant", "I adopted a greyhound. [shares a dog]")
 
 
+def test_judged_requests_of_locomo_plus_have_two_histories_in_order_of_time(tmp_path: Path) -> None:
+    samples = [{"cue_dialogue": f"A: Cue {n}.\nB: I see.", "trigger_query": f"A: Request {n}?"} for n in range(4)]
+
+    first, second = load_locomo_plus(
+        write_json(tmp_path / "plus.json", samples), write_json(tmp_path / "locomo.json", quality_sets.locomo() * 5)
+    )
+
+    assert [(each.text, each.answer[-6:]) for each in second.questions] == [
+        ("Request 1?", "Cue 1."),
+        ("Request 3?", "Cue 3."),
+    ]
+    assert [session for session, _ in groupby(turn.session for turn in first.turns)] == ["1", "cue0", "cue1", "2"]
+
+
+def test_another_file_in_the_place_of_locomo_plus_is_named(tmp_path: Path, capsys) -> None:
+    locomo = str(write_json(tmp_path / "locomo.json", quality_sets.locomo()))
+
+    code = locomo_plus_engram.main(["--dataset", locomo, "--locomo", locomo, "--output-dir", str(tmp_path)])
+
+    assert code == 2
+    assert "request 1 of locomo.json has no cue_dialogue" in capsys.readouterr().err
+
+
+def test_beam_has_every_ability_that_names_its_evidence() -> None:
+    chat = parse_beam_entry({"chat": quality_sets.beam_chat(), "probing_questions": quality_sets.beam_probing()})
+
+    assert [each.text for each in chat.questions] == ["When does my sprint end?", "Sum it up."]
+
+
+def fill_one_line(roles, query="red boat"):
+    texts = ["red boat red boat", "crimson vessel", "red boat for sale", "good night"]
+    vectors = list(np.array([[0.0], [1.0], [0.9], [0.1]], np.float32))
+    return PlainChatContexts(roles, texts, [1] * 4, vectors).fill(query, np.ones(1, np.float32), 1)
+
+
+def test_the_hybrid_prefers_what_is_good_by_both_scores() -> None:
+    shown = fill_one_line(["user"] * 4)
+
+    assert (shown["BM25"], shown["top-k"], shown["hybrid"]) == ([0], [1], [2])
+    assert fill_one_line(["user"] * 4, "no such word")["hybrid"] == [1]
+
+
+def test_each_plain_method_also_searches_the_messages_of_the_user_alone() -> None:
+    shown = fill_one_line(["assistant", "assistant", "user", "user"])
+
+    assert (shown["BM25-user"], shown["top-k-user"], shown["hybrid-user"]) == ([2], [2], [2])
+    assert fill_one_line(["assistant"] * 4)["hybrid-user"] == []
+
+
+def test_a_verdict_needs_a_value_for_each_criterion() -> None:
+    assert parse_rubric_verdict('{"criteria_met": [true, false]}', 2).score == 0.5
+    with pytest.raises(ChatError, match="1 values for 2 criteria"):
+        parse_rubric_verdict('{"criteria_met": [true]}', 2)
+
+
+@pytest.mark.node
+@pytest.mark.long
+def test_a_comparison_scores_each_ability_of_beam_by_its_rubric(tmp_path: Path) -> None:
+    minilm()
+    chat = quality_sets.beam_chat()
+    chat[0]["turns"][0][1]["content"] = "Get a greyhound."
+    questions = {
+        "abstention": [{"question": "Who is my vet?", "rubric": ["don't know"]}],
+        "summarization": [{"question": "Sum it up.", "rubric": ["greyhound", "sprint"]}],
+    }
+    dataset = write_json(tmp_path / "data.json", {"1": {"chat": chat, "probing_questions": questions}})
+    with Models() as models:
+        argv = [
+            *("--dataset", str(dataset), "--output-dir", str(tmp_path), "--sources", "hybrid-user", "whole history"),
+            *("--engram-url", f"http://127.0.0.1:{find_free_port()}", "--start-engram", "--llm-base-url", models.url),
+            *("--mode", "qa", "--compare", "--judge", "--yes"),
+        ]
+        code = beam_engram.main(argv)
+
+    report = " ".join((tmp_path / "beam_qa_summary.md").read_text().replace("|", " ").split())
+    assert code == 0
+    assert "abstention 1.000 0.000 summarization 0.000 0.500 all 0.500 0.250" in report
+
+
 @pytest.mark.node
 @pytest.mark.long
 def test_old_evidence_counts_for_a_prompt_and_not_for_the_newest_messages(tmp_path: Path, capsys) -> None:
@@ -63,8 +151,8 @@ def test_old_evidence_counts_for_a_prompt_and_not_for_the_newest_messages(tmp_pa
 
     long_histories.main(["--locomo", str(write_json(tmp_path / "data.json", [entry] * 6))])
 
-    [row] = [line for line in capsys.readouterr().out.splitlines() if "LoCoMo-6-10" in line]
-    assert [cell.strip() for cell in row.split("│")[4:9]] == ["0 (0%)", *["1 (100%)"] * 4]
+    cells = dict(map(str.strip, line.split("│")[1:3]) for line in capsys.readouterr().out.splitlines() if "│" in line)
+    assert [method for method in long_histories.ALL_METHODS if cells[method] != "1 (100%)"] == ["newest", "newest-user"]
 
 
 @pytest.mark.node
@@ -82,7 +170,7 @@ def test_a_comparison_gives_top_k_as_many_tokens_and_tells_the_judge_no_source(t
     accuracy = json.loads((tmp_path / "locomo_qa_metrics.json").read_text())["accuracy"]
     prompt, top_k, whole = TokenCounter().count_all(models.prompts[:3])
     assert (codes, len(models.prompts)) == ([0, 0, 2], 16)
-    assert [(accuracy[each]["correct"], accuracy[each]["wrong"]) for each in SOURCES] == [(1, 1)] * 4
+    assert [(accuracy[each]["correct"], accuracy[each]["wrong"]) for each in DEFAULT_SOURCES] == [(1, 1)] * 4
     assert prompt - 50 < top_k <= prompt < whole
     assert models.prompts[0].startswith("<recalled_memory>")
     assert {request["messages"][0]["content"] for request in models.requests[:8] if "tools" not in request} == {SYSTEM}

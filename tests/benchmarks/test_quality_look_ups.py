@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks import locomo_engram
-from benchmarks.quality.comparison import LOOK_UPS, PROMPT
+from benchmarks.quality.sources import LOOK_UPS, PROMPT
 from tests.benchmarks import quality_sets
 from tests.chat_apis.rules import RefusedError, check_openai
 from tests.chat_apis.server import ModelServer
