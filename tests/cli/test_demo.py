@@ -71,7 +71,7 @@ def test_demo_has_three_users(demo: Demo) -> None:
     assert {user["user_id"] for user in get_json(f"{demo.url}/users")["users"]} == {"ann", "kenji", "marta"}
 
 
-def test_first_link_is_of_an_answer_whose_prompt_has_a_trace(demo: Demo) -> None:
+def test_first_link_is_of_an_answer_whose_default_prompt_has_a_trace(demo: Demo) -> None:
     [(session_id, answer_id)] = re.findall(r"/sessions/(.+)/context\?for=(.+)", demo.prompt_link)
     answer = get_json(f"{demo.url}/sessions/{session_id}/messages/{answer_id}")
 
@@ -79,6 +79,8 @@ def test_first_link_is_of_an_answer_whose_prompt_has_a_trace(demo: Demo) -> None
 
     assert (answer["role"], trace["index"]) == ("assistant", answer["index"] - 1)
     assert trace["parameters"]["prompt"] == "openai"
+    assert trace["parameters"]["recall"] == "broad"
+    assert get_json(f"{demo.url}/users/ann/notes?history=true")["notes"] == []
 
 
 def test_context_link_shows_a_message_with_its_correction(demo: Demo) -> None:

@@ -97,15 +97,12 @@ def test_the_numbers_of_the_charts_can_be_read_by_pointing_and_as_a_table(page: 
 
 def test_the_demos_profile_and_traces_are_labelled_as_samples(browser: Browser, page: Page, tmp_path: Path) -> None:
     with start_demo(tmp_path) as demo, browser.new_context(base_url=demo.url) as context:
-        sample = open_screen(context.new_page(), "#/users/ann")
+        sample = open_screen(context.new_page(), "#/users/kenji")
         expect(sample.locator(".user-profile")).to_contain_text("Sample data")
         check_looks(sample, "demo-user")
         sample.get_by_role("link", name="Traces of this user").click()
         expect(sample.locator("a.recall")).to_contain_text(["Sample data"] * 3)
         check_looks(sample, "demo-traces")
-        sample.goto(demo.prompt_link)
-        expect(sample.locator(".fidelity b")).to_have_text("This is what the model got.")
-        expect(sample.locator(".turn .memories")).to_contain_text("it's cashews, not peanuts")
 
     for fragment in ("#/users/bob", "#/recalls"):
         expect(open_screen(page, fragment).locator("main")).not_to_contain_text("Sample data")

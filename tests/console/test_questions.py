@@ -12,10 +12,11 @@ import pytest
 
 pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
 
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Browser, Locator, Page, expect
 
+from tests.cli.test_demo import start_demo
 from tests.console.looking import call_api, open_screen, wait_until_idle
-from tests.console.stories import Story, import_sessions, import_stories
+from tests.console.stories import import_stories
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PICTURES = PROJECT / "docs" / "pictures" if os.environ.get("PICTURES") else None
@@ -132,37 +133,16 @@ def test_pictures_are_taken(page: Page, name: str, tmp_path: Path) -> None:
     assert picture.stat().st_size > 0
 
 
-CAKE_STORIES = (
-    Story("lunches", "eva", "helper", 60, "08:10", """
-> My son Leo is allergic to peanuts.
-> Sorry, correction: it's cashews, not peanuts.
-+ meat Eats no meat.
-"""),
-    Story("cake", "eva", "helper", 1, "17:30", """
-> I want to bake a birthday cake on Saturday.
-< Lovely! Chocolate or fruit?
-> Chocolate, with nuts on top. What is Leo allergic to again?
-< Cashews, so use berries instead.
-"""),
-)  # fmt: skip
+def test_the_demos_prompt_fits_the_first_screen_of_a_laptop_and_of_the_readme(browser: Browser, tmp_path: Path) -> None:
+    with start_demo(tmp_path) as demo, browser.new_context(viewport={"width": 1280, "height": 720}) as context:
+        page = context.new_page()
 
+        page.goto(demo.prompt_link)
 
-def test_the_picture_of_a_prompt_fits_the_first_screen_of_the_readme(
-    page: Page, node: ServerProcess, tmp_path: Path
-) -> None:
-    import_sessions(node.url, CAKE_STORIES)
-    question = call_api(node, "GET", "/sessions/cake/messages/cake-2")
-    call_api(
-        node,
-        "POST",
-        f"/sessions/cake/prompt?as_of={question['index']}",
-        {"system": "You are a family's assistant.", "now": question["timestamp"]},
-    )
-    page.set_viewport_size({"width": 1154, "height": 1200})
-    box = open_screen(page, "#/sessions/cake/context?for=cake-3").locator(".paper").bounding_box()
-    clip = {"x": box["x"] - 12, "y": box["y"] - 12, "width": box["width"] + 24, "height": box["height"] + 24}
-
-    page.screenshot(path=(PICTURES or tmp_path) / "context.png", clip=clip)
-
-    expect(page.locator(".recalled")).to_contain_text("cashews, not peanuts")
-    assert clip["height"] < clip["width"] <= 900
+        expect(page.locator(".fidelity b")).to_have_text("This is what the model got.")
+        expect(page.locator(".memories .piece", has_text="cashews, not peanuts")).to_be_in_viewport(ratio=1)
+        page.set_viewport_size({"width": 1154, "height": 1200})
+        box = page.locator(".paper").bounding_box()
+        clip = {"x": box["x"] - 12, "y": box["y"] - 12, "width": box["width"] + 24, "height": box["height"] + 24}
+        page.screenshot(path=(PICTURES or tmp_path) / "context.png", clip=clip)
+        assert clip["height"] < clip["width"] <= 900

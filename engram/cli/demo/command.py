@@ -50,8 +50,8 @@ class TourStop(NamedTuple):
     days_ago: int = 0
 
 
-PROMPT_PATH: Final = "/#/sessions/ann-birthday-party/context?for=m4"
-"""Where the tour begins: "Why this answer?" of Ann's latest answer."""
+PROMPT_PATH: Final = "/#/sessions/ann-birthday-party/context?for=m2"
+"""Where the tour begins: "Why this answer?" of an answer to Ann."""
 
 TOUR: Final = (
     TourStop("A context, and why each line is in it. Ann corrected herself", "What is Leo allergic to?"),
@@ -116,10 +116,11 @@ def _format_tour(url: str, now_ms: int) -> str:
     stops = "".join(f"  {stop.title}\n    {_link_to(url, stop, now_ms)}\n" for stop in TOUR)
     return (
         f"engram {__version__} serves {url}\n\nIts users, their profiles and the first traces are sample data.\n\n"
-        f"  Why this answer? The prompt that the model got, with the reason for each memory\n    {url}{PROMPT_PATH}\n"
+        f"  Why this answer? A default prompt, with the reason for each memory\n    {url}{PROMPT_PATH}\n"
         f"{stops}  All that is stored about Ann, to correct or forget\n"
-        f"    {url}/#/users/ann\n  Traces: what was asked for Ann, and what the model got\n    {url}/#/recalls?user=ann\n\n"
-        f'In Python: Engram("{url}").user("ann").context("{TOUR[0].question}")\n'
+        f"    {url}/#/users/ann\n  Kenji has a profile, too. On your own node, that takes a chat model\n"
+        f"    {url}/#/users/kenji\n  Traces: what was asked for Ann, and what the model got\n    {url}/#/recalls?user=ann\n\n"
+        f'In Python: Engram("{url}").user("ann").session("ann-birthday-party").prompt()\n'
         "Ctrl-C stops the node and deletes its data.\n"
     )
 

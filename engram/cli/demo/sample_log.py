@@ -35,7 +35,6 @@ class SampleNote(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     kind: NoteKind
     text: str
     quote: str
-    replaces: str | None = None
 
 
 class SampleSession(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -139,7 +138,7 @@ async def _build_batches(sample: SampleSession, preparer: TextPreparer, start_ms
 
 
 def _draft_note(sample: SampleNote, message_id: str) -> commands.RecordDraft:
-    note = Note(text=sample.text, kind=sample.kind, quote=sample.quote, replaces=sample.replaces, model=SAMPLE_MARK)
+    note = Note(text=sample.text, kind=sample.kind, quote=sample.quote, model=SAMPLE_MARK)
     return commands.RecordDraft(
         sample.id, msgspec.json.encode(note).decode(), NOTES_COLLECTION, paths=(), message_id=message_id
     )

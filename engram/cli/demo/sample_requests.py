@@ -1,18 +1,14 @@
 """Sends the sample users' questions to the demo's node, so that it has traces. They are ordinary requests with a marked id."""
 
 from collections.abc import Sequence
-from typing import Final
 
 import aiohttp
 
 from engram.cli.demo.sample_log import SAMPLE_MARK, SampleSession
 
-PROMPT_BODY: Final = {"system": "You are a helpful personal assistant.", "recall": "strict"}
-"""Without guesses, the memories that an answer needs are in sight when the page opens."""
-
 
 async def send_sample_requests(url: str, samples: Sequence[SampleSession]) -> None:
-    """Request the prompt of each answer of the samples, a context for each of their questions, and their searches.
+    """Request the default prompt of each answer of the samples, a context for each of their questions, and their searches.
 
     Raises:
         aiohttp.ClientError: The node did not answer one.
@@ -25,7 +21,7 @@ async def send_sample_requests(url: str, samples: Sequence[SampleSession]) -> No
     ]
     async with aiohttp.ClientSession(url, raise_for_status=True) as http:
         for sample in samples:
-            requests += [(path, PROMPT_BODY) for path in await _list_prompt_paths(http, sample)]
+            requests += [(path, {}) for path in await _list_prompt_paths(http, sample)]
         for number, (path, body) in enumerate(requests, start=1):
             async with http.post(path, json=body, headers={"X-Request-ID": f"{SAMPLE_MARK}-{number}"}) as response:
                 await response.read()
