@@ -134,7 +134,22 @@ def test_a_chat_says_that_the_result_of_a_look_up_is_not_stored(page: Page, chat
     open_screen(page, f"#/sessions/{chat.session_id}")
 
     expect(page.locator(".call", has_text=MEMORY_TOOL).locator(".result")).to_contain_text(["not stored"] * 2)
-    expect(page.locator(".call", has_text="weather")).not_to_contain_text("not stored")
+    expect(page.locator(".call", has_text="weather").locator(".result")).to_have_text("→ Sleet")
     expect(page.locator(".message", has_text="Sleet")).to_be_visible()
     if api == "openai":
         check_looks(page, "look-up-chat")
+
+
+@pytest.mark.parametrize("words", [[], [{"type": "text", "text": "Hurry."}]])
+def test_each_result_in_a_users_turn_goes_to_its_call(page: Page, chat: Session, words: list[dict]) -> None:
+    uses = [{"type": "tool_use", "id": name, "name": name, "input": {}} for name in ("weather", "tide", "wind")]
+    results = [
+        {"type": "tool_result", "tool_use_id": "tide", "content": [{"type": "text", "text": "Low"}]},
+        {"type": "tool_result", "tool_use_id": "weather", "content": "Sleet"},
+    ]
+    chat.add_all([{"role": "assistant", "content": uses}, {"role": "user", "content": [*results, *words]}])
+
+    open_screen(page, f"#/sessions/{chat.session_id}")
+
+    expect(page.locator(".call .result")).to_have_text(["→ Sleet", "→ Low", "no result"])
+    expect(page.locator(".message.user")).to_have_count(1 + len(words))

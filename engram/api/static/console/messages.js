@@ -85,7 +85,7 @@ function renderMessage(session, message, messages, position) {
   const attributes = { id: `m-${id}`, "data-index": index };
   const calls = extractToolCalls(message);
   const callRows = calls.map((call) => renderToolCall(call, message, findToolResult(messages, position, call, calls)));
-  if (role === "tool") return renderToolResult(message, messages, position, attributes);
+  if (splitResults(message).every(isResult)) return renderToolResult(message, messages, position, attributes);
   if (!message.content && calls.length) return h("li", { class: "message tool", ...attributes }, ...callRows);
   const previous = messages[position - 1];
   const speakers = /** @type {Record<string, string>} */ ({
@@ -186,6 +186,24 @@ export function extractToolCalls({ original, name }) {
   }));
 }
 
+const isResult = (/** @type {MessageView} */ { role }) => role === "tool";
+
+/**
+ * Anthropic's results are blocks of a user's turn: return a tool's message for each, and the turn for other blocks.
+ *
+ * @param {MessageView} message
+ * @returns {MessageView[]}
+ */
+function splitResults(message) {
+  const blocks = Object(message.original).content;
+  if (isResult(message) || !blocks?.[0]?.type) return [message];
+  return blocks.map((/** @type {any} */ block) => {
+    if (block?.type !== "tool_result") return message;
+    const content = [block.content].flat().map((part) => part?.text ?? part?.type ?? part).join("\n");
+    return { ...message, role: "tool", content, original: block };
+  });
+}
+
 /**
  * Return the result of a tool call: the one with its id, or else the one at the same position.
  *
@@ -196,11 +214,11 @@ export function extractToolCalls({ original, name }) {
  */
 function findToolResult(messages, position, call, calls) {
   // The Responses API has an item for each call.
-  const end = messages.findIndex(({ role, original }, index) =>
-    index > position && role !== "tool" && Object(original).type !== "function_call"
+  const end = messages.findIndex((message, index) =>
+    index > position && !splitResults(message).some(isResult) && Object(message.original).type !== "function_call"
   );
-  const results = messages.slice(position + 1, end < 0 ? undefined : end).filter(({ role }) => role === "tool");
-  const getCallId = (/** @type {any} */ raw) => raw?.tool_call_id ?? raw?.call_id ?? raw?.content?.[0]?.tool_use_id;
+  const results = messages.slice(position + 1, end < 0 ? undefined : end).flatMap(splitResults).filter(isResult);
+  const getCallId = (/** @type {any} */ raw) => raw?.tool_call_id ?? raw?.call_id ?? raw?.tool_use_id;
   const unnamed = results.filter((message) => !getCallId(message.original));
   const answered = unnamed.length < calls.length ? calls.filter(({ name }) => name !== MEMORY_TOOL) : calls;
   return results.find(({ original }) => call.id && getCallId(original) === call.id) ?? unnamed[answered.indexOf(call)];
@@ -265,7 +283,7 @@ function formatJson(input) {
  * @param {Record<string, string | number>} attributes
  */
 function renderToolResult(message, messages, position, attributes) {
-  const previous = messages.slice(0, position).findLast((earlier) => earlier.role !== "tool");
+  const previous = messages.slice(0, position).findLast((earlier) => !splitResults(earlier).every(isResult));
   if (previous && extractToolCalls(previous).length) {
     return h("li", { class: "message tool", ...attributes, hidden: true });
   }
