@@ -197,8 +197,8 @@ def test_a_trace_with_turns_is_repeated_without_guesses(page: Page, node: Server
 @pytest.mark.parametrize(
     ("rule", "text", "short", "full"),
     [
-        ("secret", "My bike shop password is Xk29!fjq7.", "a secret is masked", "the question does not ask for it"),
-        ("code", "I wrote 4821 on a note for the alarm.", "a possible code is masked", "may be a code"),
+        ("secret", "My bike shop password is Xk29!fjq7.", "a secret is masked", "the user did not ask for it"),
+        ("code", "I wrote 4821 on a note for the alarm.", "a possible code is masked", "may be a password or code"),
         ("folded", "I rode my bike to work today.", "stands for its repeats", "four or more repeats"),
     ],
 )
@@ -220,3 +220,16 @@ def test_a_changed_memory_says_why(
 
     expect(line.locator(".note", has_text=short)).to_be_visible()
     expect(line.locator(".reason")).to_contain_text([full])
+
+
+def test_a_cached_block_keeps_its_reasons_when_a_later_one_unmasks_a_line(page: Page, node: ServerProcess) -> None:
+    for number in range(24):
+        add(node, f"vault-{number}", "vault", f"I swam {number} lengths today.")
+    add(node, "vault-told", "vault", "My wifi password is Xk29!fjq7.")
+    add(node, "vault", "vault", "What is my wifi password?")
+    call_api(node, "POST", "/sessions/vault/prompt", {})
+
+    open_screen(page, "#/sessions/vault/context")
+
+    expect(page.locator(".recalled .memories")).to_contain_text(["password is [hidden]", "password is Xk29!fjq7"])
+    expect(memory(page, "I swam")).to_have_count(24)

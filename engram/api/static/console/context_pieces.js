@@ -11,7 +11,7 @@ import { formatCount, formatDate, formatTime } from "./format.js";
 /** @import { Context, Item } from "./answers.d.ts" */
 /** @typedef {{ section: string, item: Item, text: string }} Piece */
 /** @typedef {{ user: string | null, at: unknown }} View The user and the moment of a context. */
-/** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
+/** @typedef {{ name: string, heading: string, pieces: (Piece | HTMLElement)[] }} Section */
 
 /**
  * @param {Context} context
@@ -27,6 +27,7 @@ export function renderSection(context, { name, heading, pieces }, view) {
     h("h3", {}, title),
     notices.map((notice) => h("p", { class: "guess-notice" }, notice)),
     ...pieces.map((piece, position) => {
+      if (!("item" in piece)) return piece;
       const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
       const isSame = short === previousReason && !piece.item.guess; // other repeated reasons are shown once
       previousReason = short;
@@ -59,7 +60,7 @@ export function renderPiece(context, { section, item, text }, short, full, { use
     h(
       "div",
       { class: "reason" },
-      h("p", {}, full),
+      h("p", {}, full, item.masked && " [hidden] may be a password or code, and the user did not ask for it."),
       candidate?.reason === "match" ? renderScores(candidate.search) : "",
       h(
         "p",

@@ -60,13 +60,10 @@ const GUESS_REASON = {
   full: "It may be unrelated to the question. It is among the next best, and the budget had room for it.",
 };
 
-/** @type {Record<string, { short: string, full: string }>} */
+/** @type {Record<string, { short: string, full?: string }>} */
 const CHANGES_BY_RULE = {
-  secret: {
-    short: "a secret is masked",
-    full: "A password, key or the like is masked as [hidden], because the question does not ask for it.",
-  },
-  code: { short: "a possible code is masked", full: "A value that may be a code is masked." },
+  secret: { short: "a secret is masked" },
+  code: { short: "a possible code is masked" },
   folded: { short: "stands for its repeats", full: "It stands for four or more repeats that did not fit." },
 };
 

@@ -125,9 +125,11 @@ function renderLookUp({ context, view }, { result, items }) {
 function renderMemory(sheet, text) {
   const parts = text.split(/\n(?=<\/recalled_memory>$)/).flatMap((part) => part.split(SECTION_START)).map((part) => {
     const [heading, ...lines] = part.split(ITEM_START);
-    const pieces = lines.map((line) => takeMemory(sheet, line)).filter((piece) => piece !== null);
-    if (!lines.length || pieces.length < lines.length) return renderPlainText(part);
-    return renderSection(sheet.context, { name: pieces[0].section, heading, pieces }, sheet.view);
+    // A masked line has no item if a later block shows it whole.
+    const pieces = lines.map((line) => takeMemory(sheet, line) ?? renderPlainText(line));
+    const name = pieces.find((piece) => "item" in piece)?.section;
+    if (!name) return renderPlainText(part);
+    return renderSection(sheet.context, { name, heading, pieces }, sheet.view);
   });
   return h("div", { class: "recalled" }, parts);
 }
