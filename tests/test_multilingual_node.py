@@ -7,7 +7,7 @@ import pytest
 from huggingface_hub.constants import HF_HUB_CACHE
 
 from engram.inference.builtin_embedder import MODEL as BUILTIN
-from engram.inference.pretrained.sentence_model import MINILM, MINILM_NAME, MULTILINGUAL, MULTILINGUAL_NAME
+from engram.inference.pretrained.sentence_model import MINILM, MINILM_NAME, MULTILINGUAL
 from tests.deadlines import EMBEDDED_S_MAX, wait_until
 from tests.default_node import prepare_default_environ
 from tests.inference.pretrained.hub import require_model
@@ -27,6 +27,8 @@ from tests.test_recall_model_node import (
 )
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
+
+MULTILINGUAL_NAME = "paraphrase-multilingual-MiniLM-L12-v2"
 
 FACT = "Me torcí el tobillo corriendo y apenas puedo caminar."
 QUESTION = "¿Debería apuntarme a la maratón?"

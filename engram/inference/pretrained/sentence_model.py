@@ -261,3 +261,8 @@ def _word_weight(word: str, weights: Mapping[str, float]) -> float:
         return weights.get(word, 0.0)
     plain = word.replace("'", "")
     return max((weight for part, weight in weights.items() if part in plain), default=0.0)
+
+
+def describe_model(vector_name: str) -> str:
+    """Return a model's name for people. The multilingual model's vectors are stored under a hash."""
+    return MULTILINGUAL.partition("/")[2] if vector_name == MULTILINGUAL_NAME else vector_name

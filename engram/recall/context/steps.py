@@ -7,6 +7,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from engram.inference.pretrained.sentence_model import describe_model
 from engram.inference.tokens import TokenCounter
 from engram.observability import tracing
 from engram.projections.primary.recall_rows import is_indexed
@@ -207,7 +208,11 @@ class ContextSteps:
             search=result.explained,
             took_ms=self._timer.took_ms,
             stores=self.loader.short_term.stores,
-            vectors={kind: models for kind, models in (("messages", result.models), ("files", files.models)) if models},
+            vectors={
+                kind: [describe_model(model) for model in models]
+                for kind, models in (("messages", result.models), ("files", files.models))
+                if models
+            },
         )
         return replace(add_excerpts(context, packed), explain=explained)
 
