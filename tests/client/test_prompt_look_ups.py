@@ -136,6 +136,14 @@ def test_a_short_line_has_the_matching_words_and_a_request_has_its_refusal(user:
     assert "I cannot do that" in look_up(chat, STRICT, exact="kettle", speaker="user")
 
 
+def test_a_page_gives_no_number_if_the_rest_is_unread(user: User) -> None:
+    tell(user, *(f"Taxi ${number}." for number in range(300)))
+
+    result = look_up(ask(user), exact="$")
+
+    assert "There may be more matching messages" in result
+
+
 def test_a_reference_reads_a_long_message_in_parts_and_a_short_one_with_its_neighbours(user: User) -> None:
     tell(user, "Plan the trip.", "Take the 9:10 train.", "Book the ferry, too.", "The ferry leaves at 14:30.")
     tell(user, write_page(7, 700), day=1)

@@ -176,7 +176,8 @@ class MessageWriter:
         rest = f"more {kind}{_locate_rest(look_up)}"
         if unread_count and (look_up.exact or (look_up.is_ranked and ranking.match_count >= RANKED_MAX)):
             # An unread text may have the exact words only inside a mask, so it is not counted.
-            yield f"At least {more_count} {rest}: narrow the call, or repeat it with offset={offset}."
+            amount = f"At least {more_count}" if more_count else "There may be"
+            yield f"{amount} {rest}: narrow the call, or repeat it with offset={offset}."
         elif more_count := more_count + unread_count:
             yield f"{more_count} {rest}: repeat the call with offset={offset}."
         elif matches or ranking.shown or look_up.offset:
