@@ -118,13 +118,15 @@ def add_decrypt_option(command: argparse.ArgumentParser) -> None:
 def _add_import_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     command = commands.add_parser(
         "import",
-        help="import exports into a running node, or create a standalone node from them in an empty data folder",
+        help="import chats, such as those of ChatGPT or Claude, or engram's own exports",
+        description="Import chats, such as those of ChatGPT or Claude, or engram's own exports. They go into a running "
+        "node, or create a standalone node in an empty data folder.",
     )
     command.add_argument(
         "files",
         nargs="+",
         metavar="FILE",
-        help="an export, followed by any that continue it (made with --after); - for standard input",
+        help="files with chats, or an export of engram followed by any that continue it (made with --after); - for standard input",
     )
     target = command.add_mutually_exclusive_group()
     target.add_argument(
@@ -467,9 +469,9 @@ def _add_repair_commands(commands: "argparse._SubParsersAction[argparse.Argument
         help="what to rebuild; `projections` are the node's own read models; default: all",
     )
     _add_url_or_data_dir(rebuild)
+    # Without `help` it is not listed in `engram --help`: only data of version 0.1.0 needs it.
     clean_ids = commands.add_parser(
         "clean-ids",
-        help="remove user ids from the session ids that earlier versions generated, in a stopped node",
         description="Rename the sessions whose id contains their user's id, because session ids stay in the log even "
         "after a deletion. Imports and the Google ADK adapter of version 0.1.0 created such ids. Deleted "
         "sessions are renamed too, and the read models are rebuilt. In a cluster, stop all nodes and run it "
