@@ -229,7 +229,9 @@ def _format_optional_time(at_ms: int) -> str | None:
 
 def _format_session_header(row: SessionRow) -> Sequence[str]:
     owners = [f"{name} {value}" for name, value in (("agent", row.agent_id), ("user", row.user_id)) if value]
-    about = ", ".join([*owners, row.visibility, f"made {format_time(row.created_at_ms)}"])
+    # The default visibility, "private", would read like the mark of a private message.
+    visibility = [] if row.visibility == "private" else [row.visibility]
+    about = ", ".join([*owners, *visibility, f"made {format_time(row.created_at_ms)}"])
     numbers = ((row.message_count, "message"), (row.fact_count, "fact"), (row.token_count, "token"))
     counts = ", ".join(format_count(*each) for each in numbers)
     waiting = f", {row.pending_embeddings} without vectors" if row.pending_embeddings else ""

@@ -91,7 +91,7 @@ def test_a_session_is_shown_with_the_entries_it_comes_from(folder: DataFolder, r
     result = run("replay", "--to", "5", "--session", "s1")
 
     lines = result.out.splitlines()
-    assert lines[1].startswith("session s1: private, made 2023-11-14")
+    assert lines[1].startswith("session s1: made 2023-11-14")
     assert "       5 2023-11-14T22:13:20.000Z fact f1: likes tea" in lines
     assert any(line.startswith("       2 ") and "user m0: the coffee machine" in line for line in lines)
 

@@ -119,7 +119,7 @@ def test_replay_prints_every_kind_of_a_users_memory(folder: DataFolder, run: Run
         "       6 statement k1: keeps bees",
         "       7 file hive.txt: text, 7 bytes: On bees",
         "",
-        "session s1: user ann, private, made",
+        "session s1: user ann, made",
         "1 message, 0 facts, 9 tokens, 2 other items",
         "       2 user m1: I keep bees",
     ]
