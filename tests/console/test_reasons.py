@@ -197,7 +197,7 @@ def test_a_trace_with_turns_is_repeated_without_guesses(page: Page, node: Server
 @pytest.mark.parametrize(
     ("rule", "text", "short", "full"),
     [
-        ("secret", "My bike shop password is Xk29!fjq7.", "a secret is masked", "the user did not ask for it"),
+        ("secret", "My bike shop password is Xk29!fjq7.", "a secret is masked", "only if the user asks"),
         ("code", "I wrote 4821 on a note for the alarm.", "a possible code is masked", "may be a password or code"),
         ("folded", "I rode my bike to work today.", "stands for its repeats", "four or more repeats"),
     ],

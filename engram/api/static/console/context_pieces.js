@@ -60,7 +60,7 @@ export function renderPiece(context, { section, item, text }, short, full, { use
     h(
       "div",
       { class: "reason" },
-      h("p", {}, full, item.masked && " [hidden] may be a password or code, and the user did not ask for it."),
+      h("p", {}, full, item.masked && " [hidden] may be a password or code: it comes only if the user asks."),
       candidate?.reason === "match" ? renderScores(candidate.search) : "",
       h(
         "p",
