@@ -174,7 +174,7 @@ class TestPages:
         written = [text for text in texts if not text.startswith(BANNER)]
 
         assert len(written) <= 26
-        assert sum(len(text.split()) for text in written) <= 30_000
+        assert sum(len(text.split()) for text in written) <= 20_000
 
     @pytest.mark.parametrize("page", PAGES_OUTSIDE_SITE, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_links_outside_the_site_resolve(self, page: Path) -> None:
