@@ -280,6 +280,14 @@ def test_clients_that_hang_up_neither_end_the_listening_nor_fill_the_log(windows
     assert node.stop() == ""
 
 
+def test_a_flush_keeps_a_last_byte_that_would_end_a_text(windows: Windows) -> None:
+    (windows.home / "wal").write_bytes(b"page\x1a")
+
+    windows.run_python("import pathlib; from engram.disk import files; files.sync(pathlib.Path('wal'))")
+
+    assert (windows.home / "wal").read_bytes() == b"page\x1a"
+
+
 def test_a_file_that_another_program_holds_for_a_moment_is_still_moved_and_removed(windows: Windows) -> None:
     for name in ("old", "new", "gone", "folder/file", "wal"):
         (windows.home / name).parent.mkdir(exist_ok=True)
