@@ -5,6 +5,7 @@ from typing import Any
 import schemathesis
 from schemathesis.core.failures import AcceptedNegativeData
 
+from engram.api.connection import REQUEST_LINE_BYTES_MAX
 from engram.api.schemas.resources import INDEX_MAX
 
 
@@ -21,7 +22,13 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], **__:
 def filter_failure(
     _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
 ) -> bool:
-    """Treat a `problem` in an operation's result as a rejection: a document batch has status 200 even then."""
+    """Accept two rejections that the document cannot describe.
+
+    A request line that is too long is refused before its route is known. And a document batch has status 200 even with a
+    `problem` in an operation's result.
+    """
+    if response.status_code == 431 and len(response.request.url) > REQUEST_LINE_BYTES_MAX:
+        return False
     if isinstance(failure, AcceptedNegativeData) and case.path == "/documents/batch":
         return not any("problem" in result for result in response.json()["results"])
     return True
