@@ -11,7 +11,17 @@ KEEP_VERSIONS = {"ENGRAM_RECORD_HISTORY_DAYS": "0"}
 
 HERE: Final = Path(__file__).parent
 
-RELEASES: Final = ("95d9928", "81004bc", "8d94084", "0660b8c7", "9d582502", "815c0d2e", "061af672", "0c7c1c51")
+RELEASES: Final = (
+    "95d9928",
+    "81004bc",
+    "8d94084",
+    "0660b8c7",
+    "9d582502",
+    "815c0d2e",
+    "061af672",
+    "0c7c1c51",
+    "045f52c4",
+)
 """Their commits, the oldest first."""
 
 

@@ -96,6 +96,9 @@ ERASURES: Final = ("/sessions/retried/messages", "/sessions/retried/history", "/
 PRIVATE: Final = ("/sessions/private/messages", "/sessions/private/history")
 """Reads of private messages, which commit 061af672 did not have."""
 
+LOOK_UPS: Final = ("/sessions/looked-up/messages",)
+"""Reads of a chat with a look-up, which commit 0c7c1c51 did not have."""
+
 KEYED_ERASURES: Final = {
     "found-nothing": "/sessions/retried/core-memory/f1",
     "erased-one": "/sessions/retried/messages",
@@ -318,9 +321,21 @@ async def write_private_messages(client: StoryClient) -> None:
     await client("DELETE", "/sessions/private/messages/p3")
 
 
+async def write_look_up(client: StoryClient) -> None:
+    """Write a look-up as the adapters store it: with an empty result."""
+    function = {"name": "search_memory", "arguments": '{"exact": "boat"}'}
+    messages = (
+        {"id": "u1", "role": "user", "content": "Did I name my boat?"},
+        {"id": "u2", "role": "assistant", "tool_calls": [{"id": "c1", "type": "function", "function": function}]},
+        {"id": "u3", "role": "tool", "tool_call_id": "c1", "content": ""},
+        {"id": "u4", "role": "assistant", "content": "Not yet."},
+    )
+    await client("POST", "/sessions/looked-up/messages", {"messages": messages, "session": {"user_id": "gus"}})
+
+
 async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return the node's responses to the reads, and the top hit of each search."""
-    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT, ERASURES, PRIVATE)[: release + 1]
+    groups = (READS, LATER, NEWEST, NOTES, FILES, CHAT, ERASURES, PRIVATE, LOOK_UPS)[: release + 1]
     paths = [path.format(as_of=as_of) for reads in groups for path in reads]
     top_hits = {
         query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
@@ -401,6 +416,7 @@ async def write_standalone_files(folder: Path, target: Path, release: int) -> No
             write_edited_chat,
             write_keyed_erasures,
             write_private_messages,
+            write_look_up,
         )
         for addition in additions[:release]:
             await addition(client)
@@ -541,6 +557,8 @@ async def write_recall_model_files(folder: Path, target: Path, release: int) -> 
 
     async def write_long_history(client: StoryClient) -> None:
         messages = [{"role": "user", "content": f"Day {day}: {'we walk on. ' * 50}"} for day in range(20)]
+        if release > 7:  # a long answer shares the vector of its request
+            messages.append({"role": "assistant", "content": "Rest at each hut on the way. " * 80})
         await client.upload("/files/lease.md?user_id=ana", recall_story.LEASE)
         await client("POST", "/sessions/long/messages", {"messages": messages, "session": {"user_id": "ana"}})
         if has_multilingual:

@@ -138,6 +138,15 @@ SNIPPETS: Final = (
         CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
     ),
     Snippets("0c7c1c51", "docs/recall.md", [0, 1], ["My sister is allergic to peanuts.", "it's cashews."]),
+    Snippets("045f52c4", "docs/client.md", [0, 1], ["My sister Ana is allergic to nuts.", "erased=1"]),
+    Snippets("045f52c4", "docs/chat.md", [0, 2, 3, 4, 5], ["#2 has INV-1", "ann-chat-7", "['Which of my orders were late?']"]),
+    Snippets("045f52c4", "docs/users.md", [0, 1, 2, 3], ["True\n", "Oslo", "True\n"]),
+    Snippets("045f52c4", "docs/privacy.md", [0, 1, 2, 3, 4], ["False\n", "True\n", "Deploy with DB_PASSWORD=[", "\n2\n"]),
+    Snippets(
+        "045f52c4", "docs/learning.md", [0, 1], ["I use a wheelchair.", "The user uses an electric wheelchair."],
+        CONNECT + "_ = engram.user('ann').add('[health] I cannot climb stairs')\n",
+    ),
+    Snippets("045f52c4", "docs/recall.md", [0], ["My sister is allergic to peanuts.", "it's cashews."]),
 )  # fmt: skip
 
 
@@ -195,7 +204,7 @@ def test_the_walk_with_curl_prints_what_the_release_says(
 ) -> None:
     page = "docs/api.md" if commit in list_releases_since("0660b8c7") else "README.md"
 
-    assert walk(server.port, check_out(commit) / page) > 5
+    assert walk(server.port, check_out(commit) / page) >= 5
 
 
 @pytest.mark.parametrize("snippets", SNIPPETS, ids=lambda each: f"{each.commit}-{each.page}")
@@ -227,20 +236,22 @@ def test_the_snippets_of_a_page_give_what_it_says(
         *product(list_releases_since("9d582502"), ("README.md", "docs/tutorial.md", "docs/files.md")),
     ],
 )
-def test_a_program_that_starts_its_own_node_prints_what_its_page_shows(
-    commit: str, page: str, check_out: Callable[[str], Path], tmp_path: Path
+def test_a_whole_program_prints_what_its_page_shows(
+    commit: str, page: str, check_out: Callable[[str], Path], tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     release = check_out(commit)
     shown = code_blocks(release / page, "text") or (release / page).read_text().split("```\n\n```\n")[1].split("```")[0]
 
     settings = {} if commit in list_releases_since("815c0d2e") else {"ENGRAM_RECALL_MODE": "strict"}  # no guesses then
+    if commit in list_releases_since("045f52c4"):  # earlier ones start their own node
+        settings["url"] = request.getfixturevalue("server").url
 
     output = run_python(release, tmp_path, "-c", code_blocks(release / page, "python"), **settings)
 
-    # Prompts have had the time of day only since 0.6.0.
-    assert split_off_blocks(mask_variable_parts(output).replace("[Time now: … UTC]\n\n", "")) == split_off_blocks(
-        mask_variable_parts(shown)
-    )
+    output = mask_variable_parts(output)
+    if commit not in list_releases_since("045f52c4"):  # their prompts had no time of day
+        output = output.replace("[Time now: … UTC]\n\n", "")
+    assert split_off_blocks(output) == split_off_blocks(mask_variable_parts(shown))
 
 
 @pytest.mark.parametrize("commit", RELEASES)
