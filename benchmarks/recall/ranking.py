@@ -1,6 +1,7 @@
 """Ranks indexes that belong to no store, through the function that a node's search calls."""
 
 from collections.abc import Sequence
+from datetime import UTC
 from typing import Final
 
 from engram.events import TENANT_DEFAULT
@@ -24,7 +25,7 @@ def rank_indexes(
     """Return the best `top_k` rows, best first. `embed` turns the query's weighted words into its vectors."""
     parts = [ScopePart([_SESSION._replace(session_key=key)], index) for key, index in enumerate(indexes)]
     request = RankRequest(
-        query.text, now_ms=0, utc_offset_min=0, parsed_query=query, top_k=top_k, where=None, explain=False,
+        query.text, now_ms=0, time_zone=UTC, parsed_query=query, top_k=top_k, where=None, explain=False,
         include_repeats=repeats, instruction_sessions=(),
     )  # fmt: skip
     return list(rank_scope(parts, request, lambda weights: to_vectors_by_space(embed(weights)), ScopeFrameCache()).rows)

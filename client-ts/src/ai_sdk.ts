@@ -26,8 +26,11 @@ import type * as wire from "./wire.ts";
 /** How many stored messages to read beyond the length of the prompt, to allow for replaced and edited answers in between. */
 const EXTRA_MESSAGES = 50;
 
-export interface MemoryOptions
-  extends Pick<ContextOptions, "max_tokens" | "recall" | "max_matches" | "long_term_top_k" | "similarity_threshold" | "files"> {
+export interface MemoryOptions extends
+  Pick<
+    ContextOptions,
+    "max_tokens" | "recall" | "max_matches" | "long_term_top_k" | "similarity_threshold" | "files" | "time_zone"
+  > {
   /** Which sessions memories come from: `user` if left out. */
   scope?: Scope;
   /** Called when memory fails; the model then works without it. If left out, its call fails. */

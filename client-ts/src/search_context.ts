@@ -49,6 +49,8 @@ export interface ContextOptions extends CallOptions {
   long_term_top_k?: number;
   similarity_threshold?: number;
   now?: Time;
+  /** The user's time zone by its IANA name, such as `Europe/Berlin`. */
+  time_zone?: string;
   /** Whether the context begins with the weekday and date. If left out, it does where `now` is given; with `as_of`, unless `now` is in UTC. */
   today?: boolean;
   as_of?: AsOf;
@@ -153,6 +155,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
     long_term_top_k: true,
     similarity_threshold: true,
     now: true,
+    time_zone: true,
     today: true,
     as_of: true,
     explain: true,
@@ -247,8 +250,28 @@ export function toPrompt<Format extends PromptFormat>(context: wire.Context, own
   if (prompt.tools && ownTools.some(isNamedLikeMemoryTool)) {
     throw new InvalidError(`tools has one named "${MEMORY_TOOL}", as memory_tool does; rename yours`);
   }
-  if (ownTools.length) prompt.tools = [...prompt.tools ?? [], ...ownTools]; // last, so that a cache marker on them covers all
+  const offered = (prompt.tools ?? []).map((tool) => matchStrictness(tool, ownTools));
+  if (ownTools.length) prompt.tools = [...offered, ...ownTools]; // last, so that a cache marker on them covers all
   return Object.defineProperty(prompt, "context", { value: addContextText(context) }) as Prompt<Format>;
+}
+
+/** A tool in either of OpenAI's formats. */
+interface ToolDefinition {
+  type?: string;
+  strict?: boolean | null;
+  parameters?: { required?: string[] };
+  function?: ToolDefinition;
+}
+
+/** Return the node's strict tool, or a lax one if the app has such a function. Some servers refuse strict tools, or a mix. */
+function matchStrictness(tool: ToolDefinition, ownTools: readonly ToolDefinition[]): ToolDefinition {
+  const functions = ownTools.filter(({ type = "function" }) => type === "function").map((each) => each.function ?? each);
+  const lax = functions.find((each) => !each.strict);
+  const { strict, parameters: { required: _, ...parameters } = {}, ...named } = tool.function ?? tool;
+  if (!lax || !strict) return tool;
+  const relaxed: ToolDefinition = { ...named, parameters };
+  if (lax.strict === false) relaxed.strict = false; // in the Responses API, that is not the default
+  return tool.function ? { ...tool, function: relaxed } : relaxed;
 }
 
 function isNamedLikeMemoryTool(tool: { name?: unknown; function?: { name?: unknown } }): boolean {

@@ -238,9 +238,12 @@ export class Session {
     }
   }
 
-  /** The messages, in the order in which they were written, or with `desc` the other way round. With `number`, only the one that a prompt calls `#12`. */
-  messages(options: ListOptions & { number?: number } = {}): Pages<wire.MessageView> {
-    options = checkOptions("session.messages", options, ["order", "as_of", "after", "number", ...READ_OPTIONS]);
+  /**
+   * The messages, in the order in which they were written, or with `desc` the other way round. With `number`, only the one that a prompt calls `#12`.
+   * `visible` gives the chat as its user saw it: without system messages, tool calls, their results and thinking.
+   */
+  messages(options: ListOptions & { number?: number; visible?: boolean } = {}): Pages<wire.MessageView> {
+    options = checkOptions("session.messages", options, ["order", "as_of", "after", "number", "visible", ...READ_OPTIONS]);
     return this.#list(routes.LIST_MESSAGES, (page: wire.MessageList) => page.messages, options);
   }
 

@@ -996,8 +996,13 @@ export interface SessionContextBody {
    * the messages that it answers.
    */
   query?: string | null;
-  /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
+  /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
+  /**
+   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+   * user's latest message that has one, else UTC.
+   */
+  time_zone?: string | null;
   /**
    * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
    * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
@@ -1078,8 +1083,13 @@ export interface PromptBody {
    * the messages that it answers.
    */
   query?: string | null;
-  /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
+  /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
+  /**
+   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+   * user's latest message that has one, else UTC.
+   */
+  time_zone?: string | null;
   /**
    * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
    * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.
@@ -1149,8 +1159,13 @@ export interface ContextBody {
    * the messages that it answers.
    */
   query?: string | null;
-  /** What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock. */
+  /** What `last week` in the query is relative to. Default: the node's clock. */
   now?: string | null;
+  /**
+   * The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+   * user's latest message that has one, else UTC.
+   */
+  time_zone?: string | null;
   /**
    * Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is
    * not `Z` or `+00:00`, or if it repeats a trace of this node that had the date.

@@ -131,6 +131,32 @@ test("the app's tools follow the memory tool, and are not sent to the node", asy
   assert.equal(await listNames({ tools: [] }), undefined);
 });
 
+test("the memory tool is as strict as the app's own", async () => {
+  const user = engram.user(uniqueId("ann"));
+
+  for (const strict of [undefined, false, true]) {
+    const own = { name: "weather", strict };
+    for (const [format, fields] of [["openai", { function: own }], ["responses", own]]) {
+      const tools = [{ type: "web_search" }, { type: "function", ...fields }];
+      const [tool] = (await user.prompt(format, { memory_tool: true, tools })).tools;
+
+      assert.equal((tool.function ?? tool).strict, strict);
+      assert.equal("required" in (tool.function ?? tool).parameters, strict === true);
+    }
+  }
+});
+
+test("a prompt takes a time zone, and a chat is listed as its user saw it", async () => {
+  const chat = engram.user(uniqueId("ann")).session(uniqueId("tab"));
+  await chat.addAll([["system", "Be brief."], ["tool", "margin 0.41"], ["user", "What time is it?"]]);
+
+  assert.match(
+    JSON.stringify(await chat.prompt("openai", { time_zone: "Asia/Tokyo", now: "2026-05-01T20:00:00Z" })),
+    /2026-05-02/,
+  );
+  assert.deepEqual((await chat.messages({ visible: true }).all()).map((each) => each.content), ["What time is it?"]);
+});
+
 test("a prompt refuses tools that are no list, or that have the name of the memory tool beside it", async () => {
   const user = engram.user(uniqueId("ann"));
   await user.add("Hello.");

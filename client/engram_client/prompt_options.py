@@ -1,12 +1,16 @@
 """The options of `prompt` that a framework's hook passes on."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from datetime import datetime
-from typing import Literal, TypedDict
+from typing import Any, Literal, TypedDict
+from zoneinfo import ZoneInfo
 
 from engram_client.owner_queries import FilesMode, RecallMode
 
 PrivateMode = Literal["never", "when_asked", "always"]
+
+TimeZone = str | ZoneInfo
+"""A text is an IANA name, such as "Europe/Berlin"."""
 
 
 class PromptOptions(TypedDict, total=False):
@@ -20,6 +24,8 @@ class PromptOptions(TypedDict, total=False):
     private: PrivateMode | None
     recall: RecallMode | None
     max_matches: int | None
+    time_zone: TimeZone | Callable[[Any], TimeZone | None] | None
+    """A function finds it in the context of a run, so that one agent can serve many users."""
     now: datetime | None
     today: bool | None
     profile: bool
@@ -32,3 +38,22 @@ def check_prompt_options(options: PromptOptions) -> None:
     for name in options:
         if name not in names:
             raise TypeError(f"{name!r} is no option of this prompt; it takes {', '.join(names)}")
+
+
+def resolve_prompt_options(options: PromptOptions, run_context: object) -> dict[str, Any]:
+    """Return the arguments of `prompt` for one run."""
+    time_zone = options.get("time_zone")
+    if callable(time_zone):
+        return {**options, "time_zone": time_zone(run_context)}
+    return dict(options)
+
+
+def encode_newer_options(
+    keep_tools: Collection[str], time_zone: TimeZone | None, **others: object
+) -> dict[str, object]:
+    """Return the fields of those options that are set. Older nodes refuse them, even as null."""
+    others["keep_tools"] = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
+    fields = {name: value for name, value in others.items() if value}
+    if time_zone is not None:
+        fields["time_zone"] = str(time_zone)
+    return fields

@@ -1016,7 +1016,10 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What memories are searched for. A session's default is its last user message; if that is a short answer, with the
     messages that it answers."""
     now: str | None = None
-    """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
+    """What `last week` in the query is relative to. Default: the node's clock."""
+    time_zone: str | None = None
+    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+    user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
@@ -1078,7 +1081,10 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What memories are searched for. A session's default is its last user message; if that is a short answer, with the
     messages that it answers."""
     now: str | None = None
-    """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
+    """What `last week` in the query is relative to. Default: the node's clock."""
+    time_zone: str | None = None
+    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+    user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""
@@ -1132,7 +1138,10 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     """What memories are searched for. A session's default is its last user message; if that is a short answer, with the
     messages that it answers."""
     now: str | None = None
-    """What `last week` in the query is relative to; its offset is the user's time zone. Default: the node's clock."""
+    """What `last week` in the query is relative to. Default: the node's clock."""
+    time_zone: str | None = None
+    """The user's time zone by its IANA name, such as `Europe/Berlin`. Default: the offset of `now`, else that of the
+    user's latest message that has one, else UTC."""
     today: bool | None = None
     """Adds the weekday and date. Default: true if `now` is given; for a context with `as_of`, only if its offset is not
     `Z` or `+00:00`, or if it repeats a trace of this node that had the date."""

@@ -27,9 +27,6 @@ _CHAT_FIELDS: Final = ("tool_calls", "tool_call_id", "function_call", "thinking_
 _CHAT_PART_TYPES: Final = frozenset({"image_url", "file", "input_audio", "document_url"})
 """Fields and types of parts that only Chat Completions and its relatives have."""
 
-_THINKING_FIELDS: Final = ("thinking", "thinking_blocks")
-"""Where Ollama and LiteLLM have a model's thinking."""
-
 _IMAGE_TYPES: Final = {"iVBORw0KGg": "png", "/9j/": "jpeg", "R0lGOD": "gif", "UklGR": "webp"}
 """By the start of a picture's Base64: Ollama's messages name no type."""
 
@@ -66,36 +63,20 @@ def has_anthropic_content(message: Mapping[str, Any]) -> bool:
 
 
 def _is_anthropic_part(part: Mapping[str, Any]) -> bool:
-    if _is_mistral_thinking(part):
+    if is_mistral_thinking(part):
         return False
     return bool(_ANTHROPIC_ONLY_TYPES.fullmatch(part.get("type", "text")) or part.keys() & ANTHROPIC_ONLY_FIELDS)
 
 
-def _is_mistral_thinking(part: Mapping[str, Any]) -> bool:
-    return isinstance(part.get("thinking"), list)  # Claude's is a text
-
-
-def has_unbound_thinking(message: Mapping[str, Any]) -> bool:
-    """Return whether a message has Ollama's or Mistral's thinking, which is valid after any prompt."""
-    return "thinking" in message or any(map(_is_mistral_thinking, list_parts(message)))
+def is_mistral_thinking(part: Mapping[str, Any]) -> bool:
+    """Return whether a part is Mistral's thinking, which is a list where Claude's is a text."""
+    return isinstance(part.get("thinking"), list)
 
 
 def list_parts(message: Mapping[str, Any]) -> list[Block]:
     """Return the parts of a message's content; none if that is a text."""
     content = message.get("content")
     return content if isinstance(content, list) else []
-
-
-def strip_thinking(message: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a message without the thinking that counts only in its turn: Claude's, Mistral's and Ollama's."""
-    stripped = {key: value for key, value in message.items() if key not in _THINKING_FIELDS}
-    if parts := list_parts(message):
-        stripped["content"] = [part for part in parts if part.get("type") not in THINKING_BLOCK_TYPES]
-        if message.get("tool_calls") and not stripped["content"]:
-            stripped["content"] = None
-    if any(str(each.get("format")).startswith("anthropic-claude") for each in message.get("reasoning_details") or ()):
-        del stripped["reasoning_details"]
-    return stripped
 
 
 def to_anthropic_blocks(message: Mapping[str, Any]) -> Sequence[Block]:

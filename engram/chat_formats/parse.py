@@ -36,7 +36,7 @@ ROLE_BY_ITEM_TYPE: Final[Mapping[str, Role]] = {
 }
 """Roles for the item types of OpenAI's Responses API that have none, except calls and their outputs."""
 
-_TEXT_PART_TYPES: Final = ("text", "input_text", "output_text", "refusal")
+TEXT_PART_TYPES: Final = ("text", "input_text", "output_text", "refusal")
 _HIDDEN_PART_TYPES: Final = frozenset({"thinking", "redacted_thinking", "reasoning", "compaction"})
 """Types of parts whose text is not shown to the user."""
 
@@ -187,7 +187,7 @@ def _extract_part_fragments(part: Mapping[str, Any], field_path: str) -> Iterato
     kind = part.get("type", "text")
     if not isinstance(kind, str):
         raise InvalidError(f"{field_path}.type is {_describe_value(kind)}; it takes a string")
-    if kind in _TEXT_PART_TYPES:
+    if kind in TEXT_PART_TYPES:
         yield _TextFragment(
             _require_text(part, "refusal" if kind == "refusal" else "text", field_path), bool(part.get("citations"))
         )
@@ -230,7 +230,7 @@ def _has_non_text_payload(message: Mapping[str, Any]) -> bool:
         or _is_tool_list(message)
         or (message.get("role") == "assistant" and "content" in message and not isinstance(content, list))
         or any(message.get(key) for key in _NON_TEXT_PAYLOAD_FIELDS)
-        or (isinstance(content, list) and any(part.get("type", "text") not in _TEXT_PART_TYPES for part in content))
+        or (isinstance(content, list) and any(part.get("type", "text") not in TEXT_PART_TYPES for part in content))
     )
 
 
@@ -259,7 +259,7 @@ def replace_text_with_placeholder(stored: Mapping[str, Any], text: str) -> Mappi
 
 def is_part_with_text(part: Mapping[str, Any], text: object) -> bool:
     """Return whether `part` is a text part whose text is `text`."""
-    return part.get("type", "text") in _TEXT_PART_TYPES and part.get("text") == text
+    return part.get("type", "text") in TEXT_PART_TYPES and part.get("text") == text
 
 
 def _describe_value(value: object) -> str:

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from engram.chat_formats.anthropic_blocks import strip_thinking
 from engram.chat_formats.render import REASONING_FIELDS, Message
+from engram.chat_formats.thinking import strip_thinking
 
 _REQUIRED_FIELD: Final = "reasoning_content"
 _BLANK: Final = " "

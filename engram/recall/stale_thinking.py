@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import strip_thinking
+from engram.chat_formats.thinking import strip_thinking
 from engram.recall.context.packing.chat_messages import Turn
 from engram.recall.context.packing.response import Context
 from engram.recall.context.packing.tool_calls import has_thinking

@@ -1,5 +1,6 @@
 """A message may hold any JSON, and was perhaps stored by another version: no reader stumbles over it."""
 
+from datetime import UTC
 from typing import Any, get_args
 
 import msgspec
@@ -123,7 +124,7 @@ def build_prompt(row: MessageRow, dialect: Dialect) -> object:
     """With the message as the question, and as a reply."""
     prompt = PromptRequest(dialect, cache_markers=True)
     turn = OpenTurn(row, [row._replace(ordinal=1)])
-    sources = ContextSources((), 0, None, (), (), None)
+    sources = ContextSources((), UTC, None, (), (), None)
     chat = prepare_chat(History([message(-1, "Why?"), row]), sources, turn, prompt, 8000, TOKENS)
     memory = MemoryPacker(build_conversation((), None), 8000, TOKENS)
     return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt, [row])
@@ -135,7 +136,7 @@ def compact(row: MessageRow, dialect: Dialect) -> None:
     outliner = Outliner(TOKENS, dialect)
     run = Run(split_into_steps(outliner(list(rows.values())), ()), 0, 0)
     for room in (1, 150):
-        window = build_run_window(lay_out_run(run, room, 0, 0), rows, (), outliner)
+        window = build_run_window(lay_out_run(run, room, 0, UTC), rows, (), outliner)
         assert window.messages or run.steps[0].messages[0].is_reasoning  # that has no shorter form
 
 

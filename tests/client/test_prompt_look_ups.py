@@ -6,7 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from engram.recall.context.layout.render import GAP_MARKER
 from engram_client import MEMORY_TOOL, Engram, InvalidError, Session, User
+from tests.chat_apis.rules import CHECKS, check_responses
 from tests.client.agent_runs import read_page, write_page, write_reads, write_step
 from tests.client.memory_tool_calls import call_tool, drop_placeholders, look_up
 from tests.client.prompts import CLOSING, FORMATS, THINGS, add_history, is_extension
@@ -33,6 +35,10 @@ def ask(user: User, question: str = "Hello!", agent_id: str | None = None) -> Se
     chat = user.session(f"{user.user_id}-today", agent_id=agent_id)
     chat.add(question)
     return chat
+
+
+def list_lines(result: str) -> list[str]:
+    return re.findall(r"^#\d+:.*", result, re.MULTILINE)
 
 
 def find_offset(result: str) -> int | None:
@@ -229,10 +235,12 @@ def test_a_follow_up_has_the_results_and_later_turns_have_a_mark(user: User) -> 
     add_history(user)
     chat = ask(user, "What did I say about my piano?")
     results = [look_up(chat, query="printer"), look_up(chat, exact="Porto")]
+    lines = list(map(list_lines, results))
     kept = []
     for _ in range(5):
         chat.add_all([("assistant", "Here it is."), ("user", "Put that in a table.")])
-        kept.append([each.result for each in chat.prompt(memory_tool=True).context.look_ups] == results)
+        look_ups = chat.prompt(memory_tool=True).context.look_ups
+        kept.append([list_lines(each.result) for each in look_ups] == lines)
 
     assert kept == [True, True, True, False, False]
 
@@ -321,3 +329,60 @@ def test_in_a_chat_that_fills_its_budget_a_look_up_keeps_the_cache_and_the_think
         assert is_extension(before, after)
         assert after["messages"][-2]["content"][0]["type"] == "thinking"
         assert after.context.look_ups[-1].items
+
+
+@pytest.mark.parametrize(("api", "other_api"), [*zip(FORMATS, FORMATS, strict=True), ("responses", "anthropic")])
+@pytest.mark.parametrize("own_calls", [[], [("track", {"order": 1}, "In Porto.")]])
+@pytest.mark.parametrize("has_placeholder", [False, True])
+def test_without_the_option_an_earlier_look_up_has_no_empty_result(
+    user: User, api, other_api, own_calls, has_placeholder
+) -> None:
+    chat = ask(user, "Where is my boat?")
+    step = write_step(api, [call_tool(exact="boat"), *own_calls])
+    chat.add_all(step if has_placeholder else drop_placeholders(step))
+    chat.add_all([("assistant", "In the harbour."), ("user", "Write a sign for it.")])
+
+    [turns] = chat.prompt(other_api).values()
+
+    CHECKS.get(other_api, check_responses)(turns)
+    text = json.dumps(turns, ensure_ascii=False)
+    assert (MEMORY_TOOL in text) == ("no longer shown" in text)
+    assert ("In Porto." in text, "In the harbour." in text) == (bool(own_calls), True)
+    assert GAP_MARKER not in text
+
+
+def test_an_apps_own_tool_of_that_name_keeps_its_results(user: User) -> None:
+    chat = ask(user)
+    chat.add_all(
+        [*write_step("openai", [(MEMORY_TOOL, {"query": "boat"}, "Otter")]), ("assistant", "Hi."), ("user", "And?")]
+    )
+    chat.add_all(write_step("openai", [call_tool(query="car")]))
+
+    assert [each["content"] for each in chat.prompt()["messages"] if each["role"] == "tool"] == ["Otter", ""]
+
+
+def test_a_kept_result_does_not_refer_to_a_block_that_is_gone(user: User) -> None:
+    tell(user, "My boat is called Otter.")
+    chat = ask(user, "What is my boat called?")
+    [reference] = re.findall(r"#\d+:0", look_up(chat, STRICT, exact="Otter"))
+    assert "You have all" in look_up(chat, STRICT, read=reference)
+    chat.add_all([("assistant", "I know it."), ("user", "Thanks.")])
+
+    results = [each.result for each in chat.prompt(memory_tool=True, **STRICT).context.look_ups]
+
+    assert [result.startswith("Not shown here") for result in results] == [True, True]
+    assert "you have" not in str(results).lower()
+
+
+@pytest.mark.parametrize("api", ["openai", "responses"])
+@pytest.mark.parametrize("flag", [{}, {"strict": False}, {"strict": True}])
+def test_the_tool_is_as_strict_as_the_apps_own(user: User, api: str, flag: dict) -> None:
+    own = {"function": {"name": "track", **flag}} if api == "openai" else {"name": "track", **flag}
+
+    tool, *_ = ask(user).prompt(api, memory_tool=True, tools=[{"type": "web_search"}, {"type": "function", **own}])[
+        "tools"
+    ]
+
+    function = tool.get("function", tool)
+    assert function.get("strict") == flag.get("strict")
+    assert ("required" in function["parameters"]) == bool(flag.get("strict"))

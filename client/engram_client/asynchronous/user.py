@@ -41,7 +41,7 @@ from engram_client.owner_queries import (
     build_search_params,
 )
 from engram_client.prompt import Prompt, PromptFormat
-from engram_client.prompt_options import PrivateMode
+from engram_client.prompt_options import PrivateMode, TimeZone
 from engram_client.uploads import FileSource
 from engram_client.wire import (
     AnswerView,
@@ -250,6 +250,7 @@ class AsyncUser:
         tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
+        time_zone: TimeZone | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -268,7 +269,7 @@ class AsyncUser:
         return await self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private,
+            memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private, time_zone=time_zone,
         )  # fmt: skip
 
     async def chat_context(

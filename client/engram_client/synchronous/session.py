@@ -44,7 +44,7 @@ from engram_client.owner_queries import (
     move_question_into_body,
 )
 from engram_client.prompt import Prompt, PromptFormat
-from engram_client.prompt_options import PrivateMode
+from engram_client.prompt_options import PrivateMode, TimeZone, encode_newer_options
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
 from engram_client.synchronous.hits import forget_other_kind
@@ -212,12 +212,15 @@ class Session:
                 request_id=error.request_id,
             ) from None
 
-    def messages(self, *, order: Order = "asc", as_of: AsOf = None, number: int | None = None) -> Pages[MessageView]:
+    def messages(
+        self, *, order: Order = "asc", as_of: AsOf = None, number: int | None = None, visible: bool = False
+    ) -> Pages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round.
 
-        With `number`, only the one that a prompt names so, as in `#12`.
+        With `number`, only the one that a prompt names so, as in `#12`. `visible=True` gives the chat as its user saw it:
+        without system messages, tool calls, their results and thinking.
         """
-        query = {"order": order, "as_of": as_of, "number": number}
+        query = {"order": order, "as_of": as_of, "number": number, "visible": visible or None}
         call = self._build_call(routes.LIST_MESSAGES, read_messages_page, query=query)
         return Pages(self._transport, call, empty_if_no_session=True)
 
@@ -439,6 +442,7 @@ class Session:
         tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
+        time_zone: TimeZone | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -457,7 +461,7 @@ class Session:
         `cache_markers` says where; by default only for Anthropic. OpenAI's models from GPT-5.6 on need it, and older ones may refuse
         it. `memory_role="system"` puts what is recalled after the system prompt instead, for small models. `private` says when
         private messages are recalled: "never", "when_asked" (the default) or "always". A long run keeps the calls and results of
-        the tools in `keep_tools` whole while they fit. The other options are those of `chat_context`.
+        the tools in `keep_tools` whole while they fit. `time_zone` is the user's, such as "Europe/Berlin". The rest is as in `chat_context`.
 
         `memory_tool=True` lets the model search the memory: add its reply, and the next prompt has the result. The arguments
         then have `tools`, so pass your own as `tools` here.
@@ -473,9 +477,9 @@ class Session:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
-        kept = [keep_tools] if isinstance(keep_tools, str) else sorted(keep_tools)
-        newer = {"memory_role": memory_role, "private": private, "keep_tools": kept, "memory_tool": memory_tool}
-        fields |= {name: value for name, value in newer.items() if value}  # older nodes refuse them
+        fields |= encode_newer_options(
+            keep_tools, time_zone, memory_role=memory_role, private=private, memory_tool=memory_tool
+        )
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call), tools)
 

@@ -33,7 +33,7 @@ from engram_client.owner_queries import (
     build_search_params,
 )
 from engram_client.prompt import Prompt, PromptFormat
-from engram_client.prompt_options import PrivateMode
+from engram_client.prompt_options import PrivateMode, TimeZone
 from engram_client.synchronous.backup_export import stream_download
 from engram_client.synchronous.facts import unpin_fact
 from engram_client.synchronous.files import Files
@@ -251,6 +251,7 @@ class User:
         tools: Sequence[object] = (),
         keep_tools: Collection[str] = (),
         private: PrivateMode | None = None,
+        time_zone: TimeZone | None = None,
         max_tokens: int = 8000,
         recall: RecallMode | None = None,
         max_matches: int | None = None,
@@ -269,7 +270,7 @@ class User:
         return self.session(agent_id=agent_id).prompt(
             format, system=system, cache_markers=cache_markers, max_tokens=max_tokens, recall=recall, max_matches=max_matches,
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
-            memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private,
+            memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private, time_zone=time_zone,
         )  # fmt: skip
 
     def chat_context(

@@ -5,12 +5,13 @@ It needs the right `write`: a key that can only read must not be able to spend t
 
 import asyncio
 from collections.abc import Sequence
+from datetime import UTC, tzinfo
 from typing import Final
 
 import msgspec
 
 from engram.api.http.responses import Reply, json_reply
-from engram.api.http.times import parse_time, parse_utc_offset
+from engram.api.http.times import parse_fixed_zone, parse_time
 from engram.api.request_context import RequestContext
 from engram.api.route import WRITE_PROBLEMS, Route
 from engram.api.schemas.learning import AnswerView, CitationView, Question, SessionQuestion, TokenUsageView
@@ -56,20 +57,20 @@ async def answer_for_session(context: RequestContext) -> Reply:
 async def _answer(context: RequestContext, question: Question, target: str | ContextOwner, scope: Scope) -> Reply:
     check_text("question", question.question)
     now_ms = await context.memory.now_ms() if question.now is None else parse_time("now", question.now)
-    utc_offset_min = None if question.now is None else parse_utc_offset(question.now)
+    time_zone = parse_fixed_zone(question.now)
     await context.memory.learning.require_worker()
     memory = await context.memory.context(
         ContextRequest(
-            target, question.max_tokens, query=question.question, now_ms=now_ms, utc_offset_min=utc_offset_min, scope=scope,
+            target, question.max_tokens, query=question.question, now_ms=now_ms, time_zone=time_zone, scope=scope,
             with_texts=True, recall="full",
         )
     )  # fmt: skip
     context.release_slots()
     items = [(section.name, item) for section in memory.sections for item in section.items if item.excerpt]
-    lines = [_build_line(section, item, utc_offset_min or 0) for section, item in items]
+    lines = [_build_line(section, item, time_zone or UTC) for section, item in items]
     answer, usage = CitedAnswer(""), TokenUsage()
     if lines:
-        request = answers.build_request(question.question, lines, format_weekday_and_date(now_ms, utc_offset_min or 0))
+        request = answers.build_request(question.question, lines, format_weekday_and_date(now_ms, time_zone or UTC))
         answer = await asyncio.to_thread(
             answers.validate_answer, await context.memory.learning.ask_model(request, usage), lines
         )
@@ -82,8 +83,8 @@ async def _answer(context: RequestContext, question: Question, target: str | Con
     return json_reply(view, log_index=memory.index)
 
 
-def _build_line(section: SectionName, item: Item, utc_offset_min: int) -> MemoryLine:
-    day = format_date(parse_time("timestamp", item.timestamp), utc_offset_min)
+def _build_line(section: SectionName, item: Item, time_zone: tzinfo) -> MemoryLine:
+    day = format_date(parse_time("timestamp", item.timestamp), time_zone)
     return MemoryLine(day, _SOURCES.get(section) or item.name or item.role or section, item.excerpt or "")
 
 

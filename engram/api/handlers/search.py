@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from datetime import UTC, tzinfo
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -11,7 +12,7 @@ from engram.api.handlers.context import apply_path_user, parse_owner
 from engram.api.handlers.message_filters import parse_message_filter
 from engram.api.handlers.recalls import find_repeated_recalls, record_recall, restore_traced_now
 from engram.api.http.responses import Reply, json_reply
-from engram.api.http.times import format_time, parse_time, parse_utc_offset
+from engram.api.http.times import format_time, parse_fixed_zone, parse_time
 from engram.api.memory.reads import SearchScope
 from engram.api.query_params import AsOfQuery
 from engram.api.request_context import QueryContext, RequestContext
@@ -35,7 +36,7 @@ from engram.recall.files.selection import FileScope
 from engram.recall.ranking.filters import Condition, needs_labels
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.search_types import MemoryKind, Passage, SearchHit, SearchRequest
-from engram.recall.text.date_parsing import infer_utc_offset_min, may_mention_time
+from engram.recall.text.date_parsing import may_mention_time
 
 RECENT_MESSAGES = 20
 """Messages that are searched for the user's offset from UTC."""
@@ -66,7 +67,7 @@ async def search(context: QueryContext[AsOfQuery]) -> Reply:
     body = await context.read_body(_session_query_decoder)
     parsed = await _parse_search(context, body)
     scope = await _read_session_scope(context, context.path_params[0], body.scope or "session")
-    return await _run_search(context, parsed, scope, partial(_session_utc_offset_min, context))
+    return await _run_search(context, parsed, scope, partial(_infer_session_time_zone, context))
 
 
 async def search_of_owner(context: QueryContext[AsOfQuery]) -> Reply:
@@ -107,7 +108,9 @@ async def _search_owner(context: RequestContext, body: OwnersQuery) -> Reply:
     parsed = await _parse_search(context, body)
     sessions = await context.memory.search_scope(agent_id=owner.agent_id, user_id=owner.user_id)
     scope = SearchScope(sessions, owner.user_id, is_everybody=bool(body.everybody), agent_id=owner.agent_id)
-    return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, sessions))
+    return await _run_search(
+        context, parsed, scope, partial(context.memory.infer_owner_time_zone, body.user_id, sessions)
+    )
 
 
 async def search_files(context: QueryContext[AsOfQuery]) -> Reply:
@@ -119,7 +122,7 @@ async def search_files(context: QueryContext[AsOfQuery]) -> Reply:
     owner = parse_owner(files_query.user_id, files_query.agent_id)
     parsed = await _parse_search(context, OwnersQuery(**msgspec.structs.asdict(files_query), kinds=["files"]))
     scope = SearchScope((), owner.user_id, agent_id=owner.agent_id)
-    return await _run_search(context, parsed, scope, partial(context.memory.latest_utc_offset_min, ()))
+    return await _run_search(context, parsed, scope, partial(context.memory.infer_owner_time_zone, None, ()))
 
 
 class _ParsedSearch(NamedTuple):
@@ -150,7 +153,7 @@ async def _run_search(
     context: RequestContext,
     parsed: _ParsedSearch,
     scope: SearchScope,
-    get_latest_offset: Callable[[], Awaitable[int]],
+    infer_time_zone: Callable[[], Awaitable[tzinfo]],
 ) -> Reply:
     body, now_ms, where, kinds = parsed
     started_s = context.node.clock.monotonic_s()
@@ -159,7 +162,7 @@ async def _run_search(
         query,
         top_k=body.top_k or DEFAULT_TOP_K,
         now_ms=now_ms,
-        utc_offset_min=await _resolve_utc_offset_min(body, get_latest_offset),
+        time_zone=await _resolve_time_zone(body, infer_time_zone),
         min_score=body.min_score,
         where=where,
         explain=bool(body.explain),
@@ -201,19 +204,19 @@ async def _add_lines(
     return request._replace(lines=[*request.lines, *files.lines]), files.degraded
 
 
-async def _resolve_utc_offset_min(
-    body: SearchQuery | OwnersQuery, get_latest_offset: Callable[[], Awaitable[int]]
-) -> int:
-    """Return the client's offset from UTC in minutes: that of `now`, else that of the latest message."""
-    utc_offset_min = None if body.now is None else parse_utc_offset(body.now)
-    if utc_offset_min is not None or not may_mention_time(body.query):
-        return utc_offset_min or 0
-    return await get_latest_offset()
+async def _resolve_time_zone(
+    body: SearchQuery | OwnersQuery, infer_time_zone: Callable[[], Awaitable[tzinfo]]
+) -> tzinfo:
+    """Return the client's time zone: that of `now`, else that of the latest message."""
+    time_zone = parse_fixed_zone(body.now)
+    if time_zone is not None or not may_mention_time(body.query):
+        return time_zone or UTC
+    return await infer_time_zone()
 
 
-async def _session_utc_offset_min(context: RequestContext) -> int:
+async def _infer_session_time_zone(context: RequestContext) -> tzinfo:
     conversation = await context.memory.conversation(context.path_params[0], RECENT_MESSAGES)
-    return 0 if conversation is None else infer_utc_offset_min(conversation.messages)
+    return UTC if conversation is None else await context.memory.infer_time_zone(conversation)
 
 
 def _parse_search_owner(body: OwnersQuery) -> ContextOwner:

@@ -1,11 +1,12 @@
 """Times on the wire: RFC 3339, in and out, as milliseconds since the Unix epoch inside."""
 
 import re
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 
 from engram.errors import InvalidError
 from engram.recall.context.layout.render import format_timestamp
 from engram.util.clock import EPOCH
+from engram.util.time_zones import make_fixed_zone
 
 _MILLISECOND = timedelta(milliseconds=1)
 _MINUTE_MS = 60_000
@@ -51,6 +52,12 @@ def parse_utc_offset(text: str) -> int | None:
     if sign == "-":
         return -offset_min or None
     return offset_min
+
+
+def parse_fixed_zone(text: str | None) -> tzinfo | None:
+    """Return the zone of an RFC 3339 time that was parsed already; None without a time or an offset."""
+    offset_min = None if text is None else parse_utc_offset(text)
+    return None if offset_min is None else make_fixed_zone(offset_min)
 
 
 def restore_offset_plus(text: str) -> str:

@@ -4,6 +4,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Final
 
 import msgspec
@@ -62,6 +63,19 @@ def is_answer(message: MessageRow) -> bool:
     if "role" not in decode(message).sent:  # the text is the output of a tool that the provider has run
         return False
     return not (read_tool_ids(message).calls or find_paused_dialect(message))
+
+
+def find_answers(messages: Sequence[MessageRow]) -> list[int]:
+    """Return their positions. In the Responses API, "Let me check" and its call are two messages of one write."""
+    return [
+        position
+        for position, (message, following) in enumerate(zip_longest(messages, messages[1:]))
+        if is_answer(message) and not (following and _continues_response(message, following))
+    ]
+
+
+def _continues_response(item: MessageRow, following: MessageRow) -> bool:
+    return following.role == "assistant" and following.log_index == item.log_index and decode(following).is_item
 
 
 def ends_step(message: MessageRow, reply: MessageRow) -> bool:

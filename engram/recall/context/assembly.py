@@ -39,7 +39,7 @@ def admit_candidates(
     profile = notes if request.include_profile else NO_PROFILE
     matches = admission.admit_matches(selection.matches, "turn" if request.turns else "match")
     memories, uninformative = recall.prepare(matches, [row for section in sections for row in section.rows])
-    memories = profile.messages.annotate(memories, sources.utc_offset_min, inputs.count_tokens)
+    memories = profile.messages.annotate(memories, sources.time_zone, inputs.count_tokens)
     sections = _complete_sections(inputs, sections, profile, memories[: recall.memories_max])
     conversation = [*sources.opening, *sources.task, *sources.recent]
     hits = take_top_hits(memories, conversation, min(recall.memories_max, REPORTED_HITS_MAX))
@@ -60,9 +60,9 @@ def admit_candidates(
         similarity_threshold=request.similarity_threshold,
         task=sources.task,
         opening=sources.opening,
-        utc_offset_min=sources.utc_offset_min,
+        time_zone=sources.time_zone,
         now_ms=inputs.now_ms,
-        hours_from_ms=find_hours_start(inputs.now_ms, sources.utc_offset_min) if request.has_hours else None,
+        hours_from_ms=find_hours_start(inputs.now_ms, sources.time_zone) if request.has_hours else None,
         has_memory_tool=request.has_memory_tool,
         has_block=request.prompt is not None or request.format == "block",
     )
@@ -75,15 +75,15 @@ def _complete_sections(
     inputs: ContextInputs, sections: Sequence[ListSection], profile: Profile, memories: Sequence[SearchHit]
 ) -> list[ListSection]:
     """Return the sections with the profile and the date, in their order."""
-    utc_offset_min = inputs.sources.utc_offset_min
+    time_zone = inputs.sources.time_zone
     sections = list(sections)
     if inputs.is_greeting:
-        sections += profile.build_greeting_sections(utc_offset_min, inputs.count_tokens)
+        sections += profile.build_greeting_sections(time_zone, inputs.count_tokens)
     else:
         in_conversation = [hit for hit in memories if hit.characters_max is None]
-        sections += profile.build_sections(in_conversation, utc_offset_min, inputs.count_tokens)
+        sections += profile.build_sections(in_conversation, time_zone, inputs.count_tokens)
     if inputs.request.include_date:
-        sections.append(build_today_section(inputs.now_ms, utc_offset_min, inputs.count_tokens))
+        sections.append(build_today_section(inputs.now_ms, time_zone, inputs.count_tokens))
     # A response lists no other empty section.
     return sort_for_display(each for each in sections if each.rows or each.unrelated_rows or each.name == "core")
 
@@ -97,9 +97,7 @@ def _add_guesses(
 ) -> ContextCandidates:
     """Add the long answers and the guesses. Only as many guesses are judged as there is room for."""
     cut = partial(cut_guess, finder=PassageFinder(inputs.question_text), count_tokens=inputs.count_tokens)
-    annotate = partial(
-        notes.messages.annotate, utc_offset_min=candidates.utc_offset_min, count_tokens=inputs.count_tokens
-    )
+    annotate = partial(notes.messages.annotate, time_zone=candidates.time_zone, count_tokens=inputs.count_tokens)
     long_answers = map(cut, admission.admit_long_answers(group_guesses(selection.long_answers)))
     guesses = map(cut, admission.admit_guesses(group_guesses(selection.guesses)))
     return replace(
@@ -132,8 +130,8 @@ def _add_repeats(
         texts = {message_key(hit.message): hit.message.text for hit in hits}
         first = texts.get(keys[0], "")
         last = texts.get(keys[-1], "")
-        note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.utc_offset_min)
-        annotated = notes.messages.annotate(hits, candidates.utc_offset_min, inputs.count_tokens)
+        note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.time_zone)
+        annotated = notes.messages.annotate(hits, candidates.time_zone, inputs.count_tokens)
         repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(whens_ms) else None, note)
     return replace(candidates, repeats=repeats)
 
@@ -148,7 +146,7 @@ def _finish_companions(
             finished.append(hit)
             continue
         cut = cut_guess(Guess(hit), PassageFinder(""), inputs.count_tokens)
-        finished += profile.messages.annotate(cut, inputs.sources.utc_offset_min, inputs.count_tokens)
+        finished += profile.messages.annotate(cut, inputs.sources.time_zone, inputs.count_tokens)
     return finished
 
 

@@ -4,6 +4,7 @@ A key's restriction is applied here. The key may read every session in `ContextI
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from datetime import UTC, tzinfo
 from operator import attrgetter
 from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
@@ -13,6 +14,7 @@ from engram.files.records import FileOwner, list_readable_owners
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageKey, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
+from engram.projections.primary.session_selection import SessionSelection, select_sessions
 from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.conversation_reader import (
@@ -29,6 +31,7 @@ from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
 from engram.session_ids import home_session_id, is_client_session, is_home_session
 from engram.util.lru import LRU
+from engram.util.time_zones import make_fixed_zone
 
 T = TypeVar("T")
 
@@ -45,6 +48,9 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
 
     async def latest_messages(self, session: SessionRow, limit: int) -> Sequence[MessageRow]:
         """Return the messages of `conversation`, for a session that was just read."""
+
+    async def latest_utc_offset(self, sessions: SessionSelection, /) -> int | None:
+        """Return the offset of the user's latest message that has one, in minutes."""
 
     async def summaries(self, session_key: int, *, limit: int, descending: bool) -> Sequence[SummaryRow]:
         """Return summaries of a session in the order of the conversation, or from its end."""
@@ -79,7 +85,7 @@ class ContextSources(NamedTuple):
 
     scope: Sequence[SessionRow]
     """Those whose messages are searched."""
-    utc_offset_min: int
+    time_zone: tzinfo
     home: SessionRow | None
     """The session with what is about the user, and belongs to no conversation."""
     user_sessions: Sequence[SessionRow]
@@ -179,6 +185,30 @@ class SourceLoader(NamedTuple):
             raise NotFoundError("session", session_id)
         return conversation, await read_conversation_messages(self.reads, conversation, self.short_term_count, request)
 
+    async def infer_time_zone(self, session: SessionRow, latest: Sequence[MessageRow]) -> tzinfo:
+        """Return the offset of the user's last message in a chat; without one, their latest in any chat."""
+        question = next(filter(has_user_text, reversed(latest)), None)
+        if question is not None and question.utc_offset_min is not None:
+            return make_fixed_zone(question.utc_offset_min)
+        return await self._read_user_time_zone(session.user_id) or make_fixed_zone(infer_utc_offset_min(latest))
+
+    async def infer_owner_time_zone(self, user_id: str | None, sessions: Sequence[SessionRow]) -> tzinfo:
+        """Return the user's latest offset; without one, that of the session which changed last."""
+        if time_zone := await self._read_user_time_zone(user_id):
+            return time_zone
+        conversations = (row for row in sessions if is_client_session(row.session_id))
+        latest = max(conversations, key=attrgetter("updated_index"), default=None)
+        if latest is None:
+            return UTC
+        return make_fixed_zone(infer_utc_offset_min(await self.reads.latest_messages(latest, self.short_term_count)))
+
+    async def _read_user_time_zone(self, user_id: str | None) -> tzinfo | None:
+        visible = self.reach.intersect(SessionRestriction(user_id=user_id))
+        if user_id is None or visible is None:
+            return None
+        offset_min = await self.reads.latest_utc_offset(select_sessions(self.tenant, visible))
+        return None if offset_min is None else make_fixed_zone(offset_min)
+
     async def _load_for_session(self, session_id: str, request: ContextRequest) -> ContextSources:
         conversation, messages = await self.load_conversation(session_id, request)
         session = conversation.session
@@ -189,10 +219,9 @@ class SourceLoader(NamedTuple):
         user_sessions = [] if home is None or known is not None else [home]
         if request.scope == "user":
             user_sessions += [row for row in scope if row.session_key != session.session_key]
-        utc_offset_min = request.utc_offset_min
         return ContextSources(
             scope=scope,
-            utc_offset_min=infer_utc_offset_min(conversation.messages) if utc_offset_min is None else utc_offset_min,
+            time_zone=request.time_zone or await self.infer_time_zone(session, conversation.messages),
             home=home,
             user_sessions=user_sessions,
             own_session_keys=[
@@ -214,14 +243,11 @@ class SourceLoader(NamedTuple):
         sessions, agent_ids = await self._read_owner_sessions(owner), [owner.agent_id, *owner.other_agent_ids]
         known = sessions if agent_ids == [None] else None
         home = await self._read_home(owner.user_id, known)
-        utc_offset_min = request.utc_offset_min
-        if utc_offset_min is None:
-            utc_offset_min = await read_utc_offset_min(self.reads, sessions, self.short_term_count)
         # An agent's sessions have the facts and instructions of many users, and none of those apply.
         own = () if owner.user_id is None else sessions
         return ContextSources(
             scope=request.without.narrow_scope(sessions),
-            utc_offset_min=utc_offset_min,
+            time_zone=request.time_zone or await self.infer_owner_time_zone(owner.user_id, sessions),
             home=home,
             user_sessions=[
                 *([] if home is None else [home]),
@@ -316,10 +342,3 @@ def find_note_owner(
     if user_id is None:
         return NoteOwner.of_session(conversation) if conversation is not None and conversation.may_have_notes else None
     return NoteOwner(tenant, user_id) if known is None or any(row.may_have_notes for row in known) else None
-
-
-async def read_utc_offset_min(reads: ContextReads, sessions: Sequence[SessionRow], message_count: int) -> int:
-    """Return how many minutes the user's clock is ahead of UTC, by the last messages of the session that changed last."""
-    conversations = (row for row in sessions if is_client_session(row.session_id))
-    latest = max(conversations, key=attrgetter("updated_index"), default=None)
-    return 0 if latest is None else infer_utc_offset_min(await reads.latest_messages(latest, message_count))

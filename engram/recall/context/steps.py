@@ -229,12 +229,12 @@ def _build_question(request: ContextRequest, sources: ContextSources, now_ms: in
     match request.query_source:
         case "chat":
             before = sources.recent or sources.previous_turns
-            return build_context_query(request.query, last, before, now_ms, sources.utc_offset_min)
+            return build_context_query(request.query, last, before, now_ms, sources.time_zone)
         case "question":
             own = () if request.query else last[-1:]
-            return build_context_query(request.query, own, (), now_ms, sources.utc_offset_min)
+            return build_context_query(request.query, own, (), now_ms, sources.time_zone)
         case "stand_in" if request.guess_tokens:
-            return build_context_query(STAND_IN_QUERY, (), (), now_ms, sources.utc_offset_min)
+            return build_context_query(STAND_IN_QUERY, (), (), now_ms, sources.time_zone)
         case _:
             return None
 

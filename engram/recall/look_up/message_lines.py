@@ -78,9 +78,9 @@ class MessageWriter:
         elif not ranking.has_speaker and self._look_up.speaker not in {"", "user", "assistant", "tool"}:
             self._page.notes.append(f"No speaker is called {quote(self._look_up.speaker)}. Leave speaker empty.")
         else:
-            self._page.notes += filter(
-                None, [shown_note, *self._describe_rest(ranking, matches, written_count, offset)]
-            )
+            if shown_note:
+                self._page.note_shown(shown_note, f"{len(ranking.shown)} of the {_name_matches(self._look_up)}")
+            self._page.notes += self._describe_rest(ranking, matches, written_count, offset)
 
     def write_around(self, target: SearchHit, selection: Selection[SearchHit]) -> bool:
         """Write as much of a message as fits, and then its neighbours. Return False if it is withheld."""
@@ -90,7 +90,7 @@ class MessageWriter:
         group, *neighbours = groups
         page = self._page
         if page.shown.has(group.lead.message):
-            page.notes.append("You have all of that message.")
+            page.note_shown("You have all of that message.", "the message itself")
         elif not (page.add_messages(self._list_needed(group, BRIEF_CHARACTERS)) and self._add_part(group.lead)):
             page.notes.append(NO_ROOM)
         for neighbour in () if self._look_up.offset else neighbours:

@@ -1,6 +1,7 @@
 """The result of a look-up, filled line by line up to its room. Pure."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import tzinfo
 from itertools import groupby
 from typing import Final, NamedTuple, Self
 
@@ -58,19 +59,22 @@ class Result(NamedTuple):
     items: Sequence[Item] = ()
     shown: Shown = Shown()
     degraded: bool = False
+    later_text: str = ""
+    """For later turns, if `text` refers to lines that only its own turn is sure to have."""
 
 
 class Page:
     """The lines of one result: passages, and then messages in order of time."""
 
     def __init__(
-        self, tokens_max: int, shown: Shown, tokens: TokenCounter, utc_offset_min: int, hours_from_ms: int | None
+        self, tokens_max: int, shown: Shown, tokens: TokenCounter, time_zone: tzinfo, hours_from_ms: int | None
     ) -> None:
         self.shown = shown
         self.free_tokens = tokens_max - FRAME_TOKENS
         self.notes: list[str] = []
+        self._later_notes: dict[str, str] = {}
         self._costs = TokenCosts(tokens)
-        self._utc_offset_min = utc_offset_min
+        self._time_zone = time_zone
         self._hours_from_ms = hours_from_ms
         self._hits: dict[MessageKey, SearchHit] = {}
         self._days: set[str] = set()
@@ -99,6 +103,11 @@ class Page:
         self._passages.append((prefix, item))
         return True
 
+    def note_shown(self, note: str, subject: str) -> None:
+        """Add a note that the model has `subject` already. Later turns lack this one's block, and are told so instead."""
+        self.notes.append(note)
+        self._later_notes[note] = f"Not shown here: {subject}. Call again if you need that."
+
     def __contains__(self, key: object) -> bool:
         return key in self._hits
 
@@ -116,21 +125,29 @@ class Page:
             for day, group in groupby(hits, self._format_day)
         ]
         lines = escape_tags("\n".join(section.text for section in sections if section.lines))
-        notes = " ".join([*self.notes, MASK_NOTICE] if MASK in lines else self.notes)
-        text = f"<{MEMORY_TAG}>\n{lines}\n</{MEMORY_TAG}>\n{notes}".rstrip() if lines else notes
+        text = _format_result(lines, self.notes)
         passages = [item for _, item in self._passages]
         shown = Shown.of_hits(hits, ((item.index, item.id) for item in passages if not item.left_out_tokens))
-        return Result(text, self._costs.count(text), [*passages, *map(build_memory_item, hits)], shown)
+        result = Result(text, self._costs.count(text), [*passages, *map(build_memory_item, hits)], shown)
+        if not self._later_notes:
+            return result
+        later_notes = [self._later_notes.get(note, note) for note in self.notes]
+        return result._replace(later_text=_format_result(lines, later_notes))
 
     def _is_new(self, message: MessageRow) -> bool:
         added = self._hits.get(message_key(message))
         return not self.shown.has(message) and (added is None or len(added.message.text) < len(message.text))
 
     def _format_day(self, hit: SearchHit) -> str:
-        day = render.format_message_date(hit.message, self._utc_offset_min)
+        day = render.format_message_date(hit.message, self._time_zone)
         if render.has_hour(hit.message, self._hours_from_ms):
-            return f"[{day} {render.format_time_of_day(hit.message.when_ms, self._utc_offset_min)}]"
+            return f"[{day} {render.format_time_of_day(hit.message.when_ms, self._time_zone)}]"
         return f"[{day}]"
+
+
+def _format_result(lines: str, notes: Sequence[str]) -> str:
+    closing = " ".join([*notes, MASK_NOTICE] if MASK in lines else notes)
+    return f"<{MEMORY_TAG}>\n{lines}\n</{MEMORY_TAG}>\n{closing}".rstrip() if lines else closing
 
 
 def _format_prefix(message: MessageRow) -> str:

@@ -116,4 +116,6 @@ def write_passages(
     else:
         if not (written_count or shown_count):
             rest = "No passage matches." if is_alone else ""
-    page.notes += filter(None, [f"Not repeated: {shown_count} of the passages." if shown_count else "", rest])
+    if shown_count:
+        page.note_shown(f"Not repeated: {shown_count} of the passages.", f"{shown_count} of the passages")
+    page.notes += filter(None, [rest])

@@ -34,7 +34,7 @@ from engram.recall.look_up.passage_lines import (
 from engram.recall.look_up.selection import Ranking, SearchSelector, select_around
 from engram.recall.ranking.candidates import RowSelector, Selection
 from engram.recall.search_types import ANY_QUERY, SearchHit, SearchResult
-from engram.recall.text.date_parsing import MINUTE_MS
+from engram.util.time_zones import to_local_ms
 
 SEARCH_TOKENS: Final = 1_200
 LIST_TOKENS: Final = 1_600
@@ -65,15 +65,18 @@ async def read_result(look_up: LookUp, source: LookUpSource, shown: Shown, token
     prompted = source.recalled.inputs
     # A request with guesses masks codes, and has the standing pleas.
     request = prompted.request._replace(
-        recall="broad", long_term_top_k=None, similarity_threshold=None, without=NO_EXCLUSIONS, explain=False
+        recall="broad",
+        time_zone=prompted.sources.time_zone,
+        long_term_top_k=None,
+        similarity_threshold=None,
+        without=NO_EXCLUSIONS,
+        explain=False,
     )
     sources = await source.steps.loader.load(request)
     recent = [message for message in prompted.sources.recent if message_key(message) in shown.whole]
     inputs = prompted._replace(
         request=request._replace(query_source="nothing"),
-        sources=sources._replace(
-            opening=prompted.sources.opening, recent=recent, task=(), utc_offset_min=prompted.sources.utc_offset_min
-        ),
+        sources=sources._replace(opening=prompted.sources.opening, recent=recent, task=()),
         question=None,
         guess_tokens=request.guess_tokens,
         recall_horizon=source.call.log_index if look_up.query else 0,
@@ -133,7 +136,7 @@ class _LookUpReader(NamedTuple):
             is_filtered=look_up.speaker != FILE_SPEAKER,
             is_broad=True,
             recall_horizon=inputs.recall_horizon,
-            local_now_ms=inputs.now_ms + inputs.sources.utc_offset_min * MINUTE_MS,
+            local_now_ms=to_local_ms(inputs.now_ms, inputs.sources.time_zone),
         )
         selection = await searcher.select_passages(sessions, query)
         return list_ranked(selection, look_up, has_guesses=self._has_guesses), selection.degraded
@@ -156,7 +159,7 @@ class _LookUpReader(NamedTuple):
             shown=self.shown.texts.keys() if is_part_enough else self.shown.whole,
             ignored=ignored,
             with_exact=with_exact,
-            utc_offset_min=sources.utc_offset_min,
+            time_zone=sources.time_zone,
             count=self.tokens_max // LINE_TOKENS_MIN,
             has_guesses=self._has_guesses,
             shows_private=self.inputs.request.private == "always",
@@ -227,15 +230,15 @@ class _LookUpReader(NamedTuple):
     def _open_page(self, found: SearchResult) -> Page:
         steps, recalled, *_ = self.source
         candidates = recalled.candidates
-        page = Page(self.tokens_max, self.shown, steps.tokens, candidates.utc_offset_min, candidates.hours_from_ms)
+        page = Page(self.tokens_max, self.shown, steps.tokens, candidates.time_zone, candidates.hours_from_ms)
         if found.degraded or found.sessions_left_out:
             page.notes.append("Not all of the memory could be searched.")
         return page
 
     def _open_writer(self, page: Page, admission: Admission) -> MessageWriter:
         count = self.inputs.count_tokens
-        utc_offset_min = self.inputs.sources.utc_offset_min
-        annotate = partial(self._profile.messages.annotate, utc_offset_min=utc_offset_min, count_tokens=count)
+        time_zone = self.inputs.sources.time_zone
+        annotate = partial(self._profile.messages.annotate, time_zone=time_zone, count_tokens=count)
         return MessageWriter(self.look_up, page, admission, annotate, count)
 
     def _reject_reference(self) -> Result:

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Container, Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import tzinfo
 from itertools import islice
 from typing import Final
 
@@ -26,9 +26,8 @@ from engram.recall.ranking.candidates import Candidate, RankedCandidates, Recall
 from engram.recall.ranking.rank import Booleans, Numbers, top_k_positions
 from engram.recall.ranking.relevance_score import compute_shared_rarity, compute_speaker_penalties
 from engram.recall.ranking.timeline import Timeline
-from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.query_cues import identify_speaker
-from engram.util.clock import DAY_MS
+from engram.util.time_zones import find_day_end_ms, find_day_start_ms
 
 RANKED_MAX: Final = 1_000
 """A query has at most so many matches."""
@@ -40,8 +39,6 @@ NEIGHBOURS: Final = (0, 1, -1, 2)
 """A message is read with these, in the order in which they get room."""
 
 GOLDEN_RATIO: Final = (1 + 5**0.5) / 2
-
-_EPOCH: Final = date(1970, 1, 1)
 
 
 @dataclass
@@ -74,7 +71,7 @@ class SearchSelector:
     ignored: Collection[MessageKey]
     """Neither shown nor counted."""
     with_exact: Collection[MessageKey]
-    utc_offset_min: int
+    time_zone: tzinfo
     count: int
     has_guesses: bool
     shows_private: bool
@@ -122,11 +119,10 @@ class SearchSelector:
     def _mark_filtered(self, timeline: Timeline) -> Booleans:
         look_up = self.look_up
         marked = _mark(timeline, self.with_exact) if look_up.exact else np.ones_like(timeline.by_user)
-        days = (timeline.frame.whens_ms + self.utc_offset_min * MINUTE_MS) // DAY_MS
         if look_up.since:
-            marked &= days >= (look_up.since - _EPOCH).days
+            marked &= timeline.frame.whens_ms >= find_day_start_ms(look_up.since, self.time_zone)
         if look_up.until:
-            marked &= days <= (look_up.until - _EPOCH).days
+            marked &= timeline.frame.whens_ms < find_day_end_ms(look_up.until, self.time_zone)
         return marked
 
     def _rank(self, candidates: RankedCandidates, is_eligible: Booleans) -> tuple[Numbers, int]:

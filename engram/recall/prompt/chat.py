@@ -163,7 +163,7 @@ def prepare_chat(
     conversation = build_conversation(messages, turn.question, has_memory_tool=prompt.has_memory_tool)
     prepared = prepare_for_chat_api(conversation, max_tokens, tokens.count, prompt.format, offsets.keys())
     extra_tokens = Counter(prepared.structure_tokens)
-    for ordinal in (*label_day_changes(messages, sources.utc_offset_min), *gaps):
+    for ordinal in (*label_day_changes(messages, sources.time_zone), *gaps):
         extra_tokens[ordinal] += LABEL_TOKENS
     costs = count_messages(messages, extra_tokens, max_tokens, tokens)
     return Chat(

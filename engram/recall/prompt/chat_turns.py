@@ -13,7 +13,7 @@ from engram.chat_formats.tool_use import read_tool_ids
 from engram.events import SessionRestriction
 from engram.projections.as_of.erasures import ErasingEntry, list_erasures
 from engram.projections.primary.rows import MessageRow, SessionRow
-from engram.projections.primary.turns import find_turn_starts, is_answer, list_turn_starts
+from engram.projections.primary.turns import find_answers, find_turn_starts, is_answer, list_turn_starts
 from engram.recall.as_of import AsOfReader
 from engram.recall.context.inputs import SourceLoader
 from engram.recall.context.packing.tool_calls import has_thinking
@@ -150,7 +150,7 @@ class ChatTurnReader(NamedTuple):
     async def _find_thinking_start(self, turn: StoredTurn, asked_index: int) -> int | None:
         """Return `OpenTurn.thinking_start`. A step has seen an erasure if the message before it was written later."""
         replies = turn.replies
-        if not any(map(has_thinking, replies)) or any(map(is_answer, replies)):
+        if not any(map(has_thinking, replies)) or find_answers(replies):
             return None
         after = asked_index if turn.is_complete else replies[0].log_index
         erasures = await self.list_erasures(turn.session, after, self.log_index)

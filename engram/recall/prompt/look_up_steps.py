@@ -1,16 +1,17 @@
 """Finds the look-ups in the conversation of a prompt, and puts their results after them. Pure."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import count, pairwise
 from typing import Final, NamedTuple
 
-from engram.chat_formats.anthropic_blocks import list_parts, parse_call_arguments
+from engram.chat_formats.anthropic_blocks import parse_call_arguments
 from engram.chat_formats.decoding import ToolCall, decode
 from engram.chat_formats.look_ups import MEMORY_TOOL, list_app_calls, list_look_ups
 from engram.chat_formats.render import Dialect, restore_sanitized
-from engram.chat_formats.tool_use import list_argument_fields, list_calls, list_result_blocks, read_tool_ids
+from engram.chat_formats.tool_use import list_argument_fields, list_calls, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.turns import ends_step
+from engram.recall.context.packing.call_pairing import drop_results
 from engram.recall.context.packing.originals import read_item, replace_original
 from engram.recall.look_up.definition import LOOK_UPS_MAX
 from engram.recall.look_up.page import Result
@@ -84,7 +85,7 @@ def insert_results(steps: Sequence[ModelStep], results: Mapping[CallKey, Result]
         call_ids = [call.call_id for reply in step.replies for call in list_calls(reply) if call.call_id is not None]
         stored_ids.difference_update(call_ids)  # some models use their ids again
         stored_ids.update(each.call.call_id for each in step.look_ups)
-        later = list(filter(None, (_drop_results(message, stored_ids) for message in step.later)))
+        later = list(filter(None, (drop_results(message, stored_ids) for message in step.later)))
         result_count = sum(message.role == "tool" and bool(read_tool_ids(message).results) for message in later)
         for number, each in enumerate(step.look_ups):
             result = _build_result(each, results.get(each.key, NOT_KEPT), next(ordinals))
@@ -101,16 +102,6 @@ def _build_result(look_up: LookUpCall, result: Result, ordinal: int) -> MessageR
         sent["tool_name"] = MEMORY_TOOL
     row = reply._replace(ordinal=ordinal, role="tool", name=None, text=result.text, tokens=result.tokens)
     return replace_original(row, sent)
-
-
-def _drop_results(message: MessageRow, call_ids: Collection[str | None]) -> MessageRow | None:
-    if read_tool_ids(message).results.isdisjoint(call_ids):
-        return message
-    if not list_result_blocks(message):
-        return None
-    sent = decode(message).sent
-    parts = [part for part in list_parts(sent) if part.get("tool_use_id") not in call_ids]
-    return replace_original(message, {**sent, "content": parts}) if parts else None
 
 
 def _repair_arguments(reply: MessageRow) -> MessageRow:

@@ -176,7 +176,12 @@ class _ToolPromptReader:
         if results is None:
             results = (await self._answer_turn(await draft_prompt(turns, self._request, self._prompt), {})).own
         ordinals = {message.ordinal for message in finished if list_look_ups(message)}
-        return {key: result for key, result in results.items() if key[0] in ordinals and result.tokens}
+        return {key: self._reword(result) for key, result in results.items() if key[0] in ordinals and result.tokens}
+
+    def _reword(self, result: Result) -> Result:
+        if not result.later_text:
+            return result
+        return result._replace(text=result.later_text, tokens=self._tokens.count(result.later_text))
 
     async def _read_result(
         self, draft: PromptDraft, call: LookUpCall, look_up: LookUp, shown: Shown, tokens_max: int
@@ -261,4 +266,4 @@ def _build_view(look_up: LookUpCall, result: Result) -> LookUpView:
 
 
 def _estimate_bytes(result: Result) -> int:
-    return MESSAGE_BYTES * (1 + len(result.items)) + 2 * sys.getsizeof(result.text)
+    return MESSAGE_BYTES * (1 + len(result.items)) + 2 * sys.getsizeof(result.text) + sys.getsizeof(result.later_text)

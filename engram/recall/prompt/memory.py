@@ -102,7 +102,7 @@ class MemoryPacker(NamedTuple):
             return self._pack_blocks(window, budget)
         earlier = find_messages_before_pauses(window.conversation, hours_from_ms)
         now_ms = _choose_note_time(window, candidates.now_ms)
-        note = format_time_note(now_ms, earlier, candidates.utc_offset_min)
+        note = format_time_note(now_ms, earlier, candidates.time_zone)
         tokens = self.tokens.count(note + SECTION_JOINER)
         if tokens > budget * TIME_SHARE_MAX:
             return self._pack_blocks(window, budget)
@@ -170,7 +170,7 @@ class MemoryPacker(NamedTuple):
             [section for section in packed.sections if section.name not in changing_names],
             render_memories(small_memory, candidates),
             costs,
-            [] if start_ms is None else [format_start_notice(start_ms, candidates.utc_offset_min)],
+            [] if start_ms is None else [format_start_notice(start_ms, candidates.time_zone)],
         )
         hits = {message_key(hit.message): hit for hit in small_memory}
         added: list[SearchHit] = []
@@ -187,7 +187,7 @@ class MemoryPacker(NamedTuple):
         changing_sections = [section for section in packed.sections if section.name in changing_names]
         block = build_memory_block(changing_sections, render_memories(added, candidates), costs)
 
-        memories = list(order_chronologically(hits, candidates.utc_offset_min))
+        memories = list(order_chronologically(hits, candidates.time_zone))
         sections = [*(section.text_section for section in packed.sections), render_memories(memories, candidates)]
         section_tokens = costs.count_sections(sections)
         tokens = max(stable_block.tokens + block.tokens + PLACEHOLDER_TOKENS, sum(section_tokens))

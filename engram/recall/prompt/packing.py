@@ -88,7 +88,7 @@ class PromptPacker:
             dialect,
             memory.tokens,
             memory.candidates.now_ms,
-            memory.candidates.utc_offset_min,
+            memory.candidates.time_zone,
         )
         self._late_results, self._replies = _separate_late_results(turn.replies if turn.is_complete else ())
 

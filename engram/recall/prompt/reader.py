@@ -185,11 +185,11 @@ class _PromptReader(NamedTuple):
 
     async def _compact(self, run: Run, packer: PromptPacker, start: int | None) -> PackedPrompt:
         """`start` is that of the window which the turn has outgrown, if it had one."""
-        utc_offset_min = self.sources.utc_offset_min
+        time_zone = self.sources.time_zone
         memory_tokens = await self._run(
             partial(packer.reserve_beside_run, count_task_tokens(run, self.chat.room), had_window=start is not None)
         )
-        lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens, utc_offset_min)
+        lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens, time_zone)
         layout = await run_packing(lay_out, self.request.max_tokens, len(run.steps) // STEPS_PER_MESSAGE)
         rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}
 
@@ -197,7 +197,7 @@ class _PromptReader(NamedTuple):
             thinking: set[int] = set()
             if self.turn.question is not None and self.turn.thinking_start is not None:
                 reply_room = -1 if start is None else packer.measure_reply_room(start)
-                valid = find_valid_thinking(run, layout.batch, self.turn.question.ordinal, reply_room, utc_offset_min)
+                valid = find_valid_thinking(run, layout.batch, self.turn.question.ordinal, reply_room, time_zone)
                 thinking.update(filter(self.turn.keeps_thinking, valid))
             return packer.pack_compacted(build_run_window(layout, rows, thinking, self._outliner), memory_tokens)
 

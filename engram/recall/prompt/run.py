@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from datetime import tzinfo
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -53,9 +54,9 @@ class Step:
         result_ids = {result.call_id for each in self.messages for result in each.line.results}
         return call_ids == result_ids.union(*(each.look_up_ids for each in self.messages))
 
-    def format_day(self, utc_offset_min: int) -> str:
+    def format_day(self, time_zone: tzinfo) -> str:
         """Return the day on which it ended."""
-        return format_date(self.messages[-1].when_ms, utc_offset_min)
+        return format_date(self.messages[-1].when_ms, time_zone)
 
     def list_spoken(self) -> list[Outline]:
         """Return the messages that never become a line: the user's and the app's, and answers."""
@@ -152,9 +153,7 @@ def find_last_batch(steps: Sequence[Step], anchor: int, growth_tokens: int) -> t
     return start, room
 
 
-def find_valid_thinking(
-    run: Run, batch: Sequence[Step], question: int, reply_room: int, utc_offset_min: int
-) -> set[int]:
+def find_valid_thinking(run: Run, batch: Sequence[Step], question: int, reply_room: int, time_zone: tzinfo) -> set[int]:
     """Return the ordinals of the steps that were made after a prompt which the present one extends.
 
     The turn's prompts are compacted since its replies exceed `reply_room`. Their beginning also changes with a new
@@ -172,6 +171,6 @@ def find_valid_thinking(
         if not step.is_paired:  # a prompt may have less of it than was counted
             valid.clear()
             reply_tokens = 0
-        if valid and step.format_day(utc_offset_min) != previous.format_day(utc_offset_min):
+        if valid and step.format_day(time_zone) != previous.format_day(time_zone):
             valid.clear()
     return valid

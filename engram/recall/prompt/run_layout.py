@@ -8,6 +8,7 @@ Consecutive lines become one item of `sections`, with the id of the first messag
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import tzinfo
 from typing import Final, NamedTuple
 
 from engram.recall.context.packing.candidates import REPORTED_HITS_MAX
@@ -61,12 +62,12 @@ class RunLayout(NamedTuple):
         return [*self.omitted, *(group[0].message.ordinal for group in self.groups)]
 
 
-def lay_out_run(run: Run, room: int, reserved_tokens: int, utc_offset_min: int) -> RunLayout:
+def lay_out_run(run: Run, room: int, reserved_tokens: int, time_zone: tzinfo) -> RunLayout:
     """Return the layout that leaves `reserved_tokens` of the room."""
     growth_tokens = int(max(room - reserved_tokens - count_task_tokens(run, room), 0) * GROWTH_SHARE)
     start, batch_tokens = find_last_batch(run.steps, run.anchor, growth_tokens)
     earlier, batch = run.steps[:start], run.steps[start:]
-    days = {step.format_day(utc_offset_min) for step in run.steps}
+    days = {step.format_day(time_zone) for step in run.steps}
     room -= reserved_tokens + min(LABEL_TOKENS * len(days), int(room * DATES_SHARE_MAX))
     room -= LABEL_TOKENS * sum(step.follows_gap for step in batch)
 

@@ -58,7 +58,7 @@ def _list_messages(candidates: ContextCandidates) -> list[SearchHit]:
             hits[key] = hit
     for message in candidates.recent:
         hits.pop(message_key(message), None)
-    return list(order_chronologically(hits, candidates.utc_offset_min))
+    return list(order_chronologically(hits, candidates.time_zone))
 
 
 async def _search_without_question(steps: ContextSteps, inputs: ContextInputs) -> SearchResult:

@@ -1,6 +1,7 @@
 """Fits the window of a prompt into its room, exactly, and marks where messages are left out. Pure."""
 
 from collections.abc import Collection
+from datetime import tzinfo
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -29,7 +30,7 @@ class WindowPacker(NamedTuple):
     dialect: Dialect
     tokens: TokenCounter
     now_ms: int | None
-    utc_offset_min: int
+    time_zone: tzinfo
 
     def pack(self, window: Window, reserved_tokens: int) -> PackedContext:
         """Return the app's words and a window, shortened if they leave less than `reserved_tokens`."""
@@ -74,7 +75,7 @@ class WindowPacker(NamedTuple):
         candidates = replace(
             conversation,
             task=[*window.pinned, *conversation.task],
-            utc_offset_min=self.utc_offset_min,
+            time_zone=self.time_zone,
             now_ms=self.now_ms,
             opening=self.chat.opening,
             reserved_tokens=reserved_tokens,

@@ -11,7 +11,7 @@ import re
 from calendar import SATURDAY
 from collections.abc import Callable, Collection, Iterable, Sequence
 from collections.abc import Set as AbstractSet
-from datetime import date, timedelta
+from datetime import UTC, date, timedelta, tzinfo
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -20,7 +20,8 @@ from engram.recall.text import date_words
 from engram.recall.text.date_translation import translate_time_words
 from engram.recall.text.date_words import MONTH_NUMBERS
 from engram.recall.text.terms import MONTHS, WEEKDAYS
-from engram.util.clock import DAY_MS, EPOCH
+from engram.util.clock import EPOCH
+from engram.util.time_zones import find_day_end_ms, find_day_start_ms, to_local_ms
 
 MINUTE_MS = 60_000
 
@@ -96,14 +97,13 @@ class ParsedTimes(NamedTuple):
     """Its beginning in lower case, without any of the times; empty if it names none."""
 
 
-def parse_times(query: str, now_ms: int, utc_offset_min: int = 0, *, only_dates: bool = False) -> ParsedTimes:
+def parse_times(query: str, now_ms: int, time_zone: tzinfo = UTC, *, only_dates: bool = False) -> ParsedTimes:
     """Return the times that `query` names, relative to `now_ms`; none if that is outside the years 1 to 9999.
 
-    Days begin at midnight in the time zone of `utc_offset_min`. `only_dates` leaves out years, and times such as "last week".
+    Days begin at midnight in `time_zone`. `only_dates` leaves out years, and times such as "last week".
     """
-    utc_offset_ms = utc_offset_min * MINUTE_MS
     try:
-        today = (EPOCH + timedelta(milliseconds=now_ms + utc_offset_ms)).date()
+        today = (EPOCH + timedelta(milliseconds=to_local_ms(now_ms, time_zone))).date()
     except OverflowError:
         return ParsedTimes([], [], query)
     rest, words = _normalize_query(query)
@@ -120,7 +120,7 @@ def parse_times(query: str, now_ms: int, utc_offset_min: int = 0, *, only_dates:
             continue
         # What one pattern has read, a coarser one must not read again: "7 may 2023" is not also "in 2023".
         rest = pattern.sub(" ; ", rest)
-        spans += [_to_time_span(each, utc_offset_ms) for each in ranges if each is not None]
+        spans += [_to_time_span(each, time_zone) for each in ranges if each is not None]
         if parser in _RELATIVE_DAY_PARSERS:
             text = pattern.sub(" ", text)
             days += [(each.first - _EPOCH_DAY).days for each in ranges if each is not None and each.first == each.last]
@@ -129,16 +129,14 @@ def parse_times(query: str, now_ms: int, utc_offset_min: int = 0, *, only_dates:
     return ParsedTimes(spans[:SPANS_MAX], days[:SPANS_MAX], text + query[QUERY_CHARS_MAX:], rest)
 
 
-def parse_times_loosely(query: str, now_ms: int, utc_offset_min: int = 0) -> ParsedTimes:
+def parse_times_loosely(query: str, now_ms: int, time_zone: tzinfo = UTC) -> ParsedTimes:
     """Like `parse_times`; but if that finds nothing, a weekday by itself is the latest such day, and so is its short form at the end."""
-    parsed = parse_times(query, now_ms, utc_offset_min)
+    parsed = parse_times(query, now_ms, time_zone)
     match = None if parsed.spans else _BARE_WEEKDAY.search(query[:QUERY_CHARS_MAX].lower())
     if match is None:
         return parsed
     weekday = next(day for day in WEEKDAYS if day.startswith(match[0]))
-    return parse_times(
-        f"{match.string[: match.start()]}on {weekday}{match.string[match.end() :]}", now_ms, utc_offset_min
-    )
+    return parse_times(f"{match.string[: match.start()]}on {weekday}{match.string[match.end() :]}", now_ms, time_zone)
 
 
 def has_ambiguous_weekday(query: str) -> bool:
@@ -186,9 +184,8 @@ def _try_parse_match(
         return None
 
 
-def _to_time_span(days: _DayRange, utc_offset_ms: int) -> TimeSpan:
-    first, last = (days.first - _EPOCH_DAY).days, (days.last - _EPOCH_DAY).days
-    return TimeSpan(first * DAY_MS - utc_offset_ms, (last + 1) * DAY_MS - utc_offset_ms)
+def _to_time_span(days: _DayRange, time_zone: tzinfo) -> TimeSpan:
+    return TimeSpan(find_day_start_ms(days.first, time_zone), find_day_end_ms(days.last, time_zone))
 
 
 def _parse_month_number(match: re.Match[str]) -> int:

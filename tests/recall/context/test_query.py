@@ -1,5 +1,7 @@
 """What a message asks for besides its words: a period, the previous conversation, the turns before it."""
 
+from datetime import UTC
+
 import pytest
 
 from engram.recall.context.selection.query import EARLY_MESSAGES, ContextQuery, build_context_query
@@ -12,7 +14,7 @@ RICE = ("How long does basmati rice need?", "Twelve minutes. Shall I set a timer
 def query_for_conversation(*texts: str) -> ContextQuery:
     """Return the question of a conversation in which user and assistant take turns."""
     messages = [message(n, text, "assistant" if n % 2 else "user") for n, text in enumerate(texts)]
-    question = build_context_query(None, messages[-1:], messages, NOON_MS, 0)
+    question = build_context_query(None, messages[-1:], messages, NOON_MS, UTC)
     assert question is not None
     return question
 
@@ -74,7 +76,7 @@ def test_a_subject_a_reply_or_a_long_conversation_resumes_nothing(texts: tuple[s
 
 @pytest.mark.parametrize(("query", "may_resume"), [("tea", False), ("go on", True)])
 def test_a_keyword_of_a_client_resumes_nothing(query: str, *, may_resume: bool) -> None:
-    question = build_context_query(query, [], [], NOON_MS, 0)
+    question = build_context_query(query, [], [], NOON_MS, UTC)
 
     assert question is not None
     assert question.may_resume == may_resume
@@ -91,7 +93,7 @@ def test_a_short_reply_is_searched_for_with_its_turns_but_not_with_a_greeting() 
 def test_an_opening_pleasantry_is_not_searched_for() -> None:
     messages = [message(0, "morning!", "user")]
 
-    assert build_context_query(None, messages, messages, NOON_MS, 0) is None
+    assert build_context_query(None, messages, messages, NOON_MS, UTC) is None
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """What is said twice counts twice, and a prompt says what it lacks. Texts are model-written."""
 
+from datetime import UTC
 from itertools import product
 
 import pytest
@@ -96,7 +97,7 @@ def test_a_period_is_taken_out_of_a_long_log(user):
     ],
 )
 def test_a_note_counts_by_the_shortest_period_that_keeps_it_short(days, description):
-    note = describe_repeats("b", "b", "c", [day * DAY_MS for day in days], 0)
+    note = describe_repeats("b", "b", "c", [day * DAY_MS for day in days], UTC)
 
     assert note == f' (one of {len(days)} similar messages {description}; the last: "c")'
 

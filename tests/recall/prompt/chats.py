@@ -1,6 +1,7 @@
 """Takes messages through the pure steps of a prompt, without a node."""
 
 import json
+from datetime import UTC
 
 from engram.chat_formats.parse import parse_message
 from engram.recall.context.inputs import ContextSources
@@ -38,7 +39,7 @@ def to_rows(messages):
 
 def build_chat(messages, max_tokens=8_000, api="openai"):
     rows = to_rows(messages)
-    sources = ContextSources((), 0, None, (), (), None)
+    sources = ContextSources((), UTC, None, (), (), None)
     return prepare_chat(History(rows), sources, OpenTurn(rows[-1]), PromptRequest(api), max_tokens, TOKENS)
 
 
@@ -48,7 +49,7 @@ def compact(steps, api="openai", max_tokens=8_000, keep_tools=()):
     chat = build_chat([say(TASK)], max_tokens, api)
     outliner = Outliner(TOKENS, api)
     run = Run(split_into_steps(outliner(rows), ()), 0, 0, frozenset(keep_tools))
-    window = build_run_window(lay_out_run(run, chat.room, 0, 0), dict(enumerate(rows)), (), outliner)
+    window = build_run_window(lay_out_run(run, chat.room, 0, UTC), dict(enumerate(rows)), (), outliner)
     memory = MemoryPacker(build_conversation((), None), max_tokens, TOKENS)
     packed = PromptPacker(chat, OpenTurn(rows[0]), memory, api).pack_compacted(window, 0)
     assert packed.tokens <= max_tokens

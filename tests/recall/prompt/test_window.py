@@ -1,5 +1,7 @@
 """Where a chat is cut, and what stays before the cut. Texts are model-written."""
 
+from datetime import UTC
+
 import pytest
 
 from engram.chat_formats.tool_use import list_calls
@@ -20,7 +22,9 @@ def talk(turns, sentences=40):
 
 
 def pack(chat, start):
-    return WindowPacker(chat, chat.messages[-1], 8_000, "openai", TOKENS, None, 0).pack(cut_window(chat, start, ()), 0)
+    return WindowPacker(chat, chat.messages[-1], 8_000, "openai", TOKENS, None, UTC).pack(
+        cut_window(chat, start, ()), 0
+    )
 
 
 def test_the_matches_of_a_question_do_not_move_the_cut():

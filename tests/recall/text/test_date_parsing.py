@@ -10,6 +10,7 @@ from engram.recall.text import date_parsing, date_words
 from engram.recall.text.date_parsing import SPANS_MAX, TimeSpan, parse_times, parse_times_loosely
 from engram.recall.text.date_words import MONTH_NUMBERS
 from engram.recall.text.terms import MONTHS, WEEKDAYS
+from engram.util.time_zones import make_fixed_zone
 
 NOW = datetime(2023, 5, 18, 12, tzinfo=UTC)
 NOW_MS = int(NOW.timestamp() * 1000)
@@ -179,7 +180,7 @@ def test_a_span_ends_where_the_next_day_starts() -> None:
 def test_days_begin_where_the_user_is() -> None:
     late = int(datetime(2023, 5, 18, 20, tzinfo=UTC).timestamp() * 1000)
 
-    [tokyo], [utc] = parse_times("yesterday", late, 9 * 60).spans, parse_times("yesterday", late).spans
+    [tokyo], [utc] = parse_times("yesterday", late, make_fixed_zone(9 * 60)).spans, parse_times("yesterday", late).spans
 
     assert tokyo.start_ms == utc.start_ms + (24 - 9) * 3_600_000
     assert tokyo.end_ms - tokyo.start_ms == 86_400_000

@@ -22,7 +22,7 @@ NOW_MS = int(datetime(2026, 12, 3, 12, tzinfo=UTC).timestamp() * 1000)
      "नमस्ते दवा", "Merhaba alerjim", "привет сколько", "Привет, как?", "Gracias, ¿mañana?", "Wie war das?"],
 )  # fmt: skip
 def test_a_greeting_hides_nothing_that_follows_it(text: str) -> None:
-    query = build_context_query(text, [], [], NOW_MS, 0)
+    query = build_context_query(text, [], [], NOW_MS, UTC)
 
     assert query is not None
     assert query.takes_guesses(in_full=False)
@@ -66,7 +66,7 @@ def test_what_the_lexicon_lacks_counts_as_a_subject(text: str) -> None:
     ],
 )
 def test_a_translated_period_only_adds_messages(text: str, first_day: str) -> None:
-    query = build_context_query(text, [], [], NOW_MS, 0)
+    query = build_context_query(text, [], [], NOW_MS, UTC)
 
     assert query is not None
     assert [f"{datetime.fromtimestamp(span.start_ms / 1000, UTC):%m-%d}" for span in query.period] == [first_day]

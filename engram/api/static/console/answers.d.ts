@@ -138,6 +138,7 @@ export interface ContextBody {
   long_term_top_k?: number | null;
   query?: string | null;
   now?: string | null;
+  time_zone?: string | null;
   today?: boolean | null;
   explain?: boolean | null;
   format?: "anthropic" | "block" | "openai" | "text" | null;
@@ -1119,6 +1120,7 @@ export interface PromptBody {
   long_term_top_k?: number | null;
   query?: string | null;
   now?: string | null;
+  time_zone?: string | null;
   today?: boolean | null;
   explain?: boolean | null;
   format?: "anthropic" | "openai" | "responses" | null;
@@ -1294,6 +1296,7 @@ export interface SessionContextBody {
   long_term_top_k?: number | null;
   query?: string | null;
   now?: string | null;
+  time_zone?: string | null;
   today?: boolean | null;
   explain?: boolean | null;
   format?: "anthropic" | "block" | "openai" | "text" | null;

@@ -34,7 +34,7 @@ from engram.recall.files.index import FileDetails
 from engram.recall.files.relevance import GUESSES_TOKENS_MAX
 from engram.recall.files.selection import ChosenPassage, PassageQuery, PassageSelection
 from engram.recall.search_types import Passage
-from engram.recall.text.date_parsing import MINUTE_MS
+from engram.util.time_zones import to_local_ms
 
 FILES_TOKENS_MAX: Final = 2_000
 """What files get in all, unless the question names one."""
@@ -128,7 +128,7 @@ async def _select_passages(
         topic_index=_find_topic_index(inputs.sources.recent),
         recall_horizon=inputs.recall_horizon,
         explain=request.explain,
-        local_now_ms=inputs.now_ms + inputs.sources.utc_offset_min * MINUTE_MS,
+        local_now_ms=to_local_ms(inputs.now_ms, inputs.sources.time_zone),
         is_about_period=question.is_only_about_period,
         earlier_requests=_list_earlier_requests(inputs),
     )
@@ -231,7 +231,7 @@ def _format_notice(piece: _PassagePiece, shown_count: int = 0) -> str:
 def _build_pieces(selection: PassageSelection, inputs: ContextInputs) -> Iterator[_PassagePiece]:
     counts, count_tokens = Counter(each.file_key for each in selection.passages), inputs.count_tokens
     for each in selection.passages[: inputs.request.max_tokens // NAME_TOKENS_MIN if selection.lists_files else None]:
-        passage, day, chosen = each.passage, format_date(each.passage.when_ms, inputs.sources.utc_offset_min), each
+        passage, day, chosen = each.passage, format_date(each.passage.when_ms, inputs.sources.time_zone), each
         if selection.lists_files:
             text, line_id = f"(stored {day}; text not shown)", passage.line_id.removesuffix("-0")
             passage = replace(passage, line_id=line_id, text=text, tokens=count_tokens(text), page=None, headings=())

@@ -83,7 +83,7 @@ async def read_instructions(
         heading=INSTRUCTIONS_HEADING,
         rows=rows,
         by_priority=rows[::-1],
-        format_prefix=partial(format_memory_prefix, utc_offset_min=inputs.sources.utc_offset_min),
+        format_prefix=partial(format_memory_prefix, time_zone=inputs.sources.time_zone),
         get_id=attrgetter("message_id"),
         build_item=build_message_item,
         has_whole_texts=False,

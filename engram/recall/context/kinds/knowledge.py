@@ -5,6 +5,7 @@ The lines are not stored: they are derived from the statements, and cached until
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from datetime import UTC, tzinfo
 from functools import cached_property
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -65,7 +66,7 @@ class KnowledgeSnapshot(NamedTuple):
 
     from_ms: float
     until_ms: float
-    utc_offset_min: int
+    time_zone: tzinfo
     rows: list[KnowledgeLine]
     """The newest first."""
     ranker: LineRanker
@@ -131,15 +132,11 @@ class StatementSet:
         self._merged_by_session[session_key] = (other.statements, cached[1])
         return cached[1]
 
-    def snapshot_at(self, now_ms: int, utc_offset_min: int) -> KnowledgeSnapshot:
-        """Return the lines that are valid at `now_ms`, with dates in the time zone of `utc_offset_min`."""
+    def snapshot_at(self, now_ms: int, time_zone: tzinfo) -> KnowledgeSnapshot:
+        """Return the lines that are valid at `now_ms`, with dates in `time_zone`."""
         snapshot = self._snapshot
-        if (
-            snapshot is None
-            or not snapshot.from_ms <= now_ms < snapshot.until_ms
-            or snapshot.utc_offset_min != utc_offset_min
-        ):
-            snapshot = self._snapshot = _build_snapshot(self.periods, now_ms, utc_offset_min)
+        if snapshot is None or not snapshot.from_ms <= now_ms < snapshot.until_ms or snapshot.time_zone != time_zone:
+            snapshot = self._snapshot = _build_snapshot(self.periods, now_ms, time_zone)
         return snapshot
 
 
@@ -154,7 +151,7 @@ async def read_knowledge_section(reads: ContextReads, inputs: ContextInputs) -> 
         statements = about_user.merge_with_session(
             await read_statements(reads, sources.session), sources.session.session_key
         )
-    by_priority = statements.snapshot_at(inputs.now_ms, sources.utc_offset_min).select_for_question(
+    by_priority = statements.snapshot_at(inputs.now_ms, sources.time_zone).select_for_question(
         inputs.question_text, _token_budget(request.max_tokens), inputs.count_tokens, request.without.statements
     )
     return ListSection(
@@ -173,7 +170,7 @@ async def read_ended_sources(
     reads: ContextReads, inputs: ContextInputs, sessions: Iterable[SessionRow]
 ) -> set[tuple[str, str]]:
     """Return session id and message id of the sources of ended statements: those about the user, and those of `sessions`."""
-    moment = inputs.now_ms, inputs.sources.utc_offset_min
+    moment = inputs.now_ms, inputs.sources.time_zone
     about_user = await read_statements(reads, inputs.sources.home)
     ended = set(about_user.snapshot_at(*moment).ended_sources)
     for session in sessions:
@@ -200,19 +197,19 @@ def parse_statement_records(rows: Sequence[RecordRow]) -> StatementSet:
     return StatementSet([statement_from_row(row) for row in rows if row.collection == COLLECTION and row.value])
 
 
-def _build_snapshot(periods: Sequence[ValidityPeriod], now_ms: int, utc_offset_min: int) -> KnowledgeSnapshot:
+def _build_snapshot(periods: Sequence[ValidityPeriod], now_ms: int, time_zone: tzinfo) -> KnowledgeSnapshot:
     changes = [at_ms for period in periods for at_ms in (period.from_ms, period.to_ms) if at_ms is not None]
     current = sorted(
         (period for period in periods if period.holds_at(now_ms)), key=attrgetter("from_ms", "slot"), reverse=True
     )
-    rows = [_build_line(period, utc_offset_min) for period in current]
+    rows = [_build_line(period, time_zone) for period in current]
     ended = [period for period in periods if period.to_ms is not None and period.to_ms <= now_ms]
     changed = set(map(_period_topic, ended))
     factors = [CHANGED_VALUE_WEIGHT if changed and _period_topic(period) in changed else 1.0 for period in current]
     return KnowledgeSnapshot(
         max((at_ms for at_ms in changes if at_ms <= now_ms), default=-math.inf),
         min((at_ms for at_ms in changes if at_ms > now_ms), default=math.inf),
-        utc_offset_min,
+        time_zone,
         rows,
         LineRanker((row.text for row in rows), factors),
         {(each.session_id, each.message_id) for period in ended for each in period.sources if each.message_id},
@@ -223,24 +220,24 @@ def _period_topic(period: ValidityPeriod) -> tuple[str, str]:
     return topic_key(period.sources[0].statement)
 
 
-def _build_line(period: ValidityPeriod, utc_offset_min: int) -> KnowledgeLine:
+def _build_line(period: ValidityPeriod, time_zone: tzinfo) -> KnowledgeLine:
     first = period.sources[0]
     return KnowledgeLine(
-        first.statement_id, _format_period(period, utc_offset_min), UNCOUNTED, first.log_index, period.from_ms
+        first.statement_id, _format_period(period, time_zone), UNCOUNTED, first.log_index, period.from_ms
     )
 
 
-def _format_period(period: ValidityPeriod, utc_offset_min: int) -> str:
+def _format_period(period: ValidityPeriod, time_zone: tzinfo) -> str:
     """Return `lives in: Porto (since 2026-05-01)`."""
-    days = f"since {_format_day(period.from_ms, utc_offset_min)}"
+    days = f"since {_format_day(period.from_ms, time_zone)}"
     if period.to_ms is not None:
-        days += f", until {_format_day(period.to_ms, utc_offset_min)}"
+        days += f", until {_format_day(period.to_ms, time_zone)}"
     return f"{format_statement(period)} ({days})"
 
 
-def _format_day(at_ms: int, utc_offset_min: int) -> str:
+def _format_day(at_ms: int, time_zone: tzinfo) -> str:
     # Midnight in UTC is how programs write a day: by the user's clock it could be the day before.
-    return format_date(at_ms, 0 if at_ms % DAY_MS == 0 else utc_offset_min)
+    return format_date(at_ms, UTC if at_ms % DAY_MS == 0 else time_zone)
 
 
 def _build_knowledge_item(line: KnowledgeLine, session_id: str) -> Item:

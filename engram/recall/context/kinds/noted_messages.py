@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Sequence
+from datetime import tzinfo
 from typing import Final
 
 from msgspec.structs import replace
@@ -65,7 +66,7 @@ class NotedMessages:
         return self._changes[key].values() if key in self._changes else ()
 
     def annotate(
-        self, memories: Sequence[SearchHit], utc_offset_min: int, count_tokens: Callable[[str], int]
+        self, memories: Sequence[SearchHit], time_zone: tzinfo, count_tokens: Callable[[str], int]
     ) -> Sequence[SearchHit]:
         """Return the memories, each outdated one with its change at the end of its text, so that no budget can separate the two.
 
@@ -82,7 +83,7 @@ class NotedMessages:
                 key = request
             addition = self._describe_meaning(hit) if hit.reason == "match" and key in self._unlisted else ""
             for change in self.find_changes(key):
-                addition += f" [changed on {format_date(change.message.when_ms, utc_offset_min)}: {change.note.text}]"
+                addition += f" [changed on {format_date(change.message.when_ms, time_zone)}: {change.note.text}]"
             # The conversation is shown word for word.
             if addition and (hit.characters_max or hit.reason in {"guess", "plea"}):
                 text = message.text + addition

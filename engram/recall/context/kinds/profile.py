@@ -7,6 +7,7 @@ first. A memory whose note was replaced ends with the change.
 """
 
 from collections.abc import Callable, Sequence
+from datetime import tzinfo
 from itertools import takewhile
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -60,7 +61,7 @@ class ProfileLine(NamedTuple):
 class _Layout(NamedTuple):
     """The lines of a profile in one time zone."""
 
-    utc_offset_min: int
+    time_zone: tzinfo
     leading: Sequence[ProfileLine]
     """The critical notes at the top."""
     others: Sequence[ProfileLine]
@@ -123,7 +124,7 @@ class Profile:
         return sorted([*others, *noted], key=attrgetter("when_ms", "log_index", "ordinal"))
 
     def build_sections(
-        self, hits: Sequence[SearchHit], utc_offset_min: int, count_tokens: Callable[[str], int]
+        self, hits: Sequence[SearchHit], time_zone: tzinfo, count_tokens: Callable[[str], int]
     ) -> Sequence[ListSection]:
         """Return the profile's section, or none if there are no notes.
 
@@ -131,9 +132,9 @@ class Profile:
         """
         if not self._notes.notes:
             return ()
-        layout = self._get_layout(utc_offset_min, count_tokens)
+        layout = self._get_layout(time_zone, count_tokens)
         updates = [
-            self._build_line(successor, utc_offset_min, count_tokens)
+            self._build_line(successor, time_zone, count_tokens)
             for hit in hits
             for successor in self.messages.find_changes(message_key(hit.message))
             if successor.note.kind != "wish"
@@ -143,39 +144,39 @@ class Profile:
         lines = {line.note_id: line for line in (*layout.leading, *updates, *layout.others)}
         return (_build_section(list(lines.values())),)
 
-    def build_greeting_sections(self, utc_offset_min: int, count_tokens: Callable[[str], int]) -> Sequence[ListSection]:
+    def build_greeting_sections(self, time_zone: tzinfo, count_tokens: Callable[[str], int]) -> Sequence[ListSection]:
         """Return the section for a message that only greets or thanks: the user's name, and nothing delicate."""
-        return self._get_layout(utc_offset_min, count_tokens).greeting if self._notes.notes else ()
+        return self._get_layout(time_zone, count_tokens).greeting if self._notes.notes else ()
 
-    def _get_layout(self, utc_offset_min: int, count_tokens: Callable[[str], int]) -> _Layout:
-        if self._layout is None or self._layout.utc_offset_min != utc_offset_min:
-            self._layout = self._build_layout(utc_offset_min, count_tokens)
+    def _get_layout(self, time_zone: tzinfo, count_tokens: Callable[[str], int]) -> _Layout:
+        if self._layout is None or self._layout.time_zone != time_zone:
+            self._layout = self._build_layout(time_zone, count_tokens)
         return self._layout
 
-    def _build_layout(self, utc_offset_min: int, count_tokens: Callable[[str], int]) -> _Layout:
+    def _build_layout(self, time_zone: tzinfo, count_tokens: Callable[[str], int]) -> _Layout:
         total_tokens = 0
         by_text: dict[str, ProfileLine] = {}  # two agents can have noted the same
         for stored in self._ranked:
             is_taste = self._notes.profile_kind(stored) == "likes"
             if total_tokens >= (LIKES_TOKENS_MAX if is_taste else PROFILE_TOKENS_MAX):
                 break
-            line = self._build_line(stored, utc_offset_min, count_tokens)
+            line = self._build_line(stored, time_zone, count_tokens)
             if by_text.setdefault(line.text, line) is line:
                 total_tokens += PREFIX_TOKENS + line.tokens
         lines, by_id = list(by_text.values()), self._notes.by_id
         leading = list(takewhile(lambda line: self._notes.profile_kind(by_id[line.note_id]) in CRITICAL_KINDS, lines))
         identity = [stored for stored in self._ranked if self._notes.profile_kind(stored) == "identity"]
         names = [stored for stored in identity if stored.note.relation == "named"] or filter(_may_be_name, identity)
-        greeting = [self._build_line(stored, utc_offset_min, count_tokens) for stored in names][:NAMES_MAX]
+        greeting = [self._build_line(stored, time_zone, count_tokens) for stored in names][:NAMES_MAX]
         return _Layout(
-            utc_offset_min,
+            time_zone,
             leading,
             lines[len(leading) :],
             _build_section(lines),
             [_build_section(greeting)] if greeting else [],
         )
 
-    def _build_line(self, stored: StoredNote, utc_offset_min: int, count_tokens: Callable[[str], int]) -> ProfileLine:
+    def _build_line(self, stored: StoredNote, time_zone: tzinfo, count_tokens: Callable[[str], int]) -> ProfileLine:
         text, message = stored.note.text, stored.message
         if earlier := self._notes.earlier_critical(stored):
             text += f" (earlier: {' '.join(each.note.text for each in earlier)})"
@@ -187,7 +188,7 @@ class Profile:
             timestamp=format_timestamp(message.when_ms),
             message_id=message.message_id,
         )
-        prefix = f"- [{format_date(message.when_ms, utc_offset_min)}] "
+        prefix = f"- [{format_date(message.when_ms, time_zone)}] "
         return ProfileLine(item.id, prefix, text, item.tokens, item.index, item)
 
 

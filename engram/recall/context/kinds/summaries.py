@@ -1,6 +1,7 @@
 """Summaries of the conversation in a context."""
 
 from collections.abc import Sequence
+from datetime import UTC, tzinfo
 from functools import partial
 from operator import attrgetter
 from typing import Final
@@ -21,17 +22,17 @@ async def read_summaries_section(reads: ContextReads, inputs: ContextInputs) -> 
     if session is not None and session.summary_count and inputs.request.include_summaries:
         newest_first = await reads.summaries(session.session_key, limit=SUMMARIES_MAX, descending=True)
         rows = [summary for summary in reversed(newest_first) if summary.log_index <= session.updated_index]
-    return build_summaries_section(rows, inputs.sources.utc_offset_min)
+    return build_summaries_section(rows, inputs.sources.time_zone)
 
 
-def build_summaries_section(rows: Sequence[SummaryRow], utc_offset_min: int = 0) -> ListSection:
+def build_summaries_section(rows: Sequence[SummaryRow], time_zone: tzinfo = UTC) -> ListSection:
     """Return summaries of the conversation before what is shown of it, oldest first."""
     return ListSection(
         name="summaries",
         heading=SUMMARY_HEADING,
         rows=rows,
         by_priority=rows[::-1],
-        format_prefix=partial(format_summary_prefix, utc_offset_min=utc_offset_min),
+        format_prefix=partial(format_summary_prefix, time_zone=time_zone),
         get_id=attrgetter("summary_id"),
         build_item=_build_summary_item,
     )

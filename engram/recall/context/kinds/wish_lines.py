@@ -49,7 +49,7 @@ class WishWriter:
         self._standing = standing
         # The running chat is not quoted: it must not change a line that is cached.
         self._shown = set(map(message_key, (*sources.task, *sources.recent, *sources.previous_turns)))
-        self._utc_offset_min = sources.utc_offset_min
+        self._time_zone = sources.time_zone
         self._mask_codes = inputs.mask_codes
         self._texts = {message_key(each.message): each.message.text for each in standing.instructions}
         self._withdrawals = [
@@ -118,7 +118,7 @@ class WishWriter:
         return has_secret(text) or mask_codes(text, by_shape=self._mask_codes) != text
 
     def _quote(self, remark: MessageRow) -> str:
-        return f'[{format_message_date(remark, self._utc_offset_min)}] "{remark.text}"'
+        return f'[{format_message_date(remark, self._time_zone)}] "{remark.text}"'
 
 
 def _may_concern(withdrawal: MessageRow, instruction: MessageRow) -> bool:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import tzinfo
 from typing import Final
 
 from engram.recall.context.layout.render import format_date
@@ -14,9 +15,9 @@ QUOTE_CHARACTERS_MAX: Final = 200
 """A longer text is not quoted, since a cut might take its value."""
 
 
-def describe_repeats(text: str, first: str, last: str, whens_ms: Sequence[int], utc_offset_min: int) -> str:
+def describe_repeats(text: str, first: str, last: str, whens_ms: Sequence[int], time_zone: tzinfo) -> str:
     """Return the note for a text, given those of the first and the last of its group; these are empty if withheld."""
-    days = [format_date(when_ms, utc_offset_min) for when_ms in whens_ms]
+    days = [format_date(when_ms, time_zone) for when_ms in whens_ms]
     quotes = [
         f'the {name}: "{other}"'
         for name, other in (("first", first), ("last", last))

@@ -5,7 +5,7 @@ forge a heading, a fact or another speaker's message.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from datetime import date, timedelta
+from datetime import UTC, date, timedelta, tzinfo
 from functools import lru_cache
 from typing import Final, NamedTuple, get_args
 
@@ -16,6 +16,7 @@ from engram.recall.text.date_parsing import MINUTE_MS
 from engram.recall.text.terms import WEEKDAYS
 from engram.recall.text.text_cache import cache_by_text
 from engram.util.clock import DAY_MS
+from engram.util.time_zones import find_day_start_ms, to_local_ms
 
 TODAY_HEADING = "Today:"
 CORE_HEADING = "Core memories:"
@@ -94,28 +95,28 @@ def indent_continuation_lines(text: str) -> str:
     return _NEXT_LINE.join(text.splitlines()).replace(_BLANK_LINE, "\n\n")
 
 
-def format_date(at_ms: int, utc_offset_min: int = 0) -> str:
-    """Return the ISO date of a time in the time zone of `utc_offset_min`."""
-    return _format_epoch_day((at_ms + MINUTE_MS * utc_offset_min) // DAY_MS)
+def format_date(at_ms: int, time_zone: tzinfo = UTC) -> str:
+    """Return the ISO date of a time in `time_zone`."""
+    return _format_epoch_day(to_local_ms(at_ms, time_zone) // DAY_MS)
 
 
-def format_weekday_and_date(at_ms: int, utc_offset_min: int = 0) -> str:
+def format_weekday_and_date(at_ms: int, time_zone: tzinfo = UTC) -> str:
     """Return the weekday and the day of a time, as "Friday, 2026-03-20"."""
-    day = format_date(at_ms, utc_offset_min)
+    day = format_date(at_ms, time_zone)
     return f"{WEEKDAYS[date.fromisoformat(day).weekday()].capitalize()}, {day}"
 
 
-def format_summary_prefix(summary: SummaryRow, utc_offset_min: int = 0) -> str:
+def format_summary_prefix(summary: SummaryRow, time_zone: tzinfo = UTC) -> str:
     """Return the prefix of a summary: the day that it is about, or the first and the last."""
-    utc_offset_ms = MINUTE_MS * utc_offset_min
-    first = _format_epoch_day((summary.first_when_ms + utc_offset_ms) // DAY_MS)
-    last = _format_epoch_day((summary.last_when_ms + utc_offset_ms) // DAY_MS)
+    first = _format_epoch_day(to_local_ms(summary.first_when_ms, time_zone) // DAY_MS)
+    last = _format_epoch_day(to_local_ms(summary.last_when_ms, time_zone) // DAY_MS)
     return f"- [{first}] " if first == last else f"- [{first} to {last}] "
 
 
-def find_hours_start(now_ms: int, utc_offset_min: int) -> int:
+def find_hours_start(now_ms: int, time_zone: tzinfo) -> int:
     """Return from when on messages get their time of day. It changes with the date, so a cache loses nothing."""
-    return now_ms - (now_ms + MINUTE_MS * utc_offset_min) % DAY_MS - LAST_EVENING_MS
+    today = date.fromisoformat(format_date(now_ms, time_zone))
+    return find_day_start_ms(today, time_zone) - LAST_EVENING_MS
 
 
 def has_hour(message: MessageRow, hours_from_ms: int | None) -> bool:
@@ -123,9 +124,9 @@ def has_hour(message: MessageRow, hours_from_ms: int | None) -> bool:
     return hours_from_ms is not None and message.when_ms >= hours_from_ms
 
 
-def format_time_of_day(at_ms: int, utc_offset_min: int = 0) -> str:
+def format_time_of_day(at_ms: int, time_zone: tzinfo = UTC) -> str:
     """Return the hour and the minute, as "09:05"."""
-    hours, minutes = divmod((at_ms + MINUTE_MS * utc_offset_min) % DAY_MS // MINUTE_MS, 60)
+    hours, minutes = divmod(to_local_ms(at_ms, time_zone) % DAY_MS // MINUTE_MS, 60)
     return f"{hours:02}:{minutes:02}"
 
 
@@ -136,14 +137,14 @@ def format_reference(key: MessageKey) -> str:
 
 
 def format_memory_prefix(
-    message: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None, *, has_reference: bool = False
+    message: MessageRow, time_zone: tzinfo = UTC, hours_from_ms: int | None = None, *, has_reference: bool = False
 ) -> str:
     """Return the prefix of a memory: its day, perhaps its time and its reference, and its speaker."""
     when_ms = message.when_ms
     if hours_from_ms is not None and when_ms >= hours_from_ms:
-        time = _format_epoch_minute(when_ms // MINUTE_MS + utc_offset_min)
+        time = _format_epoch_minute(to_local_ms(when_ms, time_zone) // MINUTE_MS)
     else:
-        time = _format_epoch_day((when_ms + MINUTE_MS * utc_offset_min) // DAY_MS)
+        time = _format_epoch_day(to_local_ms(when_ms, time_zone) // DAY_MS)
     reference = f" {format_reference(message_key(message))}" if has_reference else ""
     return f"- [{time}{reference}] {format_speaker(message)}: "
 
@@ -154,18 +155,17 @@ def format_continuation_prefix(message: MessageRow) -> str:
 
 
 def is_continuation(
-    message: MessageRow, earlier: MessageRow, utc_offset_min: int = 0, hours_from_ms: int | None = None
+    message: MessageRow, earlier: MessageRow, time_zone: tzinfo = UTC, hours_from_ms: int | None = None
 ) -> bool:
     """Return whether two memories are shown as one: the next message of the session, of the same day."""
     when_ms, earlier_ms = message.when_ms, earlier.when_ms
     if when_ms - earlier_ms > CONTINUATION_MS_MAX and has_hour(message, hours_from_ms):
         return False
-    utc_offset_ms = MINUTE_MS * utc_offset_min
     return (
         message.ordinal == earlier.ordinal + 1
         and message.session_key == earlier.session_key
         and when_ms >= earlier_ms
-        and (when_ms + utc_offset_ms) // DAY_MS == (earlier_ms + utc_offset_ms) // DAY_MS
+        and to_local_ms(when_ms, time_zone) // DAY_MS == to_local_ms(earlier_ms, time_zone) // DAY_MS
     )
 
 
@@ -185,18 +185,18 @@ def format_speaker(message: MessageRow) -> str:
     return name if name and name.lower() not in ROLES else speaker_role(message)
 
 
-def format_message_date(message: MessageRow, utc_offset_min: int = 0) -> str:
+def format_message_date(message: MessageRow, time_zone: tzinfo = UTC) -> str:
     """Return the day on which a message was said."""
-    return format_date(message.when_ms, utc_offset_min)
+    return format_date(message.when_ms, time_zone)
 
 
-def label_day_changes(messages: Sequence[MessageRow], utc_offset_min: int = 0) -> Mapping[int, str]:
+def label_day_changes(messages: Sequence[MessageRow], time_zone: tzinfo = UTC) -> Mapping[int, str]:
     """Return the dates of the messages that begin a day, by ordinal. None stands within an exchange, as results follow their calls."""
     labels: dict[int, str] = {}
     latest: str | None = None
     follows_answer = False
     for message in messages:
-        day, is_assistant = format_message_date(message, utc_offset_min), message.role == "assistant"
+        day, is_assistant = format_message_date(message, time_zone), message.role == "assistant"
         if day != latest and (latest is None or speaker_role(message) == "user" or (is_assistant and follows_answer)):
             labels[message.ordinal] = latest = day
         follows_answer = is_assistant and not _may_call_tools(message)
@@ -217,7 +217,7 @@ def format_timestamp(at_ms: int) -> str:
 
 def build_memories_section(
     messages: Iterable[MessageRow],
-    utc_offset_min: int = 0,
+    time_zone: tzinfo = UTC,
     hours_from_ms: int | None = None,
     *,
     has_references: bool = False,
@@ -226,11 +226,11 @@ def build_memories_section(
     lines: list[Line] = []
     earlier: MessageRow | None = None
     for message in messages:
-        is_continued = earlier is not None and is_continuation(message, earlier, utc_offset_min, hours_from_ms)
+        is_continued = earlier is not None and is_continuation(message, earlier, time_zone, hours_from_ms)
         prefix = (
             format_continuation_prefix(message)
             if is_continued
-            else format_memory_prefix(message, utc_offset_min, hours_from_ms, has_reference=has_references)
+            else format_memory_prefix(message, time_zone, hours_from_ms, has_reference=has_references)
         )
         lines.append((prefix, message.text))
         earlier = message

@@ -5,6 +5,7 @@ put its name into `SectionName`.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from datetime import tzinfo
 from typing import Any, Final, Literal, NamedTuple, get_args
 
 import msgspec
@@ -98,9 +99,9 @@ class _DateLine(NamedTuple):
     """It comes from no entry."""
 
 
-def build_today_section(now_ms: int, utc_offset_min: int, count_tokens: Callable[[str], int]) -> ListSection:
+def build_today_section(now_ms: int, time_zone: tzinfo, count_tokens: Callable[[str], int]) -> ListSection:
     """Return the section with today's weekday and date: a model needs them to read "last Friday" and the dates of memories."""
-    text = format_weekday_and_date(now_ms, utc_offset_min)
+    text = format_weekday_and_date(now_ms, time_zone)
     rows = [_DateLine(text, count_tokens(text))]
     item = Item(id="today", tokens=rows[0].tokens, session_id="", index=0, timestamp=format_timestamp(now_ms))
     return ListSection(

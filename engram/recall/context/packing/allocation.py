@@ -109,7 +109,7 @@ class BudgetAllocation:
         """Return the additional cost of this memory: it is less if the memory continues another one, or is continued."""
         key, ordinal = message_key(message)
         earlier, later = self.memories.get((key, ordinal - 1)), self.memories.get((key, ordinal + 1))
-        clock = self.candidates.utc_offset_min, self.candidates.hours_from_ms
+        clock = self.candidates.time_zone, self.candidates.hours_from_ms
         is_continued = earlier is not None and is_continuation(message, earlier, *clock)
         has_reference = self.candidates.has_memory_tool
         prefix = (

@@ -6,25 +6,27 @@ response come back without reasoning and ids.
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cache, partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block
+from engram.chat_formats.anthropic_blocks import Block, list_parts
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.provider_tools import find_paused_dialect
 from engram.chat_formats.reasoning_fields import is_reasoning_item
 from engram.chat_formats.render import Dialect, Message
-from engram.chat_formats.tool_use import NO_IDS
+from engram.chat_formats.tool_use import NO_IDS, list_result_blocks, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text
-from engram.projections.primary.turns import ends_step
+from engram.projections.primary.turns import ends_step, find_answers, find_turn_starts
 from engram.recall.context.packing.call_ids import add_missing_call_ids
 from engram.recall.context.packing.originals import read_blocks, read_item, replace_original
 
 NO_RESULT: Final = "[no result: this call was interrupted, and may or may not have run]"
+NO_LOOK_UP_RESULT: Final = "[this result is no longer shown]"
 
 _ITEM_ID: Final = re.compile(r"[a-z]{2,4}_[\w-]+")
 """The form of the ids that the Responses API gives to items. It refuses others."""
@@ -73,18 +75,20 @@ def pair_calls_with_results(
     """Return `messages` without what an API would refuse, with results immediately after their calls.
 
     If a result cannot be shown, the user's own text in the same message is kept. With `has_memory_tool`, a look-up
-    needs no result yet.
+    needs no result yet. Without it, the empty result of an earlier turn's look-up counts as none.
     """
     kept = add_missing_call_ids([message for message in messages if message.ordinal not in left_out_ordinals])
     items = {message.ordinal: read_item(message, dialect) for message in kept}
     after_user = {later.ordinal for earlier, later in pairwise(messages) if earlier.role == "user"}
+    find_turn_start = cache(partial(_find_open_turn, messages))
     accepted: list[MessageRow] = []
     groups: list[frozenset[int]] = []
     for step in _match_results_to_calls(kept, items, count_tokens):
+        look_up_ids = {call.call_id for each in step.messages for call in list_look_ups(each)}
         if has_memory_tool:
-            step.pending_call_ids.difference_update(
-                call.call_id for each in step.messages for call in list_look_ups(each)
-            )
+            step.pending_call_ids.difference_update(look_up_ids)
+        elif look_up_ids and step.messages[0].ordinal < find_turn_start():
+            _drop_placeholders(step, look_up_ids)
         if not step.is_response:
             shown = _complete_message(step, count_tokens)
         elif _is_whole_response(step, items, after_user):
@@ -96,6 +100,32 @@ def pair_calls_with_results(
             groups.append(frozenset(message.ordinal for message in shown))
     accepted_ordinals = {message.ordinal for message in accepted}
     return PairedMessages(accepted, groups, [each for each in messages if each.ordinal not in accepted_ordinals])
+
+
+def _find_open_turn(messages: Sequence[MessageRow]) -> int:
+    """Return the ordinal at which it begins. From there on, an empty result may be that of an app's tool of the same name."""
+    return messages[max([0, *find_turn_starts(messages), *find_answers(messages)])].ordinal
+
+
+def _drop_placeholders(step: _Step, look_up_ids: Collection[str | None]) -> None:
+    """An empty result only holds the place of the node's. A model would conclude that nothing was found."""
+    blocks = (block for message in step.results for block in read_blocks(message) if block["type"] == "tool_result")
+    call_ids = {
+        block["tool_use_id"] for block in blocks if block.get("tool_use_id") in look_up_ids and not block.get("content")
+    }
+    step.results[:] = filter(None, [drop_results(message, call_ids) for message in step.results])
+    step.pending_call_ids.update(call_ids)
+
+
+def drop_results(message: MessageRow, call_ids: Collection[str | None]) -> MessageRow | None:
+    """Return a message without the results of some calls; None if it has nothing else."""
+    if read_tool_ids(message).results.isdisjoint(call_ids):
+        return message
+    if not list_result_blocks(message):
+        return None
+    sent = decode(message).sent
+    parts = [part for part in list_parts(sent) if part.get("tool_use_id") not in call_ids]
+    return replace_original(message, {**sent, "content": parts}) if parts else None
 
 
 def _match_results_to_calls(
@@ -171,10 +201,11 @@ def _complete_message(step: _Step, count_tokens: Callable[[str], int]) -> list[M
     if not step.results:
         return [message._replace(original=None)] if message.text else []
     *results, last = step.results
-    call_ids = sorted(step.pending_call_ids)
-    missing = [{"type": "tool_result", "tool_use_id": call_id, "content": NO_RESULT} for call_id in call_ids]
+    look_up_ids = {call.call_id for call in list_look_ups(message)}
+    notices = {each: NO_LOOK_UP_RESULT if each in look_up_ids else NO_RESULT for each in sorted(step.pending_call_ids)}
+    missing = [{"type": "tool_result", "tool_use_id": each, "content": notice} for each, notice in notices.items()]
     original = msgspec.json.encode({"role": "user", "content": [*read_blocks(last), *missing]}).decode()
-    text = "\n".join([last.text, *[NO_RESULT] * len(call_ids)]).lstrip()
+    text = "\n".join([last.text, *notices.values()]).lstrip()
     return [message, *results, last._replace(original=original, text=text, tokens=count_tokens(text))]
 
 

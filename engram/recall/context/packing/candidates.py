@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from datetime import UTC, tzinfo
 from itertools import accumulate, chain, pairwise
 from typing import Final, NamedTuple
 
@@ -84,7 +85,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """What messages cost in addition to their texts, by their ordinals."""
     unpaired: Sequence[MessageRow] = ()
     """Messages that cannot be shown, as their calls or results are missing."""
-    utc_offset_min: int = 0
+    time_zone: tzinfo = UTC
     """Offset of the user's clock from UTC in minutes: days are counted by it."""
     now_ms: int | None = None
     """Messages of the conversation that are of an earlier day get their date."""

@@ -20,6 +20,7 @@ the budget, the allocation is repeated with a smaller one.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from datetime import tzinfo
 from typing import Final, Literal, NamedTuple
 
 import msgspec
@@ -223,7 +224,7 @@ def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) ->
     """Return the section of these memories, with a notice if it has guesses."""
     section = build_memories_section(
         [hit.message for hit in hits],
-        candidates.utc_offset_min,
+        candidates.time_zone,
         candidates.hours_from_ms,
         has_references=candidates.has_memory_tool,
     )
@@ -279,11 +280,11 @@ def _choose_date_labels(
     conversation = [message for message in conversation if not candidates.is_opening(message)]
     if not conversation:
         return NO_DATE_LABELS
-    utc_offset_min = candidates.utc_offset_min
+    time_zone = candidates.time_zone
     latest_ms = max(message.when_ms for message in (*others, *conversation))
-    last_day = format_date(max(latest_ms, candidates.now_ms or latest_ms), utc_offset_min)
-    has_earlier_day = format_date(min(message.when_ms for message in conversation), utc_offset_min) < last_day
-    return label_day_changes(conversation, utc_offset_min) if has_earlier_day else NO_DATE_LABELS
+    last_day = format_date(max(latest_ms, candidates.now_ms or latest_ms), time_zone)
+    has_earlier_day = format_date(min(message.when_ms for message in conversation), time_zone) < last_day
+    return label_day_changes(conversation, time_zone) if has_earlier_day else NO_DATE_LABELS
 
 
 def _build_conversation(
@@ -355,7 +356,7 @@ def _partition_hits(
         for key in allocation.completed
     }
     included |= {key: _add_fold_note(included[key], allocation) for key in candidates.repeats if key in included}
-    return list(order_chronologically(included, candidates.utc_offset_min)), omitted
+    return list(order_chronologically(included, candidates.time_zone)), omitted
 
 
 def _add_fold_note(hit: SearchHit, allocation: BudgetAllocation) -> SearchHit:
@@ -367,7 +368,7 @@ def _add_fold_note(hit: SearchHit, allocation: BudgetAllocation) -> SearchHit:
     return replace(hit, message=message, rules=(*hit.rules, FOLD_RULE))
 
 
-def order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
+def order_chronologically(hits: Mapping[MessageKey, SearchHit], time_zone: tzinfo) -> Iterator[SearchHit]:
     """Yield hits, which are given by message key, oldest first, each followed by its continuations."""
     oldest_first = sorted(
         hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *message_key(hit.message))
@@ -375,11 +376,11 @@ def order_chronologically(hits: Mapping[MessageKey, SearchHit], utc_offset_min: 
     for first in oldest_first:
         key, ordinal = message_key(first.message)
         earlier = hits.get((key, ordinal - 1))
-        if earlier is not None and is_continuation(first.message, earlier.message, utc_offset_min):
+        if earlier is not None and is_continuation(first.message, earlier.message, time_zone):
             continue
         hit: SearchHit | None = first
         while hit is not None:
             yield hit
             ordinal += 1
             later = hits.get((key, ordinal))
-            hit = later if later is not None and is_continuation(later.message, hit.message, utc_offset_min) else None
+            hit = later if later is not None and is_continuation(later.message, hit.message, time_zone) else None

@@ -156,7 +156,7 @@ def explain_candidates(
             + costs.count_prefix(
                 prefixes.get(
                     message_key(hit.message),
-                    format_memory_prefix(hit.message, candidates.utc_offset_min),
+                    format_memory_prefix(hit.message, candidates.time_zone),
                 )
             ),
             tokens_left=tokens_left,

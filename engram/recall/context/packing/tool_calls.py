@@ -10,12 +10,13 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from engram.chat_formats.anthropic_blocks import has_unbound_thinking, parse_call_arguments, strip_thinking
+from engram.chat_formats.anthropic_blocks import parse_call_arguments
 from engram.chat_formats.decoding import decode
 from engram.chat_formats.look_ups import list_look_ups
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.reasoning_fields import is_reasoning_item, strip_all_reasoning
 from engram.chat_formats.render import Dialect, Message, restore_sanitized
+from engram.chat_formats.thinking import THINKING_HINT, has_unbound_thinking, strip_thinking
 from engram.chat_formats.tool_use import list_argument_fields, read_tool_ids
 from engram.projections.primary.rows import MessageRow
 from engram.projections.primary.speaker_role import has_user_text, speaker_role
@@ -37,8 +38,6 @@ _DATA_URL: Final = re.compile(r'"data:[^",]{0,200};base64,[A-Za-z0-9+/=_-]*"')
 _SIGNATURE: Final = re.compile(r'"[A-Za-z0-9+/=_-]{500,}"')
 _SIGNATURE_IN_ID: Final = re.compile(r'("[\w-]{0,100}?)__thought__[A-Za-z0-9+/=_-]+(?=")')
 """LiteLLM appends a copy of Gemini's signature to the id of a call. The model does not get that copy."""
-
-_THINKING: Final = re.compile('"(?:thinking"|redacted_thinking"|anthropic-claude)')
 
 LOOK_UP_TOKENS: Final = 36
 """The JSON of a result without its id, and a notice of up to 16 tokens."""
@@ -134,7 +133,7 @@ def _strip_reasoning(message: MessageRow) -> MessageRow:
 
 def has_thinking(message: MessageRow) -> bool:
     """Return whether a message may have thinking that counts only in its turn."""
-    return message.role == "assistant" and _THINKING.search(message.original or "") is not None
+    return message.role == "assistant" and THINKING_HINT.search(message.original or "") is not None
 
 
 def drop_thinking(message: MessageRow) -> MessageRow:

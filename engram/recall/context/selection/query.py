@@ -6,6 +6,7 @@ A question about a period that the lexicon has translated gets that period's mes
 import math
 import re
 from collections.abc import Sequence
+from datetime import tzinfo
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -140,11 +141,11 @@ class _QueriedPeriod(NamedTuple):
 
 
 def build_context_query(
-    query: str | None, messages: Sequence[MessageRow], before: Sequence[MessageRow], now_ms: int, utc_offset_min: int
+    query: str | None, messages: Sequence[MessageRow], before: Sequence[MessageRow], now_ms: int, time_zone: tzinfo
 ) -> ContextQuery | None:
     """Return the search query: `query`, else the last of `messages`, which follow those `before`; None if there is nothing to search for.
 
-    Times are relative to `now_ms`, in the time zone of `utc_offset_min`.
+    Times are relative to `now_ms`, in `time_zone`.
     """
     if query is not None and query.strip():
         text, question_message = query, None
@@ -156,7 +157,7 @@ def build_context_query(
         return None
     is_about_writer, is_reply = is_about_author(text), is_mere_reply(text)
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
-    period = _find_queried_period(text, now_ms, utc_offset_min, is_query=question_message is None)
+    period = _find_queried_period(text, now_ms, time_zone, is_query=question_message is None)
     is_only_period = bool(period.spans) and not period.is_translated
     conversation = (*messages, *before)
     names_subject = _names_subject(text)
@@ -255,24 +256,24 @@ def _is_vague(text: str, specificity_score: float) -> bool:
     )
 
 
-def _find_queried_period(text: str, now_ms: int, utc_offset_min: int, *, is_query: bool) -> _QueriedPeriod:
+def _find_queried_period(text: str, now_ms: int, time_zone: tzinfo, *, is_query: bool) -> _QueriedPeriod:
     """Return the times of the first sentence that asks about little else than a time, and the word for its subject."""
     for sentence in _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ():
-        parsed = date_parsing.parse_times_loosely(sentence, now_ms, utc_offset_min)
+        parsed = date_parsing.parse_times_loosely(sentence, now_ms, time_zone)
         if parsed.spans and _is_about_period(sentence, parsed, now_ms, is_query=is_query):
             word = max(split_words(parsed.rest), key=compute_specificity, default="")
             # "What did I tell you yesterday?" asks for the whole conversation, whatever its verb is.
             subject = word if compute_specificity(word) and not is_about_addressee(sentence) else None
             return _QueriedPeriod(parsed.spans, subject, is_translated=has_non_latin_letters(sentence))
-        if translate_roughly(text) and (spans := _find_period_in_translation(sentence, now_ms, utc_offset_min)):
+        if translate_roughly(text) and (spans := _find_period_in_translation(sentence, now_ms, time_zone)):
             return _QueriedPeriod(spans, is_translated=True)
     return _QueriedPeriod()
 
 
-def _find_period_in_translation(sentence: str, now_ms: int, utc_offset_min: int) -> Sequence[TimeSpan]:
-    parsed = date_parsing.parse_times(sentence, now_ms, utc_offset_min)
+def _find_period_in_translation(sentence: str, now_ms: int, time_zone: tzinfo) -> Sequence[TimeSpan]:
+    parsed = date_parsing.parse_times(sentence, now_ms, time_zone)
     if not parsed.spans:
-        parsed = date_parsing.parse_times_loosely(translate_weekdays(sentence.lower()), now_ms, utc_offset_min)
+        parsed = date_parsing.parse_times_loosely(translate_weekdays(sentence.lower()), now_ms, time_zone)
     if not (parsed.spans and has_question_clause(sentence)):
         return ()
     parsed = parsed._replace(rest=translate_roughly(parsed.rest) or parsed.rest)

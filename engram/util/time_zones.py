@@ -1,0 +1,57 @@
+"""Local times of a user. Under daylight saving a zone's offset depends on the moment, so none is passed around."""
+
+from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from functools import cache
+from typing import Final
+from zoneinfo import ZoneInfo, available_timezones
+
+from engram.errors import InvalidError
+from engram.util.clock import DAY_MS, EPOCH
+
+_MILLISECOND: Final = timedelta(milliseconds=1)
+
+_FIRST_MS: Final = (datetime(1, 1, 3, tzinfo=UTC) - EPOCH) // _MILLISECOND
+_LAST_MS: Final = (datetime(9999, 12, 29, tzinfo=UTC) - EPOCH) // _MILLISECOND
+"""Beyond these, `datetime` may not hold the local time."""
+
+
+@cache
+def load_time_zone(name: str) -> tzinfo:
+    """Return the zone with an IANA name, which may read files. Caches rely on getting the same object each time.
+
+    Raises:
+        InvalidError: The name is unknown.
+    """
+    if name not in _list_names():
+        raise InvalidError(f"time_zone is {name[:64]!r}; it takes an IANA name such as 'Europe/Berlin'")
+    return ZoneInfo(name)
+
+
+@cache
+def _list_names() -> set[str]:
+    return available_timezones() - {"localtime"}  # that would be the node's own
+
+
+def make_fixed_zone(offset_min: int) -> tzinfo:
+    """Return a zone that is always so many minutes ahead of UTC."""
+    return timezone(timedelta(minutes=offset_min))
+
+
+def to_local_ms(at_ms: int, time_zone: tzinfo) -> int:
+    """Return what the zone's clocks show at a moment, in milliseconds since they showed 1970-01-01 00:00."""
+    if time_zone is UTC:
+        return at_ms
+    moment = EPOCH + min(max(at_ms, _FIRST_MS), _LAST_MS) * _MILLISECOND
+    return at_ms + (moment.astimezone(time_zone).utcoffset() or timedelta()) // _MILLISECOND
+
+
+def find_day_start_ms(day: date, time_zone: tzinfo) -> int:
+    """Return the moment at which a day begins."""
+    return (datetime.combine(day, time(), time_zone) - EPOCH) // _MILLISECOND
+
+
+def find_day_end_ms(day: date, time_zone: tzinfo) -> int:
+    """Return the first moment after a day, which may have 23 or 25 hours."""
+    if day == date.max:
+        return find_day_start_ms(day, time_zone) + DAY_MS
+    return find_day_start_ms(day + timedelta(days=1), time_zone)
