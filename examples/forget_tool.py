@@ -15,6 +15,7 @@ from openai.types.chat import ChatCompletionFunctionToolParam
 
 from engram_client import Engram, InvalidError, User
 
+# From GPT-5.6 on, tools need the Responses API, as in look_ups.py.
 MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 
 FORGET_TOOL: ChatCompletionFunctionToolParam = {

@@ -16,6 +16,7 @@ from openai.types.chat import ChatCompletionFunctionToolParam
 
 from engram_client import MEMORY_TOOL, Engram, Session
 
+# From GPT-5.6 on, tools need the Responses API, as in look_ups.py.
 MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 
 TOOLS: list[ChatCompletionFunctionToolParam] = [

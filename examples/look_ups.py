@@ -1,10 +1,8 @@
 """A chat in which the model can search the memory.
 
-    engram serve                                     in one terminal
-    pip install openai engram-py                     in another, with OPENAI_API_KEY set
-    python examples/look_ups.py
-
-Any server that speaks OpenAI's protocol will do: OPENAI_BASE_URL names it, and MODEL its model.
+engram serve                                     in one terminal
+pip install openai engram-py                     in another, with OPENAI_API_KEY set
+python examples/look_ups.py
 """
 
 import os
@@ -14,17 +12,17 @@ from openai import OpenAI
 
 from engram_client import Engram, Session
 
-MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
+MODEL = os.environ.get("MODEL", "gpt-6-luna")
 
 
 def answer(chat: Session, model: OpenAI, question: str) -> str:
     """Answer, after any look-ups that the model makes."""
     chat.add(question)
     while True:
-        reply = model.chat.completions.create(model=MODEL, **chat.prompt(memory_tool=True)).choices[0].message
-        chat.add_all([reply])
-        if not reply.tool_calls:
-            return reply.content or ""
+        response = model.responses.create(model=MODEL, **chat.prompt("responses", memory_tool=True))
+        chat.add_all(response.output)
+        if not any(item.type == "function_call" for item in response.output):
+            return str(response.output_text)
 
 
 if __name__ == "__main__":

@@ -11,16 +11,16 @@ import os
 from agents import Agent, Runner
 
 from engram_client import AsyncEngram
-from engram_client.openai_agents import EngramSession
+from engram_client.openai_agents import EngramSession, with_memory_tool
 
-MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
+MODEL = os.environ.get("MODEL", "gpt-6-luna")
 
 
 async def answer(client: AsyncEngram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = EngramSession(f"ann-{day}", client, user_id="ann")
-    agent = Agent(name="Friend", model=MODEL, instructions="Answer briefly.")
-    result = await Runner.run(agent, question, **session.with_prompt(max_tokens=16_000, memory_tool=True))
+    agent = Agent(name="Friend", model=MODEL, instructions="Answer briefly.", tools=with_memory_tool())
+    result = await Runner.run(agent, question, **session.with_prompt(max_tokens=16_000))
     return str(result.final_output)
 
 

@@ -1,4 +1,4 @@
-"""Memory and a budget for LangChain's agents: `create_agent(model, tools, middleware=[EngramMiddleware(session)])`.
+"""Memory and a budget for LangChain's agents: `create_agent(model, tools, middleware=EngramMiddleware(session).around())`.
 
 * A step is stored before the next call of the model, or at the run's end. If the run fails before that, only a
   checkpointer has it. Later changes to a stored message are not seen.
@@ -10,7 +10,8 @@
 * Thinking and a provider's own blocks are sent back only with tool calls, while the agent's state has them.
 * A question that never reaches this middleware's call of the model counts as rejected, also if a cache that is listed
   earlier answers it. `EngramChatMessageHistory` still has it, but prompts and searches do not.
-* A guardrail that raises an error looks like a crash: what a checkpointer then keeps is stored in the next run.
+* A guardrail that raises an error looks like a crash. If a checkpointer then keeps a question that never reached the
+  model, or a final answer, the next run counts it as rejected, and logs a warning.
 """
 
 import asyncio
@@ -25,16 +26,17 @@ from typing import Annotated, Any, Final, Unpack
 
 from langchain.agents.middleware import AgentMiddleware, AgentState, ModelRequest, ModelResponse
 from langchain.agents.middleware.types import PrivateStateAttr
-from langchain_core.messages import BaseMessage, SystemMessage
+from langchain_core.messages import AIMessage, BaseMessage, SystemMessage
 from langgraph.runtime import Runtime
 
 from engram_client import run_system
 from engram_client.chat_history import ChatHistory, Json
 from engram_client.client_types import check_client_type
 from engram_client.errors import ConflictError, NotFoundError
+from engram_client.framework_look_ups import explain_placeholders
 from engram_client.framework_messages import WITHHELD_TEXT
-from engram_client.langchain_cache import convert_markers, is_claude, keep_markers_valid, mark_end
-from engram_client.langchain_look_ups import PlaceholderTool, accept_broken_look_ups, offer_memory_tool
+from engram_client.langchain_cache import choose_marker_form, convert_markers, enable_caching, mark_end
+from engram_client.langchain_look_ups import PlaceholderTool, accept_broken_look_ups, has_memory_tool, offer_memory_tool
 from engram_client.langchain_messages import (
     FRAMEWORK,
     decode_entry,
@@ -43,7 +45,7 @@ from engram_client.langchain_messages import (
     encode_run_system,
     encode_withheld,
 )
-from engram_client.prompt_options import PromptOptions, check_prompt_options
+from engram_client.prompt_options import PromptOptions, check_prompt_options, resolve_prompt_options
 from engram_client.synchronous.session import Session
 from engram_client.wire import MessageView
 
@@ -51,6 +53,8 @@ _COMPARED_MESSAGES_MAX: Final = 50
 
 _OPEN_RUNS_MAX: Final = 10_000
 """A run that fails never says that it has ended."""
+
+_HOOKS_VARIABLE: Final = "middleware_w_after_agent"
 
 _logger = logging.getLogger("engram_client")
 
@@ -60,6 +64,8 @@ class EngramState(AgentState[Any]):
 
     engram_stored_until: Annotated[str | None, PrivateStateAttr]
     """The id of the last run's last message. A deleted session knows no ids, and must not be filled again from a checkpoint."""
+    engram_open_input: Annotated[str | None, PrivateStateAttr]
+    """The id of the last message of a run's input, until that run has ended."""
 
 
 class EngramMiddleware(AgentMiddleware[EngramState, Any]):
@@ -83,11 +89,31 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         """For each question that has passed the guardrails, the ids of the stored system messages that its run needs."""
         self._lock = Lock()
 
+    def around(self, *others: AgentMiddleware[Any, Any]) -> list[AgentMiddleware[Any, Any]]:
+        """Return the `middleware` of an agent, with guardrails, fallbacks and others between two parts of this one.
+
+        The first part stores the answer after they have checked it. The last builds the prompt for the model that they chose.
+        """
+        return [EngramRecorder(self), *others, EngramPrompt(self)]
+
     @property
     def name(self) -> str:
-        """The class's name. `create_agent` reads it before it connects the hooks, and offers no other moment to order them."""
+        """The class's name. `create_agent` reads it before it connects the hooks: without `around`, the only moment to order them."""
         _run_after_other_hooks(self)
         return type(self).__name__
+
+    def before_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Keep out of prompts what a checkpoint has of a run that a guardrail may have stopped with an error."""
+        messages = state["messages"]
+        update = {"engram_open_input": messages[-1].id if messages else None}
+        if failed := _cut_after_failed_run(messages, state.get("engram_open_input")):
+            self._store_run(self._find_session(runtime), failed, state.get("engram_stored_until"), has_failed=True)
+            update["engram_stored_until"] = failed[-1].id
+        return update
+
+    async def abefore_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Do the same in a thread."""
+        return await asyncio.to_thread(self.before_agent, state, runtime)
 
     def wrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
@@ -103,24 +129,30 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
 
     def after_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
         """Store the final answer."""
-        session = self._find_session(runtime)
         messages = state["messages"]
-        stored_until = state.get("engram_stored_until")
-        new = _find_new_messages(session, messages, stored_until)
-        key = _derive_run_key(session, messages)
-        encoded = _encode_new_messages(session, messages, new, stored_until)
-        if key not in self._open_runs:
-            for position in _find_last_question(new):
-                _logger.info("message %r did not reach the model, and is kept out of prompts", new[position].id)
-                encoded[position] = encode_withheld(new[position])
-        _store_messages(session, encoded)
-        with self._lock:
-            self._open_runs.pop(key, None)
-        return {"engram_stored_until": messages[-1].id if messages else None}
+        self._store_run(self._find_session(runtime), messages, state.get("engram_stored_until"), has_failed=False)
+        return {"engram_stored_until": messages[-1].id if messages else None, "engram_open_input": None}
 
     async def aafter_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
         """Store the final answer."""
         return await asyncio.to_thread(self.after_agent, state, runtime)
+
+    def _store_run(
+        self, session: Session, messages: Sequence[BaseMessage], stored_until: object, *, has_failed: bool
+    ) -> None:
+        new = _find_new_messages(session, messages, stored_until)
+        key = _derive_run_key(session, messages)
+        encoded = _encode_new_messages(session, messages, new, stored_until)
+        rejected = [] if key in self._open_runs else _find_last_question(new)
+        if has_failed and new and isinstance(new[-1], AIMessage) and not new[-1].tool_calls:
+            rejected.append(len(new) - 1)
+        for position in rejected:
+            level = logging.WARNING if has_failed else logging.INFO
+            _logger.log(level, "message %r counts as rejected, and is kept out of prompts", new[position].id)
+            encoded[position] = encode_withheld(new[position])
+        _store_messages(session, encoded)
+        with self._lock:
+            self._open_runs.pop(key, None)
 
     def _accept(self, response: ModelResponse[Any]) -> ModelResponse[Any]:
         return accept_broken_look_ups(response) if self._options.get("memory_tool") else response
@@ -156,14 +188,16 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
         self, request: ModelRequest[Any], session: Session, of_run: Sequence[BaseMessage]
     ) -> ModelRequest[Any]:
         own_system: list[Any] = [each for each in (request.system_message, *of_run) if each and each.text]
-        options = self._options.copy()
-        marks_for_claude = is_claude(request.model) and options.get("cache_markers") is not False
-        if marks_for_claude:
-            options["cache_markers"] = True
+        options = resolve_prompt_options(self._options, request.runtime)
+        form = choose_marker_form(request.model, cache_markers=options.get("cache_markers"))
+        marks_for_claude = form in {"anthropic", "bedrock"}
+        options["cache_markers"] = marks_for_claude or form == "openai"
         prompt = session.prompt(system="\n\n".join(each.text for each in own_system) or None, **options)
+        turns = prompt["messages"]
         if options.get("memory_tool"):
-            request = offer_memory_tool(request, prompt.pop("tools", ()))
-        turns = prompt.pop("messages")
+            request = offer_memory_tool(request, prompt.get("tools", ()))
+        elif not has_memory_tool(request):
+            turns = explain_placeholders(turns)
         messages: list[Any] = decode_turns(convert_markers(turns) if marks_for_claude else turns, request.messages)
         system = messages.pop(0) if isinstance(messages[0], SystemMessage) else None
         if system and own_system and system.text == own_system[0].text:  # it may have the app's cache marker
@@ -172,9 +206,53 @@ class EngramMiddleware(AgentMiddleware[EngramState, Any]):
             elif not options.get("cache_markers"):
                 system = own_system[0]
         request = request.override(system_message=system, messages=messages)
-        if marks_for_claude:
-            return keep_markers_valid(request)
-        return request.override(model_settings={**prompt, **request.model_settings})
+        return enable_caching(request, form) if form else request
+
+
+class EngramRecorder(AgentMiddleware[EngramState, Any]):
+    """The first part of `around`. LangChain runs the first middleware's `after_agent` last."""
+
+    def __init__(self, memory: EngramMiddleware) -> None:
+        super().__init__()
+        self.state_schema = memory.state_schema
+        self._memory = memory
+
+    def before_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Note that a run has begun."""
+        return self._memory.before_agent(state, runtime)
+
+    async def abefore_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Note that a run has begun."""
+        return await self._memory.abefore_agent(state, runtime)
+
+    def after_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Store the final answer."""
+        return self._memory.after_agent(state, runtime)
+
+    async def aafter_agent(self, state: EngramState, runtime: Runtime[Any]) -> dict[str, Any]:
+        """Store the final answer."""
+        return await self._memory.aafter_agent(state, runtime)
+
+
+class EngramPrompt(AgentMiddleware[EngramState, Any]):
+    """The last part of `around`."""
+
+    def __init__(self, memory: EngramMiddleware) -> None:
+        super().__init__()
+        self.tools = getattr(memory, "tools", [])
+        self._memory = memory
+
+    def wrap_model_call(
+        self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
+    ) -> ModelResponse[Any]:
+        """Call the model with the prompt."""
+        return self._memory.wrap_model_call(request, handler)
+
+    async def awrap_model_call(
+        self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
+    ) -> ModelResponse[Any]:
+        """Call the model with the prompt."""
+        return await self._memory.awrap_model_call(request, handler)
 
 
 def _run_after_other_hooks(middleware: EngramMiddleware) -> None:
@@ -184,9 +262,26 @@ def _run_after_other_hooks(middleware: EngramMiddleware) -> None:
     """
     frame = inspect.currentframe()
     while frame := frame and frame.f_back:
-        if frame.f_code.co_name == "create_agent":
-            frame.f_locals.get("middleware_w_after_agent", []).sort(key=lambda each: each is not middleware)
-            return
+        code = frame.f_code
+        if code.co_name != "create_agent" or not frame.f_globals.get("__name__", "").startswith("langchain."):
+            continue
+        if _HOOKS_VARIABLE in {*code.co_varnames, *code.co_cellvars}:
+            frame.f_locals.get(_HOOKS_VARIABLE, []).sort(key=lambda each: each is not middleware)
+        elif next(iter(frame.f_locals.get("middleware", ())), None) is not middleware:
+            raise RuntimeError(
+                "in this version of LangChain, EngramMiddleware would store an answer before other middleware has "
+                "checked it: pass middleware=memory.around(*others)"
+            )
+        return
+
+
+def _cut_after_failed_run(messages: Sequence[BaseMessage], input_id: str | None) -> Sequence[BaseMessage]:
+    """Return the messages before a new run's question; none if the last run has ended, or is only tried again."""
+    ids = [message.id for message in messages]
+    if input_id is None or input_id not in ids:
+        return ()
+    later = range(ids.index(input_id) + 1, len(messages))
+    return messages[: next((position for position in later if messages[position].type in {"human", "system"}), 0)]
 
 
 def _check_session(session: object) -> Session:

@@ -10,9 +10,8 @@ from langchain_core.messages.tool import tool_call
 from langchain_core.tools import BaseTool
 
 from engram_client.chat_history import Json
-from engram_client.framework_look_ups import check_tool_names, extract_function
-from engram_client.langchain_cache import is_claude
-from engram_client.prompt import MEMORY_TOOL
+from engram_client.framework_look_ups import check_tool_names
+from engram_client.prompt import MEMORY_TOOL, relax_function
 
 _UNPARSED_FIELD: Final = "input"
 """A node reads a call with only this argument as one with broken JSON."""
@@ -35,8 +34,15 @@ def offer_memory_tool(request: ModelRequest[Any], definitions: Sequence[Json]) -
     """Return the request with a prompt's tools, which are none once it has closed the tool."""
     own_tools = [tool for tool in request.tools if not isinstance(tool, PlaceholderTool)]
     check_tool_names(map(_get_name, own_tools))
-    functions = [extract_function(each, is_for_claude=is_claude(request.model)) for each in definitions]
+    functions = [each["function"] for each in definitions]
+    if not (own_tools and all(map(_is_strict, own_tools))):  # LangChain makes all strict where it needs to
+        functions = list(map(relax_function, functions))
     return request.override(tools=[*functions, *own_tools])
+
+
+def has_memory_tool(request: ModelRequest[Any]) -> bool:
+    """Return whether a request has a tool of that name, engram's or the app's."""
+    return MEMORY_TOOL in map(_get_name, request.tools)
 
 
 def accept_broken_look_ups(response: ModelResponse[Any]) -> ModelResponse[Any]:
@@ -57,3 +63,7 @@ def _accept_broken_calls(reply: BaseMessage) -> BaseMessage:
 
 def _get_name(tool: Any) -> object:
     return tool.get("function", tool).get("name") if isinstance(tool, dict) else tool.name
+
+
+def _is_strict(tool: object) -> bool:
+    return isinstance(tool, dict) and bool(tool.get("function", tool).get("strict"))

@@ -4,6 +4,7 @@ A prompt is in the format of Chat Completions, which LangChain translates for ev
 fields that the node counts. If the prompt has them, and the reply is unchanged, the model gets LangChain's own message back.
 """
 
+from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final
@@ -22,6 +23,7 @@ from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX, WITHHELD_TEXT, wrap_framework_message
 from engram_client.http.call import encode_json
 from engram_client.langchain_blocks import decode_block, encode_block
+from engram_client.model_families import build_thinking_fields
 from engram_client.run_system import mark_run_system
 from engram_client.wire import Role
 
@@ -88,8 +90,9 @@ def encode_run_system(message: BaseMessage) -> list[Json]:
 
 
 def encode_withheld(message: BaseMessage) -> list[Json]:
-    """Return the engram messages for a question that only LangChain's history shows. Its own id stays free for a retry."""
-    pieces = to_engram_messages(FRAMEWORK, message_to_dict(message), role="user", text=WITHHELD_TEXT)
+    """Return the engram messages for one that only LangChain's history shows. Its own id stays free for a retry."""
+    role = ROLES.get(message.type, "assistant")
+    pieces = to_engram_messages(FRAMEWORK, message_to_dict(message), role=role, text=WITHHELD_TEXT)
     return [
         {**piece, "id": f"{derive_message_id(message)}#held{number}", "private": True}
         for number, piece in enumerate(pieces)
@@ -110,18 +113,17 @@ def _build_thinking_fields(reply: BaseMessage) -> Json:
     blocks = _list_other_blocks(reply)
     if extras:
         blocks.append(extras)
-    if blocks:
-        # Claude's thinking is valid only after an unchanged prompt, and the node knows it by this field.
-        if reply.response_metadata.get("model_provider") == "anthropic":
-            fields["thinking_blocks"] = list(map(_to_claude_block, blocks))
-        else:
-            fields["reasoning_items"] = blocks
-    return fields
+    names = map(reply.response_metadata.get, ("model_provider", "model_name"))
+    return fields | build_thinking_fields(blocks, _to_claude_block, *names)
 
 
 def _to_claude_block(block: Json) -> Json:
-    """Return Claude's thinking in its own form, also if LangChain has made a standard block of it."""
+    """Return Claude's thinking in its own form, also if it is Bedrock's block, or a standard one of LangChain."""
     match block:
+        case {"reasoning_content": {"signature": signature, **rest}}:
+            return {"type": "thinking", "thinking": rest.get("text", ""), "signature": signature}
+        case {"reasoning_content": {"redacted_content": data}} | {"extras": {"redacted_content": data}}:
+            return {"type": "redacted_thinking", "data": b64encode(data).decode() if isinstance(data, bytes) else data}
         case {"type": "reasoning", "extras": {"signature": signature}}:
             return {"type": "thinking", "thinking": block.get("reasoning", ""), "signature": signature}
         case _:

@@ -8,7 +8,7 @@ A message with over 1 MiB of text is refused, whereas the other adapters split i
 Under `with_prompt`, the SDK does not load the history, so `to_input_list()` has only the current run. Of an agent that
 runs as a tool, only the result is stored. Reasoning that was stored without `with_prompt` is not sent back.
 
-With `memory_tool=True`, each agent of the run can call `search_memory`, except one that runs as a tool. A look-up takes
+An agent with `tools=with_memory_tool(...)` can call `search_memory`, unless it runs as a tool. A look-up takes
 a turn, and resets `tool_choice` like any call. A function in `tool_use_behavior` sees it, with an empty output.
 
 Input that a guardrail rejects under `with_prompt` is erased, so its ids cannot be used again. If that fails, as with a key
@@ -27,9 +27,12 @@ from agents.memory.session_settings import SessionSettings, coerce_session_setti
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.client_types import check_client_type
 from engram_client.compacted_history import CompactedHistory
+from engram_client.openai_agents_look_ups import with_memory_tool
 from engram_client.openai_agents_run import PromptedRun, RunArguments
 from engram_client.prompt_options import PromptOptions, check_prompt_options
 from engram_client.wire import MessageView
+
+__all__ = ["EngramSession", "with_memory_tool"]
 
 RESERVED_FIELDS: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
 """Fields of an item that have another meaning for a node. They are stored in `data`, together with the fields that are null."""
@@ -75,8 +78,8 @@ class EngramSession:
             ValueError: `run_config` has its own way to choose the model's input.
         """
         check_prompt_options(options)
-        run = PromptedRun(self, self.memory, _item_to_message, _message_to_item, options)
-        return run.build_arguments(run_config or RunConfig())
+        run = PromptedRun(self, self.memory, _item_to_message, _message_to_item, options, run_config or RunConfig())
+        return run.build_arguments()
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
         """Return the newest items, or all, oldest first."""

@@ -12,19 +12,21 @@ from itertools import groupby, takewhile
 from secrets import token_hex
 from typing import Any, Final, TypedDict
 
-from agents import Handoff, InputGuardrailResult, InputGuardrailTripwireTriggered, ModelSettings, RunConfig
+from agents import Agent, Handoff, InputGuardrailResult, InputGuardrailTripwireTriggered, ModelSettings, RunConfig
 from agents.memory import Session, await_session_mutation
 from agents.memory.session_settings import SessionSettings
 from agents.models.fake_id import FAKE_RESPONSES_ID
 from agents.run import CallModelData, ModelInputData
 
+from engram_client import openai_agents_claude as claude
 from engram_client import run_system
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.errors import EngramError
+from engram_client.framework_look_ups import explain_placeholders
 from engram_client.framework_messages import WITHHELD_TEXT
-from engram_client.openai_agents_guardrails import Check, WatchedGuardrails, Watcher
-from engram_client.openai_agents_look_ups import offer_memory_tool
-from engram_client.prompt_options import PromptOptions
+from engram_client.openai_agents_guardrails import Check, WatchedGuardrails
+from engram_client.openai_agents_look_ups import add_tool_to_step, has_memory_tool, has_own_search, uses_memory_tool
+from engram_client.prompt_options import PromptOptions, resolve_prompt_options
 from engram_client.wire import MessageView
 
 Item = Mapping[str, Any]
@@ -72,7 +74,9 @@ class PromptedRun:
         to_message: Callable[[Item], Item],
         to_item: Callable[[MessageView], Item | None],
         options: PromptOptions,
+        config: RunConfig,
     ) -> None:
+        _check_config(config)
         self.session_id = history.session_id
         self.session_settings: SessionSettings | None = None
         self._history = history
@@ -91,23 +95,19 @@ class PromptedRun:
         self._input: Sequence[Item] = ()
         self._input_ids: Sequence[str] = ()
         self._unanswered: Sequence[Sequence[MessageView]] = ()
-        self._is_awaiting_guardrails = False
+        self._config = config
+        self._guardrails = WatchedGuardrails(config.input_guardrails or (), self._check_input)
         self._rejection: InputGuardrailResult | None = None
         self._writing = asyncio.Lock()
 
-    def build_arguments(self, config: RunConfig) -> RunArguments:
-        """Return the runner's arguments, with a copy of `config` that has the hooks."""
-        if not isinstance(config, RunConfig):
-            raise TypeError(f"run_config is {config!r:.200}; it takes a RunConfig")
-        for name in _REFUSED_SETTINGS:
-            if getattr(config, name):
-                raise ValueError(f"run_config has {name}, which with_prompt would undo: use only one of them")
+    def build_arguments(self) -> RunArguments:
+        """Return the runner's arguments, with a copy of the app's `RunConfig` that has the hooks."""
         config = replace(
-            config,
+            self._config,
             call_model_input_filter=self._build_model_input,
             session_input_callback=self._begin_run,
             session_settings=SessionSettings(limit=0),
-            input_guardrails=WatchedGuardrails(config.input_guardrails or (), self._find_watcher),
+            input_guardrails=self._guardrails,
         )
         if self._options.get("cache_markers"):
             caching = ModelSettings(prompt_cache_options={"mode": "explicit"})
@@ -145,7 +145,7 @@ class PromptedRun:
         self._unstored_input = new_items
         self._is_input_stored_early = False
         self._input_ids = ()
-        self._is_awaiting_guardrails = True
+        self._guardrails.begin_run()
         self._rejection = None
         self._writing = asyncio.Lock()  # the last run may have had another event loop
         return new_items
@@ -204,13 +204,6 @@ class PromptedRun:
             async with self._writing:  # an earlier error would cancel the erasure
                 raise InputGuardrailTripwireTriggered(rejection)
 
-    def _find_watcher(self) -> Watcher | None:
-        """An agent that runs as a tool inherits the guardrails' list, but its input is not this session's."""
-        if not self._is_awaiting_guardrails:
-            return None
-        self._is_awaiting_guardrails = False
-        return self._check_input
-
     async def _check_input(self, check: Check, run_input: Any) -> InputGuardrailResult:
         """Check the run's input, and that of failed runs, which the model would answer with it."""
         result = await check(run_input)
@@ -253,30 +246,47 @@ class PromptedRun:
 
     async def _build_model_input(self, call: CallModelData[Any]) -> ModelInputData:
         if not (self._is_first_call or await self._is_own_call(call)):
-            return call.model_data
+            return replace(call.model_data, input=_explain_look_ups(call.agent, call.model_data.input))
         self._is_first_call = False
         self._agent = call.agent
         self._first_items = call.model_data.input[:1]
         _refuse_handoff_filters(call.agent.handoffs)
+        self._guardrails.check_seen(call.agent)
         if self._unstored_input:
             await self._store(self._unstored_input)
             self._is_input_stored_early = True
-        if self._is_awaiting_guardrails and call.agent.input_guardrails:
-            _logger.warning("with_prompt cannot see this run's guardrails, so input that they reject stays stored")
         if self._system_texts is None:  # a resumed run
             self._system_texts = self._list_system_texts(await self._read_both_ends(), ())
         system = "\n\n".join(filter(None, [call.model_data.instructions, *self._system_texts]))
         await self._stop_if_rejected(call.model_data.input)
-        prompt = await self._memory.prompt("responses", system=system or None, **self._options)
+        items = await self._read_prompt(call, system)
         await self._stop_if_rejected(call.model_data.input)
-        if self._options.get("memory_tool"):
-            offer_memory_tool(call.agent, prompt)
-        items = list(map(_restore_item_id, prompt["input"]))
         match items:
             case [{"role": "system", "content": str(instructions)}, *conversation]:
                 return ModelInputData(conversation, instructions)
             case _:  # instructions cannot have a cache marker
                 return ModelInputData(items, None)
+
+    async def _read_prompt(self, call: CallModelData[Any], system: str) -> list[Any]:
+        agent = call.agent
+        options = resolve_prompt_options(self._options, call.context)
+        options["memory_tool"] = uses_memory_tool(agent, option=options.get("memory_tool"))
+        is_for_claude = claude.calls_claude(agent, self._config)
+        if is_for_claude and options.get("cache_markers") is None:
+            options["cache_markers"] = not claude.sets_own_markers(agent, self._config)
+        prompt = await self._memory.prompt("responses", system=system or None, **options)
+        items = list(map(_restore_item_id, prompt["input"]))
+        if is_for_claude:
+            items = claude.move_marker_to_question(items)
+        if not options["memory_tool"]:
+            return _explain_look_ups(agent, items)
+        if has_memory_tool(agent):
+            return items
+        # The runner resets `tool_choice` after any call, so a closed tool is left out instead.
+        if prompt.get("tool_choice") == "none":
+            return claude.drop_thinking(items)
+        add_tool_to_step(prompt["tools"][0])
+        return items
 
     async def _is_own_call(self, call: CallModelData[Any]) -> bool:
         """Return whether the input continues this session. An agent that runs as a tool inherits the filter, too."""
@@ -286,6 +296,18 @@ class PromptedRun:
         if _share_a_call(items, self._last_added):
             return True
         return _share_a_call(items, await self.get_items(_COMPARED_ITEMS_MAX))  # a resumed run may have added nothing
+
+
+def _check_config(config: object) -> None:
+    if not isinstance(config, RunConfig):
+        raise TypeError(f"run_config is {config!r:.200}; it takes a RunConfig")
+    for name in _REFUSED_SETTINGS:
+        if getattr(config, name):
+            raise ValueError(f"run_config has {name}, which with_prompt would undo: use only one of them")
+
+
+def _explain_look_ups(agent: Agent[Any], items: list[Any]) -> list[Any]:
+    return items if has_own_search(agent) else explain_placeholders(items)
 
 
 def _read_system_text(item: Item) -> str:

@@ -29,6 +29,7 @@ from pydantic_ai.messages import (
 from engram_client.chat_history import HistoryEntry, Json, to_engram_messages
 from engram_client.framework_messages import ORIGINAL_BYTES_MAX
 from engram_client.http.call import encode_json
+from engram_client.model_families import build_thinking_fields
 from engram_client.wire import Role
 
 FRAMEWORK: Final = "pydantic_ai"
@@ -126,13 +127,8 @@ def _build_call_fields(reply: ModelResponse) -> Json:
     others = [part for part in reply.parts if not isinstance(part, TextPart | ToolCallPart)]
     if not others:
         return fields
-    parts = _dump(ModelResponse(others))["parts"]
-    # Claude's thinking is valid only after an unchanged prompt, and the node knows it by this field.
-    if reply.provider_name == "anthropic" or "claude" in (reply.model_name or ""):
-        fields["thinking_blocks"] = list(map(_to_claude_block, parts))
-    else:
-        fields["reasoning_items"] = list(map(_drop_nulls, parts))
-    return fields
+    parts = list(map(_drop_nulls, _dump(ModelResponse(others))["parts"]))
+    return fields | build_thinking_fields(parts, _to_claude_block, reply.provider_name, reply.model_name)
 
 
 def _encode_call(call: ToolCallPart) -> Json:
@@ -143,8 +139,8 @@ def _encode_call(call: ToolCallPart) -> Json:
 
 def _to_claude_block(part: Json) -> Json:
     if part["part_kind"] == "thinking":
-        return {"type": "thinking", "thinking": part["content"], "signature": part["signature"] or ""}
-    return _drop_nulls(part)
+        return {"type": "thinking", "thinking": part["content"], "signature": part.get("signature", "")}
+    return part
 
 
 def _drop_nulls(value: Json) -> Json:

@@ -22,7 +22,8 @@ from pydantic_ai.models import ModelRequestContext
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.chat_history import ChatHistory
 from engram_client.prompt import MEMORY_TOOL
-from engram_client.prompt_options import PromptOptions
+from engram_client.prompt_options import PromptOptions, resolve_prompt_options
+from engram_client.pydantic_ai_cache import caches_by_default, choose_marker, enable_caching
 from engram_client.pydantic_ai_look_ups import offer_memory_tool
 from engram_client.pydantic_ai_messages import (
     CONVERSATION_PARTS,
@@ -64,19 +65,21 @@ class PromptedRun:
         opening = _list_opening(history)
         instructions = request.model_request_parameters.instruction_parts or []
         system = "\n\n".join(part.content for part in [*opening, *instructions]).strip()
-        options = self._options.copy()
-        if _is_claude(request) and options.get("cache_markers") is None:
-            options["cache_markers"] = True
+        options = resolve_prompt_options(self._options, ctx)
+        if options.get("cache_markers") is None:
+            options["cache_markers"] = caches_by_default(request)
         prompt = await self._session.prompt(system=system or None, **options)
         if options.get("memory_tool"):
-            request = offer_memory_tool(request, prompt.get("tools", ()), is_claude=_is_claude(request))
+            request = offer_memory_tool(request, prompt.get("tools", ()))
         turns = list(prompt["messages"])
         if turns[0]["role"] == "system":
             request = _add_instructions(request, join_texts(turns.pop(0)["content"]).replace(system, "", 1).strip())
-        marker = _choose_marker(request)
-        if options.get("cache_markers"):
-            request = _enable_caching(request, marker)
-        messages = TurnDecoder([*self._earlier, *history], marker).decode(turns)
+        messages = TurnDecoder([*self._earlier, *history], choose_marker(request)).decode(turns)
+        if options["cache_markers"]:
+            request = enable_caching(
+                replace(request, messages=messages), is_explicit=bool(self._options.get("cache_markers"))
+            )
+            messages = list(request.messages)
         return replace(request, messages=[*_restore_framework_parts(messages, history), *additions])
 
     async def finish(self, ctx: RunContext[Any], history: Sequence[ModelMessage]) -> None:
@@ -241,30 +244,3 @@ def _add_instructions(request: ModelRequestContext, text: str) -> ModelRequestCo
     parameters = request.model_request_parameters
     parts = [*(parameters.instruction_parts or ()), InstructionPart(text, dynamic=True)]
     return replace(request, model_request_parameters=replace(parameters, instruction_parts=parts))
-
-
-def _is_claude(request: ModelRequestContext) -> bool:
-    return bool(request.model.system == "anthropic")
-
-
-def _merge_settings(request: ModelRequestContext) -> dict[str, Any]:
-    return {**(request.model.settings or {}), **(request.model_settings or {})}
-
-
-def _choose_marker(request: ModelRequestContext) -> CachePoint:
-    """Claude refuses a marker that lasts longer than an earlier one, so these last as long as the app's at the end."""
-    settings = _merge_settings(request)
-    retentions = [settings.get(name) for name in ("cache", "anthropic_cache", "anthropic_cache_messages")]
-    retentions = [each.get("retention") if isinstance(each, dict) else each for each in retentions]
-    return CachePoint(ttl="1h" if "1h" in retentions or "12h" in retentions else "5m")
-
-
-def _enable_caching(request: ModelRequestContext, marker: CachePoint) -> ModelRequestContext:
-    """Mark the instructions, too. A model ignores the settings of other providers."""
-    settings: Any = {
-        "anthropic_cache_instructions": marker.ttl,
-        "openai_cache_instructions": True,
-        "openai_prompt_cache_options": {"mode": "explicit"},
-        **_merge_settings(request),
-    }
-    return replace(request, model_settings=settings)

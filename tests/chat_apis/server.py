@@ -189,10 +189,10 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             self._send(200, response)
 
-    def _send(self, status: int, body: Json | str) -> None:
-        """Send JSON, or a text as a stream of events."""
-        is_stream = isinstance(body, str)
-        data = (body if is_stream else json.dumps(body)).encode()
+    def _send(self, status: int, body: Json | str | bytes) -> None:
+        """Send JSON, or else a stream of events."""
+        is_stream = isinstance(body, str | bytes)
+        data = body if isinstance(body, bytes) else (body if is_stream else json.dumps(body)).encode()
         self.send_response(status)
         self.send_header("Content-Type", "text/event-stream" if is_stream else "application/json")
         self.send_header("Content-Length", str(len(data)))

@@ -15,6 +15,7 @@ from anthropic import Anthropic
 from openai import OpenAI
 
 from engram_client import Engram
+from tests.chat_apis.provider import Provider
 from tests.chat_apis.rules import check_anthropic
 from tests.chat_apis.server import UNKNOWN, ModelServer
 from tests.client.agent_runs import write_step
@@ -40,9 +41,6 @@ WITHOUT_SESSIONS = {"langgraph_agent"}
 
 IN_DEFAULT_SESSION = {"openai_sdk", "anthropic_sdk"}
 """Examples that name no session."""
-
-SHOWN = {"look_ups": "chat.md"}
-"""Examples of which a page shows a part."""
 
 
 @pytest.fixture(scope="module")
@@ -140,25 +138,22 @@ def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) 
     assert page == example["read_ledger"](2)
 
 
-def test_the_loop_with_look_ups_ends_with_an_answer_even_if_the_model_calls_whenever_it_can(engram: Engram) -> None:
+def test_the_example_with_look_ups_answers_from_a_result(engram: Engram) -> None:
     answer = runpy.run_path(str(PROJECT / "examples" / "look_ups.py"))["answer"]
     engram.user("ann").add("The taxi was $38.")
+    script = {"Hello!": [[("search_memory", {"exact": "$"})]]}
 
-    def respond(request: httpx2.Request) -> httpx2.Response:
-        body = json.loads(request.content)
-        results = [each["content"] for each in body["messages"] if each["role"] == "tool"]
-        [call, _] = write_step("openai", [("search_memory", {"exact": "$"}, "")])
-        reply = call if "tools" in body else {"role": "assistant", "content": results[0]}
-        return httpx2.Response(200, json={"choices": [{"message": reply}]})
-
-    http = httpx2.Client(transport=httpx2.MockTransport(respond))
-    with OpenAI(api_key="none", base_url="http://model.invalid", http_client=http) as model:
+    with Provider(script) as provider, OpenAI(api_key="none", base_url=provider.url) as model:
         assert "$38" in answer(engram.user("ann").session("ann-costs"), model, "Hello!")
 
 
-@pytest.mark.parametrize(("name", "page"), SHOWN.items())
-def test_the_manual_shows_the_examples_as_they_are(name: str, page: str) -> None:
-    code_blocks = re.findall(r"```python\n(.*?)```", (PROJECT / "docs" / page).read_text(), re.DOTALL)
-    program = (PROJECT / "examples" / f"{name}.py").read_text()
+@pytest.mark.parametrize("page", ["README.md", "docs/chat.md"])
+def test_the_loop_of_a_page_runs_as_it_is_on_a_current_model(page: str, engram: Engram, node: ServerProcess) -> None:
+    program = re.search(r"```py\n(.*?)```", (PROJECT / page).read_text(), re.DOTALL)[1]
 
-    assert [block for block in code_blocks if block in program], f"{page} shows no part of {name}.py"
+    with Provider({"$49?": [[("search_memory", {"exact": "$49"})]]}) as provider:
+        environ = {**provider.environ, "ENGRAM_URL": node.url, "PYTHONPATH": str(PROJECT / "client")}
+        printed = subprocess.check_output([sys.executable, "-c", program], env=environ, text=True, timeout=100)
+
+    assert "matching messages" in printed
+    assert len(set(re.findall(r"customer (\d+) was \$49", str(provider.requests[-1])))) == 12

@@ -70,7 +70,7 @@ class LookUpContract(WithFact):
             assert FACT in measure_cache_reads(model.requests)[2]
             assert model.requests[0]["tools"][0] == definition
         else:
-            assert '"strict": true' in json.dumps(model.requests[0]["tools"][0])
+            assert len({'"strict": true' in json.dumps(tool) for tool in model.requests[0]["tools"]}) == 1
 
     async def test_a_follow_up_keeps_the_result_until_it_is_erased(self, answer, model, engram, session_id):
         model.plan = [[LOOK_UP]]

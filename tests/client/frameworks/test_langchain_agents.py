@@ -2,6 +2,8 @@
 
 import subprocess
 import sys
+from functools import partial
+from types import FunctionType
 from typing import ClassVar
 
 import httpx2
@@ -15,6 +17,7 @@ from langchain.agents.middleware import (
     ModelRetryMiddleware,
     PIIMiddleware,
     after_agent,
+    after_model,
     before_agent,
     before_model,
     wrap_model_call,
@@ -22,7 +25,7 @@ from langchain.agents.middleware import (
 from langchain.agents.structured_output import ProviderStrategy, ToolStrategy
 from langchain_anthropic import ChatAnthropic
 from langchain_anthropic.middleware import AnthropicPromptCachingMiddleware
-from langchain_core.messages import AIMessage, HumanMessage, SystemMessage
+from langchain_core.messages import AIMessage, HumanMessage, SystemMessage, ToolMessage
 from langchain_openai import ChatOpenAI
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
@@ -39,6 +42,7 @@ from tests.client.frameworks.look_ups import FACT, LOOK_UP, MISTAKES, OPTIONS, L
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
+    EVENING,
     SYSTEM,
     TASK,
     count_tokens,
@@ -107,12 +111,11 @@ def test_the_support_agent_of_the_manual_calls_its_own_tool_and_looks_up_an_earl
 
     printed = subprocess.check_output([sys.executable, "-c", program], env=environ, text=True, timeout=100)
 
-    _, tracked, asked, looked_up = (request["messages"][-1] for request in model.requests)
+    _, tracked, asked, looked_up = (request["input"][-1] for request in model.requests)
     assert printed.splitlines() == [ANSWER, ANSWER]
-    assert tracked["content"] == "Order 101 is in Porto."
+    assert tracked["output"] == "Order 101 is in Porto."
     assert "my kettle" in asked["content"]
-    assert looked_up["role"] == "tool"
-    assert "matching messages" in looked_up["content"]
+    assert "matching messages" in looked_up["output"]
 
 
 def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(model, node, session):
@@ -533,6 +536,64 @@ def test_an_answer_that_a_guardrail_replaces_is_never_stored(place, model, sessi
     ask(build(model, session, **{place: [censor]}), TASK)
 
     assert list_texts(session) == [TASK, "No comment."]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_where_the_hooks_cannot_be_ordered_only_around_is_accepted(is_async, model, session):
+    @after_agent
+    def censor(state, _runtime):
+        return {"messages": [AIMessage("No comment.", id=state["messages"][-1].id)]}
+
+    code = create_agent.__code__
+    renamed = code.replace(co_varnames=tuple(name.replace("_w_after", "_with_after") for name in code.co_varnames))
+    create_newer = FunctionType(renamed, create_agent.__globals__, argdefs=create_agent.__defaults__)
+    create_newer = partial(create_newer, connect(model, "completions"), **create_agent.__kwdefaults__)
+
+    agent = create_newer(middleware=EngramMiddleware(session).around(censor))
+    await agent.ainvoke({"messages": [TASK]}) if is_async else ask(agent, TASK)
+
+    assert list_texts(session) == [TASK, "No comment."]
+    with pytest.raises(RuntimeError, match=r"memory\.around"):
+        create_newer(middleware=[censor, EngramMiddleware(session)])
+
+
+@pytest.mark.parametrize("hook", [before_agent, before_model, after_model, after_agent])
+def test_what_a_guardrail_stops_with_an_error_does_not_return_from_a_checkpoint(hook, model, session, caplog):
+    @hook
+    def block(state, _runtime):
+        if "Romans" in state["messages"][-1].text:
+            raise PermissionError
+
+    middleware = EngramMiddleware(session).around(block)
+    agent = create_agent(connect(model, "completions"), middleware=middleware, checkpointer=InMemorySaver())
+    model.answer = "Ask the Romans."
+    with pytest.raises(PermissionError):
+        ask(agent, "Who were the Romans?" if hook in {before_agent, before_model} else TASK)
+    model.answer = ANSWER
+
+    ask(agent, "Please answer.")
+    ask(agent, "Thanks.")
+
+    assert "Romans" not in str([model.texts, list_texts(session)])
+    assert list_texts(session)[-4:] == ["Please answer.", ANSWER, "Thanks.", ANSWER]
+    assert caplog.text.count("counts as rejected") == 1
+
+
+def test_an_agent_that_takes_over_in_mid_turn_sees_no_empty_look_up(model, session):
+    call = AIMessage("", tool_calls=[{"name": LOOK_UP[0], "args": LOOK_UP[1], "id": "c1"}])
+
+    ask(build(model, session), TASK, call, ToolMessage("", tool_call_id="c1"))
+
+    assert "not available" in model.requests[0]["messages"][-1]["content"]
+
+
+def test_each_run_has_the_time_zone_of_its_user(model, session):
+    agent = build(model, session, now=EVENING, time_zone=lambda runtime: runtime.context)
+
+    for zone in ("Asia/Tokyo", "America/Lima"):
+        ask(agent, TASK, context=zone)
+
+    assert ("2026-05-02" in model.texts[0], "2026-05-01" in model.texts[1]) == (True, True)
 
 
 def test_a_node_that_is_down_stops_the_run(model):

@@ -1,7 +1,6 @@
 """The real clients of models send the same request through engram as from a plain list. Texts are model-written."""
 
 import json
-import os
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import Any
@@ -15,10 +14,6 @@ from tests.chat_apis.plain_list import strip_additions
 from tests.chat_apis.rules import drop_cache_markers
 from tests.chat_apis.server import ROUTES, ModelServer
 
-# Else LiteLLM downloads its tables, and reads a .env file.
-os.environ.update(
-    LITELLM_LOCAL_MODEL_COST_MAP="True", LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS="True", LITELLM_MODE="PRODUCTION"
-)
 litellm = pytest.importorskip("litellm", reason="litellm is not installed: make frameworks")
 mistral = pytest.importorskip("mistralai.client", reason="mistralai is not installed: make frameworks")
 ollama = pytest.importorskip("ollama", reason="ollama is not installed: make frameworks")

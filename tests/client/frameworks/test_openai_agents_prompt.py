@@ -4,6 +4,7 @@ import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from operator import itemgetter
 
 import httpx2
 import pytest
@@ -18,6 +19,7 @@ from agents import (
     InputGuardrailTripwireTriggered,
     OpenAIChatCompletionsModel,
     OpenAIResponsesModel,
+    OutputGuardrailTripwireTriggered,
     RunConfig,
     Runner,
     RunState,
@@ -30,11 +32,12 @@ from openai import AsyncOpenAI, BadRequestError
 
 from engram_client import AsyncEngram
 from engram_client.errors import ConflictError, UnavailableError
-from engram_client.openai_agents import EngramSession
-from tests.client.frameworks.look_ups import FACT, LOOK_UP, OPTIONS, LookUpContract, WithFact
+from engram_client.openai_agents import EngramSession, with_memory_tool
+from tests.client.frameworks.look_ups import FACT, LOOK_UP, OPTIONS, LookUpContract, WithFact, search_memory
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
+    EVENING,
     SYSTEM,
     TASK,
     count_tokens,
@@ -428,6 +431,56 @@ async def test_the_guardrail_of_an_agent_that_runs_as_a_tool_erases_nothing(agen
     assert (await chat.get_items())[0]["content"] == TASK
 
 
+def join_guardrails_otherwise(arguments):
+    """Return the arguments as a runner would use them that joins the lists of guardrails without `+`."""
+    config = arguments["run_config"]
+    return {**arguments, "run_config": replace(config, input_guardrails=list(config.input_guardrails))}
+
+
+@pytest.mark.parametrize("is_parallel", [False, True])
+async def test_the_guardrails_of_a_config_need_nothing_of_the_runners_code(is_parallel, agent, chat):
+    config = replace(QUIET, input_guardrails=[InputGuardrail(refuse_romans, run_in_parallel=is_parallel)])
+
+    with pytest.raises(InputGuardrailTripwireTriggered):
+        await Runner.run(agent, HOMEWORK, **join_guardrails_otherwise(chat.with_prompt(config)))
+
+    assert "Romans" not in str(await chat.get_items())
+
+
+@pytest.mark.parametrize("is_parallel", [False, True])
+async def test_an_agents_guardrails_that_cannot_be_watched_stop_the_run(is_parallel, agent, model, chat, caplog):
+    agent.input_guardrails = [InputGuardrail(refuse_romans, run_in_parallel=is_parallel)]
+
+    with pytest.raises(RuntimeError, match="cannot see"):
+        await Runner.run(agent, TASK, **join_guardrails_otherwise(chat.with_prompt(QUIET)))
+    with pytest.raises((RuntimeError, InputGuardrailTripwireTriggered)):
+        await Runner.run(agent, HOMEWORK, **join_guardrails_otherwise(chat.with_prompt(QUIET)))
+
+    assert sum(record.name == "engram_client" for record in caplog.records) == 2
+    assert not model.requests
+
+
+@both_ways
+async def test_an_answer_that_a_guardrail_rejects_is_not_stored(run, agent, chat):
+    agent.output_guardrails = [output_guardrail(lambda *_: GuardrailFunctionOutput(None, tripwire_triggered=True))]
+
+    with pytest.raises(OutputGuardrailTripwireTriggered):
+        await run(agent, TASK, chat)
+
+    assert ANSWER not in str(await chat.get_items())
+
+
+async def test_a_run_has_the_time_zone_of_its_user(agent, model, chat):
+    await Runner.run(
+        agent,
+        TASK,
+        context={"zone": "Asia/Tokyo"},
+        **chat.with_prompt(QUIET, now=EVENING, time_zone=itemgetter("zone")),
+    )
+
+    assert "2026-05-02" in model.texts[0]
+
+
 async def test_cache_markers_come_with_their_option(agent, model, chat):
     await run_plainly(agent, TASK, chat, cache_markers=True)
 
@@ -522,3 +575,51 @@ class TestLookUpsInOtherRuns(WithFact):
 
         with pytest.raises(ValueError, match="StopAtTools"):
             await run(agent, TASK, chat, **OPTIONS)
+
+
+class TestTheToolOfAnAgent(WithFact):
+    @pytest.fixture
+    def searcher(self, agent):
+        return agent.clone(name="Searcher", tools=with_memory_tool(agent.tools))
+
+    async def test_it_needs_no_call_stack_and_survives_its_limit(self, agent, searcher, model, chat):
+        arguments = chat.with_prompt(QUIET, **OPTIONS)
+        build_input = arguments["run_config"].call_model_input_filter
+
+        async def build_in_another_task(call):
+            [model_input] = await asyncio.gather(build_input(call))
+            return model_input
+
+        arguments["run_config"].call_model_input_filter = build_in_another_task
+        model.plan = [[LOOK_UP]] * 8
+
+        result = await Runner.run(searcher, TASK, **arguments)
+
+        assert (result.final_output, FACT in model.texts[-1]) == (ANSWER, True)
+        with pytest.raises(RuntimeError, match="with_memory_tool"):
+            await Runner.run(agent, TASK, **arguments)
+
+    @both_ways
+    async def test_an_agent_without_it_sees_no_empty_result_after_a_handoff(self, run, agent, searcher, model, chat):
+        searcher.handoffs = [agent]
+        model.plan = [[LOOK_UP], [("transfer_to_checker", {})]]
+
+        await run(searcher, TASK, chat, recall="strict")
+
+        assert [FACT in text for text in model.texts] == [False, True, False]
+        assert "not available" in model.texts[-1]
+
+    async def test_outside_a_prompt_it_does_not_pretend_to_have_searched(self, agent, searcher, model, chat):
+        agent.tools = [searcher.as_tool("ask", "Asks.")]
+        model.plan = [[LOOK_UP], [], [("ask", {"input": TASK})], [LOOK_UP]]
+
+        await Runner.run(searcher, TASK, run_config=QUIET)
+        await run_plainly(agent, TASK, chat)
+
+        assert ["not available" in text for text in model.texts] == [False, True, False, False, True, False]
+
+    async def test_contradictions_are_refused(self, searcher, chat):
+        with pytest.raises(ValueError, match="memory_tool is False, but agent 'Searcher'"):
+            await run_plainly(searcher, TASK, chat, memory_tool=False)
+        with pytest.raises(ValueError, match="rename yours"):
+            with_memory_tool([function_tool(search_memory)])

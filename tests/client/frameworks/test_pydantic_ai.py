@@ -44,6 +44,7 @@ from tests.client.frameworks.look_ups import FACT, LOOK_UP, OPTIONS, LookUpContr
 from tests.client.frameworks.working_model import (
     ANSWER,
     BLOCK,
+    EVENING,
     SYSTEM,
     TASK,
     count_tokens,
@@ -455,3 +456,19 @@ class TestLookUpsInOtherRuns(WithFact):
         await agent.run(message_history=paused.all_messages(), deferred_tool_results=approval)
 
         assert all(model.texts[1].count(text) == 1 for text in (FACT, "Sent.", "thought 1"))
+
+
+async def test_a_run_has_the_time_zone_of_its_user(build, model):
+    await build(now=EVENING, time_zone=lambda ctx: ctx.deps).run(TASK, deps="Asia/Tokyo")
+
+    assert "2026-05-02" in model.texts[0]
+
+
+async def test_the_memory_tool_is_lax_beside_a_tool_that_the_framework_leaves_lax(build, model):
+    def search(filters: dict[str, str]) -> str:
+        return str(filters)
+
+    await build(tools=[search], memory_tool=True).run(TASK)
+
+    function = model.requests[0]["tools"][0]["function"]
+    assert (function.get("strict"), function["parameters"].get("required")) == (None, None)

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from itertools import accumulate
 from typing import Any
 
@@ -24,6 +25,9 @@ TASK = "Check all pages, but leave the payroll alone."
 SYSTEM = "You check pages."
 ANSWER = "Done."
 BLOCK = "<recalled_memory>"
+
+EVENING = datetime(2026, 5, 1, 20, tzinfo=UTC)
+"""In Tokyo it is the next day."""
 
 ENCODING = load_encoding()
 
