@@ -196,6 +196,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("Content-Type", "text/event-stream" if is_stream else "application/json")
         self.send_header("Content-Length", str(len(data)))
+        self.send_header("Connection", "close")  # frameworks keep their clients, whose sockets would outlive a test
         self.end_headers()
         self.wfile.write(data)
 

@@ -477,9 +477,8 @@ class Session:
             "max_matches": max_matches, "long_term_top_k": None if long_term_top_k is UNSET else long_term_top_k,
             "now": None if now is None else format_time(now, "now"), "today": today, "profile": profile, "files": files, "explain": explain,
         }  # fmt: skip
-        fields |= encode_newer_options(
-            keep_tools, time_zone, memory_role=memory_role, private=private, memory_tool=memory_tool
-        )
+        newer = {"memory_role": memory_role, "private": private, "memory_tool": memory_tool}
+        fields |= encode_newer_options(keep_tools, time_zone, **newer)
         call = self._build_call(routes.BUILD_PROMPT, _read_context, query={"as_of": as_of}, body=encode_json(fields))
         return Prompt(self._transport.request(call), tools)
 

@@ -1,6 +1,7 @@
 """One chat on every route to a model. `-s` prints the bills. Texts are model-written."""
 
 import asyncio
+import gc
 import socket
 from contextlib import AsyncExitStack
 from functools import cache, partial
@@ -53,6 +54,13 @@ def only_loopback(monkeypatch):
     monkeypatch.setenv("ANTHROPIC_API_KEY", "none")
     yield
     assert others == []
+
+
+@pytest.fixture(scope="module", autouse=True)
+def collect_clients():
+    """Unclosed clients of frameworks would otherwise warn in another module's test."""
+    yield
+    gc.collect()
 
 
 @cache
