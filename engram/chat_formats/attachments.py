@@ -48,7 +48,7 @@ def extract_attachments(messages: Sequence[Mapping[str, Any]], text: str) -> Att
     """Return what the messages of a request contain besides their `text`."""
     fields: list[Mapping[str, Any]] = []
     media = 0
-    for message in messages:
+    for message in map(_strip_provider_data, messages):
         extra_fields = {
             key: value for key, value in message.items() if key not in _BASIC_FIELDS and value not in (None, text)
         }
@@ -63,6 +63,18 @@ def extract_attachments(messages: Sequence[Mapping[str, Any]], text: str) -> Att
         if extra_fields or rest:
             fields.append({**extra_fields, "content": rest} if rest else extra_fields)
     return Attachments(msgspec.json.encode(fields).decode() if fields else "", media)
+
+
+def _strip_provider_data(item: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The OpenAI Agents SDK notes each item's origin, and has Claude's thinking three times. A model gets only the thinking, once."""
+    match item:
+        case {"type": "reasoning", "provider_data": {"thinking_blocks": blocks}}:
+            return {"thinking_blocks": blocks}
+        case {"provider_data": dict(data), **fields}:
+            sent = {key: value for key, value in data.items() if key not in {"model", "response_id"}}
+            return {**fields, "provider_data": sent or None}
+        case _:
+            return item
 
 
 def _is_media(part: Mapping[str, Any]) -> bool:
