@@ -102,6 +102,9 @@ class InMemorySessionStore(PrimaryStore):
         assert session is self.row
         return self._rows[-limit:]
 
+    async def latest_utc_offset(self, *_: object, **__: object) -> int | None:  # type: ignore[mutable-override]
+        return None
+
     async def run_query(self, query: Callable[..., Any], *, is_small: bool = False) -> Any:  # noqa: ARG002
         assert getattr(query, "func", None) is recall_vectors.has_any
         return False

@@ -25,6 +25,9 @@ UNDATED_READS: Final = {
 }
 """Release 0660b8c7 showed their old turns as today's, or the date as a turn of its own. They are compared without those dates."""
 
+UTC_READ: Final = "context: past"
+"""Releases up to 045f52c4 missed the user's offset in another chat, and gave a message after midnight the day before."""
+
 CUE_SEARCH: Final = {"user_id": "ana", "query": CUE, "top_k": 1}
 CALL_SEARCH: Final = {"user_id": "ana", "query": "seats", "top_k": 1}
 
@@ -81,7 +84,11 @@ async def test_contexts_and_searches_are_those_of_the_release(commit: str, tmp_p
                 if not has_searched_calls and "tool calls" not in read["name"]:
                     # The call now has a share in every score.
                     await http.delete("/sessions/home-table/messages/m1", headers={"X-API-Key": keys["forget"]})
-                response = await send_read(http, Request(*read["request"]), keys)
+                request = Request(*read["request"])
+                if read["name"] == UTC_READ:
+                    assert "[2025-04-21] user: The party" in (await send_read(http, request, keys))["context"]
+                    request = request._replace(path=f"{request.path}&time_zone=UTC")
+                response = await send_read(http, request, keys)
                 pair = read["response"], response
                 old, new = map(remove_turn_dates, pair) if read["name"] in undated else pair
                 differences += find_differences(old, new, read["name"])
