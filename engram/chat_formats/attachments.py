@@ -9,7 +9,7 @@ from engram.chat_formats.sanitize import TOOL_OUTPUT_TYPES
 
 _BASIC_FIELDS: Final = frozenset({"role", "name", "content"})
 
-_MEDIA_TYPES: Final = frozenset(
+MEDIA_TYPES: Final = frozenset(
     {
         "image",
         "image_url",
@@ -79,7 +79,7 @@ def _strip_provider_data(item: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _is_media(part: Mapping[str, Any]) -> bool:
     source = part.get("source")
-    return part.get("type") in _MEDIA_TYPES and not (
+    return part.get("type") in MEDIA_TYPES and not (
         isinstance(source, dict) and source.get("type") in _TEXT_SOURCE_TYPES
     )
 

@@ -3,16 +3,12 @@
 from typing import Final, NamedTuple
 
 from engram.chat_formats.anthropic_blocks import Block, list_parts
+from engram.chat_formats.attachments import MEDIA_TYPES
 from engram.chat_formats.decoding import IdentifiedMessage, decode
 from engram.chat_formats.parse import TEXT_PART_TYPES, join_texts
 from engram.chat_formats.reasoning import strip_reasoning
 from engram.chat_formats.render import Message
 
-_ATTACHMENT_TYPES: Final = frozenset(
-    {"image", "document", "container_upload"}
-    | {"image_url", "file", "input_audio", "document_url"}
-    | {"input_image", "input_file"}
-)
 _ATTACHMENT_FIELDS: Final = ("images", "audio")
 
 _HIDDEN_PART: Final[Block] = {"type": "hidden"}
@@ -52,4 +48,4 @@ def _is_text(part: Block) -> bool:
 
 
 def _is_attachment(part: Block) -> bool:
-    return part.get("type") in _ATTACHMENT_TYPES
+    return part.get("type") in MEDIA_TYPES

@@ -48,3 +48,10 @@ def test_words_and_pictures_stay_of_messages_that_also_have_results(session: Ses
         ("And this?", {"role": "user", "content": [write_text("And this?"), picture]}),
         ("I cannot help.", None),
     ]
+
+
+def test_a_video_without_words_is_listed(session: Session) -> None:
+    message = {"role": "user", "content": [{"type": "video_url", "video_url": {"url": "https://example.com/cat.mp4"}}]}
+    session.add_all([message])
+
+    assert [each.original for each in session.messages(visible=True)] == [message]
