@@ -62,7 +62,11 @@ def _accept_broken_calls(reply: BaseMessage) -> BaseMessage:
 
 
 def _get_name(tool: Any) -> object:
-    return tool.get("function", tool).get("name") if isinstance(tool, dict) else tool.name
+    if isinstance(tool, dict):
+        return tool.get("function", tool).get("name")
+    if isinstance(tool, BaseTool):
+        return tool.name
+    return getattr(tool, "__name__", None)  # other middleware may pass a function or a class
 
 
 def _is_strict(tool: object) -> bool:

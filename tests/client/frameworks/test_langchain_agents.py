@@ -115,6 +115,7 @@ def test_the_support_agent_of_the_manual_calls_its_own_tool_and_looks_up_an_earl
     assert printed.splitlines() == [ANSWER, ANSWER]
     assert tracked["output"] == "Order 101 is in Porto."
     assert "my kettle" in asked["content"]
+    assert looked_up["type"] == "function_call_output"
     assert "matching messages" in looked_up["output"]
 
 
@@ -585,6 +586,15 @@ def test_an_agent_that_takes_over_in_mid_turn_sees_no_empty_look_up(model, sessi
     ask(build(model, session), TASK, call, ToolMessage("", tool_call_id="c1"))
 
     assert "not available" in model.requests[0]["messages"][-1]["content"]
+
+
+@pytest.mark.parametrize("memory_tool", [False, True])
+def test_earlier_middleware_may_pass_a_plain_function_as_a_tool(memory_tool, model, session):
+    select = wrap_model_call(lambda request, handler: handler(request.override(tools=[read])))
+
+    ask(build(model, session, before=[select], memory_tool=memory_tool), TASK)
+
+    assert model.requests[0]["tools"][-1]["function"]["name"] == "read"
 
 
 def test_each_run_has_the_time_zone_of_its_user(model, session):
