@@ -37,10 +37,6 @@ def ask(user: User, question: str = "Hello!", agent_id: str | None = None) -> Se
     return chat
 
 
-def list_lines(result: str) -> list[str]:
-    return re.findall(r"^#\d+:.*", result, re.MULTILINE)
-
-
 def find_offset(result: str) -> int | None:
     match = re.search(r"with offset=(\d+)", result)
     return match and int(match[1])
@@ -235,12 +231,13 @@ def test_a_follow_up_has_the_results_and_later_turns_have_a_mark(user: User) -> 
     add_history(user)
     chat = ask(user, "What did I say about my piano?")
     results = [look_up(chat, query="printer"), look_up(chat, exact="Porto")]
-    lines = list(map(list_lines, results))
+    note = re.compile(r"Not repeated: (.*?), which you have above[^.]*\.")
+    later = [note.sub(r"Not shown here: \1. Call again if you need that.", result) for result in results]
     kept = []
     for _ in range(5):
         chat.add_all([("assistant", "Here it is."), ("user", "Put that in a table.")])
         look_ups = chat.prompt(memory_tool=True).context.look_ups
-        kept.append([list_lines(each.result) for each in look_ups] == lines)
+        kept.append([each.result for each in look_ups] == later)
 
     assert kept == [True, True, True, False, False]
 

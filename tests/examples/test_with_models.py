@@ -16,6 +16,7 @@ from openai import OpenAI
 
 from engram_client import Engram
 from tests.chat_apis.provider import Provider
+from tests.chat_apis.provider_formats import Call, Reply, write_response
 from tests.chat_apis.rules import check_anthropic
 from tests.chat_apis.server import UNKNOWN, ModelServer
 from tests.client.agent_runs import write_step
@@ -138,12 +139,19 @@ def test_the_model_of_a_long_run_reads_a_shortened_result_again(engram: Engram) 
     assert page == example["read_ledger"](2)
 
 
-def test_the_example_with_look_ups_answers_from_a_result(engram: Engram) -> None:
+def test_the_loop_with_look_ups_ends_with_an_answer_even_if_the_model_calls_whenever_it_can(engram: Engram) -> None:
     answer = runpy.run_path(str(PROJECT / "examples" / "look_ups.py"))["answer"]
     engram.user("ann").add("The taxi was $38.")
-    script = {"Hello!": [[("search_memory", {"exact": "$"})]]}
 
-    with Provider(script) as provider, OpenAI(api_key="none", base_url=provider.url) as model:
+    def respond(body: dict) -> dict:
+        results = [item["output"] for item in body["input"] if "output" in item]
+        number = len(results)
+        if body.get("tool_choice") == "none":
+            return write_response(Reply(number, "s", results[0], []), "m")
+        call = Call(f"call_{number}", "search_memory", {"exact": "$"})
+        return write_response(Reply(number, "s", "", [call]), "m")
+
+    with ModelServer({"/responses": respond}) as server, OpenAI(api_key="none", base_url=server.url) as model:
         assert "$38" in answer(engram.user("ann").session("ann-costs"), model, "Hello!")
 
 

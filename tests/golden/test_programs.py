@@ -204,7 +204,12 @@ def test_the_walk_with_curl_prints_what_the_release_says(
 ) -> None:
     page = "docs/api.md" if commit in list_releases_since("0660b8c7") else "README.md"
 
-    assert walk(server.port, check_out(commit) / page) >= 5
+    count = walk(server.port, check_out(commit) / page)
+
+    if commit == "045f52c4":  # its page is shorter
+        assert count == 5
+    else:
+        assert count > 5
 
 
 @pytest.mark.parametrize("snippets", SNIPPETS, ids=lambda each: f"{each.commit}-{each.page}")
