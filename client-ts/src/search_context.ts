@@ -267,8 +267,10 @@ interface ToolDefinition {
 function matchStrictness(tool: ToolDefinition, ownTools: readonly ToolDefinition[]): ToolDefinition {
   const functions = ownTools.filter(({ type = "function" }) => type === "function").map((each) => each.function ?? each);
   const lax = functions.find((each) => !each.strict);
-  const { strict, parameters: { required: _, ...parameters } = {}, ...named } = tool.function ?? tool;
+  const { strict, ...named } = tool.function ?? tool;
   if (!lax || !strict) return tool;
+  const parameters = { ...named.parameters };
+  delete parameters.required;
   const relaxed: ToolDefinition = { ...named, parameters };
   if (lax.strict === false) relaxed.strict = false; // in the Responses API, that is not the default
   return tool.function ? { ...tool, function: relaxed } : relaxed;

@@ -277,11 +277,15 @@ def _run_after_other_hooks(middleware: EngramMiddleware) -> None:
 
 def _cut_after_failed_run(messages: Sequence[BaseMessage], input_id: str | None) -> Sequence[BaseMessage]:
     """Return the messages before a new run's question; none if the last run has ended, or is only tried again."""
-    ids = [message.id for message in messages]
-    if input_id is None or input_id not in ids:
+    if input_id is None:
         return ()
-    later = range(ids.index(input_id) + 1, len(messages))
-    return messages[: next((position for position in later if messages[position].type in {"human", "system"}), 0)]
+    follows_input = False
+    for position, message in enumerate(messages):
+        if follows_input and message.type in {"human", "system"}:
+            return messages[:position]
+        if message.id == input_id:
+            follows_input = True
+    return ()
 
 
 def _check_session(session: object) -> Session:

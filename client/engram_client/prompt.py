@@ -20,14 +20,14 @@ class Prompt(dict[str, Any]):
         self.context = context
         """How it was made: its `tokens`, its `sections`, and what was `omitted`."""
         own_tools = list(tools)
-        offered = [match_strictness(tool, own_tools) for tool in self.get("tools", ())]
+        offered = [_match_strictness(tool, own_tools) for tool in self.get("tools", ())]
         if offered and any(map(_is_named_like_memory_tool, own_tools)):
             raise ValueError(f"tools has one named {MEMORY_TOOL!r}, as memory_tool=True does; rename yours")
         if own_tools:  # last, so that a cache marker on them covers all
             self["tools"] = [*offered, *own_tools]
 
 
-def match_strictness(tool: Mapping[str, Any], own_tools: Iterable[object]) -> Mapping[str, Any]:
+def _match_strictness(tool: Mapping[str, Any], own_tools: Iterable[object]) -> Mapping[str, Any]:
     """Return the node's strict tool, or a lax one if the app has such a function. Some servers refuse strict tools, or a mix."""
     lax = [flag for flag in map(_read_strict_flag, own_tools) if not flag]
     if not lax or "input_schema" in tool:  # Claude's is never strict

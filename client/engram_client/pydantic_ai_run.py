@@ -75,12 +75,10 @@ class PromptedRun:
         if turns[0]["role"] == "system":
             request = _add_instructions(request, join_texts(turns.pop(0)["content"]).replace(system, "", 1).strip())
         messages = TurnDecoder([*self._earlier, *history], choose_marker(request)).decode(turns)
+        request = replace(request, messages=messages)
         if options["cache_markers"]:
-            request = enable_caching(
-                replace(request, messages=messages), is_explicit=bool(self._options.get("cache_markers"))
-            )
-            messages = list(request.messages)
-        return replace(request, messages=[*_restore_framework_parts(messages, history), *additions])
+            request = enable_caching(request, is_explicit=bool(self._options.get("cache_markers")))
+        return replace(request, messages=[*_restore_framework_parts(request.messages, history), *additions])
 
     async def finish(self, ctx: RunContext[Any], history: Sequence[ModelMessage]) -> None:
         """Store the end of a run. A question that never reached the model may have been rejected, and is left out."""

@@ -86,7 +86,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     unpaired: Sequence[MessageRow] = ()
     """Messages that cannot be shown, as their calls or results are missing."""
     time_zone: tzinfo = UTC
-    """Offset of the user's clock from UTC in minutes: days are counted by it."""
+    """The user's: days are counted by it."""
     now_ms: int | None = None
     """Messages of the conversation that are of an earlier day get their date."""
     hours_from_ms: int | None = None
