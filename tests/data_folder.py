@@ -5,19 +5,19 @@ from contextlib import suppress
 from pathlib import Path
 from time import perf_counter
 
+from tests.projections.index_files import list_files
 from tests.server_process import START_S_MAX, ServerProcess
 
 
 def find_texts(folder: Path, texts: Collection[str]) -> dict[str, list[str]]:
     """Return those of `texts` that any file has, each with these files."""
     found: dict[str, list[str]] = {}
-    with suppress(FileNotFoundError):  # a running node removes folders
-        for path in folder.rglob("*"):
-            with suppress(FileNotFoundError, IsADirectoryError):
-                data = path.read_bytes()
-                for text in texts:
-                    if text.encode() in data:
-                        found.setdefault(text, []).append(str(path.relative_to(folder)))
+    for path in list_files(folder):
+        with suppress(FileNotFoundError):  # a running node removes files
+            data = path.read_bytes()
+            for text in texts:
+                if text.encode() in data:
+                    found.setdefault(text, []).append(str(path.relative_to(folder)))
     return found
 
 

@@ -13,6 +13,7 @@ from engram.api.auth.key_format import generate_key
 from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.http_requests import get_header, get_json, send_request
 from tests.cluster.waiting import wait_until
+from tests.data_folder import find_texts
 from tests.fake_openai import FakeOpenAI, hangs
 from tests.node.test_server import samples
 
@@ -106,12 +107,13 @@ async def test_what_is_deleted_is_gone_from_every_nodes_disk(tmp_path: Path) -> 
         leader = await cluster.find_leader()
         await write(cluster, leader, "m1", f"the word is {marker}")
         await cluster.wait_settled(cluster.ports)
-        assert len(await asyncio.to_thread(files_containing, tmp_path, marker)) >= 3
+        found = await asyncio.to_thread(find_texts, tmp_path, [marker])
+        assert len(found[marker]) >= 3
 
         response = await send_request(cluster.ports[leader], "DELETE", "/sessions/s1", timeout_s=10)
 
         async def is_gone() -> bool:
-            return not await asyncio.to_thread(files_containing, tmp_path, marker)
+            return not await asyncio.to_thread(find_texts, tmp_path, [marker])
 
         assert response is not None
         assert response.status == 204
@@ -140,11 +142,6 @@ async def test_stopping_node_sends_connection_close_before_disconnecting(tmp_pat
 
         assert get_header(response, b"connection") == b"close"
         assert await cluster.nodes[leader].wait_ended() == 0
-
-
-def files_containing(folder: Path, marker: str) -> list[Path]:
-    """Return the files that hold `marker`."""
-    return [path for path in folder.rglob("*") if path.is_file() and marker.encode() in path.read_bytes()]
 
 
 async def test_a_key_is_forwarded_by_a_follower_and_not_judged_by_a_node_without_the_log(tmp_path: Path) -> None:

@@ -46,6 +46,16 @@ class Served(NamedTuple):
     code: int
 
 
+def read_modes(folder: Path) -> set[int]:
+    """Return the permissions of the files and folders below `folder`."""
+    modes = set()
+    for parent, folders, files in os.walk(folder):
+        for name in (*folders, *files):
+            with suppress(FileNotFoundError):  # a running node renames its temporary files
+                modes.add(Path(parent, name).stat().st_mode & 0o777)
+    return modes
+
+
 @pytest.fixture(scope="module")
 def served(tmp_path_factory: pytest.TempPathFactory) -> Served:
     folder = tmp_path_factory.mktemp("served")
@@ -54,8 +64,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Served:
     data.chmod(0o755)
     (folder / "sitecustomize.py").write_text(NOTES_WHO_SETS_VARIABLES)
     with ServerProcess(folder, find_free_port(), {"PYTHONPATH": f"{folder}{os.pathsep}{PROJECT}"}) as server:
-        modes = {path.stat().st_mode & 0o777 for path in data.rglob("*")}
-        return Served(server, modes, (data / "address").read_text(), server.stop())
+        return Served(server, read_modes(data), (data / "address").read_text(), server.stop())
 
 
 @pytest.mark.node

@@ -30,7 +30,7 @@ from engram.util.clock import SystemClock
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Letters, Node, Words, running_node
 from tests.cluster.waiting import wait_until
-from tests.projections.embedded import files_with
+from tests.data_folder import find_texts
 
 pytestmark = pytest.mark.slow
 
@@ -81,7 +81,7 @@ class Service:
         )
 
         async def is_copied() -> bool:
-            return bool(files_with(self.node.folder / "wide", f"Fond of {word}"))
+            return bool(find_texts(self.node.folder / "wide", [f"Fond of {word}"]))
 
         await wait_until(is_copied, "LanceDB has the note", within_s=60, every_s=0.01)
 
