@@ -21,14 +21,13 @@ from engram.recall.context.packing.chat_messages import build_anthropic_messages
 from engram.recall.context.packing.tool_calls import prepare_for_chat_api, render_calls_as_text
 from engram.recall.context.request import PromptRequest
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.chat import History, OpenTurn, build_conversation, prepare_chat
-from engram.recall.prompt.memory import MemoryPacker
+from engram.recall.prompt.chat import History, OpenTurn, prepare_chat
 from engram.recall.prompt.outlines import Outliner
-from engram.recall.prompt.packing import PromptPacker
 from engram.recall.prompt.run import Run, split_into_steps
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_window import build_run_window
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
+from tests.recall.prompt.chats import open_packers
 from tests.recall.rows import TOKENS, message
 
 pytestmark = pytest.mark.slow
@@ -126,8 +125,8 @@ def build_prompt(row: MessageRow, dialect: Dialect) -> object:
     turn = OpenTurn(row, [row._replace(ordinal=1)])
     sources = ContextSources((), UTC, None, (), (), None)
     chat = prepare_chat(History([message(-1, "Why?"), row]), sources, turn, prompt, 8000, TOKENS)
-    memory = MemoryPacker(build_conversation((), None), 8000, TOKENS)
-    return build_arguments(PromptPacker(chat, turn, memory, dialect).pack(0), row, prompt, [row])
+    packer, memory = open_packers(chat, turn, 8000, dialect)
+    return build_arguments(packer.pack(packer.measure_room(0), memory, 0), row, prompt, [row])
 
 
 def compact(row: MessageRow, dialect: Dialect) -> None:

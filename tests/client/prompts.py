@@ -32,8 +32,14 @@ DOINGS = (
 )  # fmt: skip
 
 
+PADDING = [f"Tide table {name}: " + "high low " * 600 for name in ("north", "south", "east", "west")]
+"""With these, the history of all `THINGS` is too large to be shown whole."""
+
+
 def add_history(user: User, things: list[str] = THINGS) -> None:
     """By default, more than a prompt shows."""
+    if things is THINGS:
+        user.session(f"{user.user_id}-padding").add_all([("assistant", text) for text in PADDING])
     messages = [("user", f"My {thing} {doing}.") for thing in things for doing in DOINGS]
     user.session(f"{user.user_id}-earlier").add_all(messages)
 

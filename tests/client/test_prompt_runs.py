@@ -325,9 +325,9 @@ def test_a_result_takes_from_the_guesses_only_what_it_needs(user: User) -> None:
     add_history(user)
     user.add("What should I do next?")
     before = show(user.prompt()).count("user: My ")
-    user.add_all(write_reads("openai", range(1), 450))
+    user.add_all(write_reads("openai", range(1), 420))
 
     text = show(user.prompt())
 
-    assert write_page(0, 450) in text
+    assert write_page(0, 420) in text
     assert before / 3 < text.count("user: My ") < before

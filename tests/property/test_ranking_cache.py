@@ -18,7 +18,7 @@ from engram.recall.ranking.top_hits import rank_scope
 from engram.recall.ranking_cache import RankingCache
 from engram.util.clock import DAY_MS
 from tests.api.node import NOW_MS, Words, running_node
-from tests.client.prompts import DOINGS, THINGS
+from tests.client.prompts import DOINGS, PADDING, THINGS
 
 pytestmark = pytest.mark.slow
 
@@ -69,6 +69,8 @@ class Memory:
 
     async def add_history(self, thing_count: int) -> list[str]:
         texts = [f"My {thing} {doing}." for thing in THINGS[:thing_count] for doing in DOINGS]
+        if thing_count == len(THINGS):
+            await self.add("padding", *PADDING, role="assistant")
         return await self.add("old", BOILER) + await self.add("chat-old", *texts)
 
     async def read_prompt(self, session_id: str = "chat", headers=None, **options):
@@ -144,7 +146,7 @@ async def test_a_turn_ranks_once_with_its_follow_ups_and_its_retries(
     assert await memory.read_prompt() == await memory.read_prompt()
 
     assert all(BOILER in prompt for prompt in prompts)
-    assert len(searches) == 4
+    assert sum(request.top_k > 0 for _, request, *_ in searches) == 4
 
 
 @pytest.mark.parametrize("looks_back", [True, False])

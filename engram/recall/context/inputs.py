@@ -134,6 +134,8 @@ class ContextInputs(NamedTuple):
     """As in `SearchRequest`."""
     mask_codes: bool = False
     """`ENGRAM_MASK_CODES`."""
+    has_whole_memory: bool = False
+    """Whether a prompt shows all messages that could be guessed, so that none need be ranked as a guess."""
 
     @property
     def question_text(self) -> str:

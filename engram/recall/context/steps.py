@@ -111,17 +111,30 @@ class ContextSteps:
         self._clock = clock
         self._timer = _StageTimer(clock)
 
-    async def recall(self, request: ContextRequest, sources: ContextSources) -> Recalled:
+    async def recall(self, inputs: ContextInputs) -> Recalled:
         """Return all that may be shown for the request's query, or for the last message of the user."""
-        inputs = self.build_inputs(request, sources)
-        sections = [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
-        note_owner = sources.note_owner if request.include_profile or request.guess_tokens else None
-        notes = NO_PROFILE if note_owner is None else await read_profile(self._reads, note_owner, self.loader.reach)
+        sections = await self._read_sections(inputs)
+        notes = await self.read_notes(inputs)
         self._timer.end_stage("read")
         result = await self.search(inputs, notes)
         files = await read_files_section(self.searcher, inputs)
         self._timer.end_stage("search")
         return await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
+
+    async def admit_with_lists(self, inputs: ContextInputs, notes: Profile, result: SearchResult) -> Recalled:
+        """Return what may be shown of the caller's own selection, and of all other kinds of memory but files."""
+        sections = await self._read_sections(inputs)
+        return await skip_faulty_messages(partial(self._admit, inputs, sections, FilesSection(), notes), result)
+
+    async def read_notes(self, inputs: ContextInputs) -> Profile:
+        """Return them if they are shown, or if guesses need them for admission."""
+        owner = inputs.sources.note_owner
+        if owner is None or not (inputs.request.include_profile or inputs.request.guess_tokens):
+            return NO_PROFILE
+        return await read_profile(self._reads, owner, self.loader.reach)
+
+    async def _read_sections(self, inputs: ContextInputs) -> list[ListSection]:
+        return [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
 
     async def _admit(
         self,

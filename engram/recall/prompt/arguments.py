@@ -1,7 +1,7 @@
 """A packed prompt as the arguments of a provider's call: the app's words, the conversation, and what is recalled. Pure.
 
-The block of memories begins the user's last turn; after an answer, it is a turn of its own. A small memory opens the
-first turn instead, except after a mere greeting. A second block then has what only the question brings: passages of
+The block of memories begins the user's last turn; after an answer, it is a turn of its own. A memory that fits opens
+the first turn instead, except after a mere greeting. A second block then has what only the question brings: passages of
 files, or a secret that it asks for. With OpenAI's cache markers, the arguments also have `prompt_cache_options`.
 """
 
@@ -51,7 +51,7 @@ def _build_system_messages(packed: PackedPrompt, prompt: PromptRequest) -> list[
     stable = join_sections(message.text for message in window.conversation[: window.opening_count])
     changing = ""
     if prompt.memory_role == "system":
-        stable = join_sections([stable, memory.stable_block.text])
+        stable = join_sections([stable, memory.first_block.text])
         changing = memory.context.block.text
     if not (stable and prompt.cache_markers):
         text = join_sections([stable, changing])
@@ -80,7 +80,7 @@ def _build_turns(packed: PackedPrompt, question: MessageRow | None, prompt: Prom
     else:
         last_note = changing
     if prompt.memory_role == "user" and ordinals:
-        _prepend_note(notes, ordinals[0], memory.stable_block.text)
+        _prepend_note(notes, ordinals[0], memory.first_block.text)
     # A model copies what it finds in its own turn, so the mark of a shortened reply begins the next one.
     for position, message in enumerate(conversation):
         text, mark = split_mark(message)

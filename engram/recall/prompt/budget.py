@@ -1,24 +1,24 @@
-"""Divides the budget of a prompt between its window, its memory, and the replies of the turn under way. Pure."""
+"""Divides the budget of a prompt between its window, its memory, and the replies of the turn under way. Pure.
+
+That happens before the search, so that no question moves the window.
+"""
 
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.prompt.chat import Chat
 
 MEMORY_SHARE_MAX: Final = 2 / 5
-"""Of the room: what facts, files and matches can take from the chat, all together. A chat of half the budget must fit."""
+"""Of the room: what facts, files and messages can take from the chat, all together. A chat of half the budget must fit."""
 
-MATCHES_SHARE: Final = 1 / 4
-MATCHES_TOKENS_MAX: Final = 2 * BROAD_TOKENS
-"""What matches can take from it."""
+LEAST_SHARE: Final = 1 / 6
+"""What a whole chat, or a compacted run, leaves for recalled messages."""
 
 CUT_SHARE: Final = 3 / 8
-CUT_TOKENS_MAX: Final = BROAD_TOKENS * 6 // 5
-"""What a chat that must be cut anyway leaves for recalled messages, of which its own beginning is then a part."""
+"""What a chat that must be cut anyway leaves for them. Its own beginning is then a part of the memory."""
 
-RUN_SHARE: Final = 1 / 6
-"""The same for a compacted run."""
+MESSAGE_TOKENS_MAX: Final = 2_400
+"""Neither leaves more."""
 
 FIRST_REPLY_SHARE: Final = 1 / 8
 """Of the room: what guesses leave free for calls and results, ..."""
@@ -27,36 +27,26 @@ UNUSED_SHARE_MAX: Final = 1 / 6
 """... but in a chat that has had none, only so much of what the window leaves."""
 
 GUESS_SHARES: Final = (7 / 8, 1 / 2)
-"""What guesses keep of the room that replies leave, the first and the second time that they give way; then nothing.
+"""What the memory keeps of the room that replies leave, the first and the second time; then only its reservation.
 
-Each time the turn is billed anew. Most turns end after one large result, so the first time they give up little.
+Each time the turn is billed anew. Most turns end after one large result, so the first time it gives up little.
 """
 
 
-class MemorySize(NamedTuple):
-    """The tokens of what was recalled, without guesses."""
+class Stock(NamedTuple):
+    """About how many tokens any question could recall."""
 
-    sections: int = 0
-    """Facts, files and the other lists, with the frame of the block."""
-    matches: int = 0
-    answers: int = 0
-    """The part of the matches that is a long answer which was asked for."""
-    stored: int = 0
-    """All messages that any question could recall."""
+    lists: int = 0
+    """Facts, statements and notes, with the frame of the block."""
+    files: int = 0
+    messages: int = 0
 
 
 class Reservation(NamedTuple):
     """The tokens that a window leaves to the memory."""
 
-    needed: int
-    """Beside any window."""
-    steady: int
-    """Beside one that is cut. It is at least as much, and hardly depends on the question, which must not move the cut."""
-    beside_run: int
-    """The same beside one that is compacted."""
-
-
-NO_RESERVATION: Final = Reservation(0, 0, 0)
+    least: int
+    beside_cut: int
 
 
 class TurnMemory(NamedTuple):
@@ -72,26 +62,23 @@ def is_short(chat: Chat) -> bool:
     return chat.tokens_from[0] <= chat.room * (1 - MEMORY_SHARE_MAX)
 
 
-def divide_budget(chat: Chat, memory: MemorySize, task_tokens: int) -> Reservation:
+def divide_budget(chat: Chat, stock: Stock, task_tokens: int) -> Reservation:
     """Return what a chat leaves to its memory. `task_tokens` stay however the chat is shortened."""
 
-    def reserve(recall_tokens: int) -> int:
-        return min(memory.sections + max(recall_tokens, memory.answers), int(chat.room * MEMORY_SHARE_MAX))
+    def reserve(message_tokens: float) -> int:
+        tokens = stock.lists + stock.files + min(message_tokens, MESSAGE_TOKENS_MAX)
+        return int(min(tokens, chat.room * MEMORY_SHARE_MAX))
 
     room = chat.room - task_tokens
-    matches_max = min(int(room * MATCHES_SHARE), MATCHES_TOKENS_MAX)
-    needed = min(memory.sections + memory.matches, reserve(matches_max))
-    # Matches give way to the last two turns, or to the question: a pasted text resembles many messages.
+    least = reserve(min(room * LEAST_SHARE, stock.messages))
+    # Messages give way to the last two turns, and files to the question, which may be a pasted text.
     for start in chat.turn_starts[-2:]:
         free_tokens = (room if start else chat.room) - chat.tokens_from[start]
-        if free_tokens >= memory.sections:
-            needed = min(needed, free_tokens)
+        file_tokens = 0 if start == chat.turn_starts[-1] else stock.files
+        if free_tokens >= stock.lists + file_tokens:
+            least = min(least, free_tokens)
             break
-    return Reservation(
-        needed=needed,
-        steady=reserve(max(matches_max, min(int(room * CUT_SHARE), CUT_TOKENS_MAX))),
-        beside_run=reserve(min(int(room * RUN_SHARE), CUT_TOKENS_MAX, memory.stored)),
-    )
+    return Reservation(least, reserve(room * CUT_SHARE))
 
 
 def leave_for_replies(room: int, unused_tokens: int, *, has_results: bool) -> int:
@@ -100,11 +87,11 @@ def leave_for_replies(room: int, unused_tokens: int, *, has_results: bool) -> in
     return int(tokens if has_results else min(tokens, unused_tokens * UNUSED_SHARE_MAX))
 
 
-def shrink_guesses(first_tokens: int, needed: int, unused_tokens: int, reply_totals: Iterable[int]) -> TurnMemory:
+def shrink_guesses(first_tokens: int, least: int, unused_tokens: int, reply_totals: Iterable[int]) -> TurnMemory:
     """Return the room of a memory that began with `first_tokens`. `reply_totals` has the replies' tokens at each step."""
     memory = TurnMemory(first_tokens)
     shares = iter(GUESS_SHARES)
     for total in reply_totals:
         if memory.tokens + total > unused_tokens:
-            memory = TurnMemory(needed + int((unused_tokens - total - needed) * next(shares, 0)), total)
+            memory = TurnMemory(max(int((unused_tokens - total) * next(shares, 0)), least), total)
     return memory

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.inputs import ContextSources
-from engram.recall.context.packing.candidates import CarriedMemories, ContextCandidates
-from engram.recall.context.request import BROAD_TOKENS
+from engram.recall.context.packing.budget_fill import CARRIED_TOKENS_MAX
+from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.selection.followed_requests import (
     FollowedRequest,
     depends_on_earlier_turns,
@@ -28,21 +28,11 @@ from engram.recall.context.selection.query import ContextQuery
 from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.prompt.chat_turns import ChatTurnReader
 from engram.recall.search_types import SearchHit
-from engram.recall.text.first_person import is_about_author
-from engram.recall.text.requests import asks_for_something
-from engram.recall.text.small_talk import has_back_reference
 
 Group = Sequence[SearchHit]
 
 LEADING_MATCHES: Final = 2
 """A message that only may follow up keeps so many of the earlier matches, and nothing else."""
-
-REFERRING_SHARE: Final = 1 / 2
-OTHER_SHARE: Final = 1 / 12
-"""What they can take of the room for its own guesses: if it has a word such as "that", and otherwise."""
-
-EXTRA_TOKENS: Final = 1_000
-"""What a likely follow-up can get on top. Adding for every possible one made a chat of short turns a fifth dearer."""
 
 REWIND_MS_MAX: Final = 60 * 60 * 1000
 """An older request is searched as of now: its ranking is hardly cached, and the embedder may have changed since."""
@@ -62,8 +52,7 @@ async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recall
     earlier = {each: await _recall_earlier(turns, steps, own, question, each) for each in followed}
     rankings = [_rank_groups(earlier[each].candidates, each) for each in followed]
     groups = [group for group in chain(*zip_longest(*rankings)) if group]
-    likely = [earlier[each] for each in followed if each.is_likely]
-    candidates = replace(own.candidates, carried=_grant_room(groups, own, question.own_text, likely))
+    candidates = replace(own.candidates, carried=groups)
     for other in earlier.values():
         candidates = replace(
             candidates,
@@ -86,7 +75,7 @@ async def _recall_earlier(
     past, past_sources = rewound or (steps, sources)
     past_request = request._replace(now_ms=_choose_earlier_time(own.inputs.now_ms, question.message, asked))
     until_then = sources._replace(recent=sources.recent[: followed.position + 1], task=())
-    inputs = past.build_inputs(past_request, until_then)
+    inputs = past.build_inputs(past_request, until_then)._replace(has_whole_memory=own.inputs.has_whole_memory)
     result = await past.search(inputs._replace(sources=past_sources, matches_only=not followed.is_likely), own.notes)
     result = result._replace(standing=own.result.standing)  # later pleas and secrets count
     inputs = inputs._replace(request=request, sources=sources, now_ms=own.inputs.now_ms)
@@ -94,6 +83,7 @@ async def _recall_earlier(
     # Without its own words it asks for no secret. If it does, its own search finds that.
     present = question._replace(text=inputs.question_text, own_text="", offer="", includes_previous_turns=True)
     if followed.is_likely:
+        inputs = inputs._replace(guess_tokens=min(inputs.guess_tokens, CARRIED_TOKENS_MAX))
         return await steps.admit_further(own, inputs, result, present)
 
     # Admitting and cutting takes most of the time, so further matches wait until a leading one is withheld.
@@ -140,18 +130,6 @@ def _list_needed_keys(groups: Mapping[MessageKey, Group]) -> set[MessageKey]:
     return keys | {(session_key, ordinal - 1) for session_key, ordinal in keys}
 
 
-def _grant_room(groups: Sequence[Group], own: Recalled, text: str, likely: Sequence[Recalled]) -> CarriedMemories:
-    if likely and not own.inputs.guess_tokens:
-        return CarriedMemories(groups, extra_tokens=EXTRA_TOKENS)
-    # A chat about the world follows up all the time, and its answers come from no memory.
-    was_personal = any(each.inputs.question and each.inputs.question.is_personal for each in likely)
-    asks = any(map(asks_for_something, text.split(". ")))
-    if is_about_author(text) and not asks:  # it tells news, which needs its own guesses
-        return CarriedMemories([group for group in groups if group[0].reason == "carried"], OTHER_SHARE)
-    share = REFERRING_SHARE if likely and has_back_reference(text) else OTHER_SHARE
-    return CarriedMemories(groups, share, EXTRA_TOKENS if was_personal else 0)
-
-
 def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> list[Group]:
     """Return the memories about as the earlier prompt chose them."""
     groups = _group_admitted(candidates).values()
@@ -159,7 +137,7 @@ def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> li
     if not followed.is_likely:
         return matches[:LEADING_MATCHES]
     ranked = [*candidates.long_answers[:1], *matches, *candidates.guesses]
-    return list(take_guesses(map(list, ranked), BROAD_TOKENS))
+    return list(take_guesses(map(list, ranked), CARRIED_TOKENS_MAX))
 
 
 def _group_admitted(candidates: ContextCandidates) -> Mapping[MessageKey, Group]:

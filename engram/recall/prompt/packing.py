@@ -6,7 +6,6 @@ the replies need more than that, the window is compacted.
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from functools import cached_property
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
@@ -25,18 +24,14 @@ from engram.recall.context.packing.packing import (
     PackedContext,
 )
 from engram.recall.prompt.budget import (
-    MEMORY_SHARE_MAX,
-    NO_RESERVATION,
-    MemorySize,
     Reservation,
-    divide_budget,
-    is_short,
     leave_for_replies,
     shrink_guesses,
 )
-from engram.recall.prompt.chat import Chat, OpenTurn, build_conversation, count_messages
+from engram.recall.prompt.chat import OpenTurn, build_conversation, count_messages
+from engram.recall.prompt.first_block import FirstBlock
 from engram.recall.prompt.memory import MemoryPacker, PackedMemory
-from engram.recall.prompt.window import Window, cut_window, find_window_start
+from engram.recall.prompt.window import Window, cut_window
 from engram.recall.prompt.window_packing import WindowPacker
 
 
@@ -71,63 +66,74 @@ class PackedPrompt(NamedTuple):
         )
 
 
+class TurnRoom(NamedTuple):
+    """The window up to the question, the replies since, and what they leave to the memory."""
+
+    window: PackedContext
+    first_tokens: int
+    """The memory's budget in the turn's first prompt."""
+    whole_tokens: int
+    """The same for a first block. In a chat without tools it leaves nothing for replies, since any shrinking ends it."""
+    unused_tokens: int
+    """For the memory and the replies together."""
+    reply_tokens_max: int
+    """Beyond this, the window is compacted."""
+    replies: ContextCandidates | None = None
+    reply_costs: Sequence[int] = ()
+    is_outgrown: bool = False
+
+    def find_displacement(self, first: FirstBlock) -> int:
+        """Return what the replies cost at the step that left too little for a first block; 0 if it still fits."""
+        totals = () if self.replies is None else _total_by_step(self.replies.recent, self.reply_costs)
+        return next((total for total in totals if total + first.needed_tokens > self.unused_tokens), 0)
+
+
 class PromptPacker:
     """Packs one prompt."""
 
-    def __init__(self, chat: Chat, turn: OpenTurn, memory: MemoryPacker, dialect: Dialect) -> None:
-        self._chat = chat
+    def __init__(self, windows: WindowPacker, turn: OpenTurn, reservation: Reservation) -> None:
+        self._windows = windows
         self._turn = turn
-        self.memory = memory
-        self._dialect: Dialect = dialect
-        self._max_tokens = memory.max_tokens
-        self._tokens = memory.tokens
-        self._windows = WindowPacker(
-            chat,
-            turn.question,
-            memory.max_tokens,
-            dialect,
-            memory.tokens,
-            memory.candidates.now_ms,
-            memory.candidates.time_zone,
-        )
+        self._reservation = reservation
+        self._chat = windows.chat
+        self._dialect: Dialect = windows.dialect
+        self._max_tokens = windows.max_tokens
+        self._tokens = windows.tokens
         self._late_results, self._replies = _separate_late_results(turn.replies if turn.is_complete else ())
 
-    def choose_window_start(self) -> int:
-        """Return the position of the first message that the memory leaves room for."""
-        return find_window_start(self._chat, self.window_reservation)
-
-    def pack(self, start: int) -> PackedPrompt | None:
-        """Return the prompt whose window begins at `start`; None if the replies outgrow it."""
+    def measure_room(self, start: int) -> TurnRoom:
+        """Pack the window that begins at `start`, and count the replies. Neither depends on what is recalled."""
+        chat, least = self._chat, self._reservation.least
+        window = self._windows.pack(cut_window(chat, start, self._late_results), least)
+        free_tokens = self._max_tokens - window.tokens
+        has_results = any(speaker_role(message) == "tool" for message in window.conversation)
+        reply_tokens = max(leave_for_replies(chat.room, free_tokens, has_results=has_results), chat.call_tokens)
+        unused_tokens = free_tokens - 2 * ESTIMATE_ERROR_TOKENS
+        first_tokens = max(free_tokens - reply_tokens, least)
+        whole_tokens = first_tokens if has_results else max(free_tokens - chat.call_tokens, least)
+        room = TurnRoom(window, first_tokens, whole_tokens, unused_tokens, max(unused_tokens - least, 0))
         if not self._turn.is_complete or sum(reply.tokens for reply in self._replies) > self._max_tokens:
-            return None
-        first = self._pack_first(start)
+            return room._replace(is_outgrown=True)
         if not self._replies:
-            return first
+            return room
         replies = self._prepare_replies({reply.ordinal for reply in self._replies})
         costs = count_messages(replies.recent, replies.structure_tokens, self._max_tokens, self._tokens)
-        first_tokens = first.memory.context.tokens
-        unused_tokens = self._count_unused_tokens(first)
-        memory, since_tokens = first.memory, 0
-        if first_tokens + sum(costs) > unused_tokens:
-            if sum(costs) > unused_tokens - self._reservation.needed:
-                return None
-            totals = _total_by_step(replies.recent, costs)
-            tokens, since_tokens = shrink_guesses(first_tokens, self._reservation.needed, unused_tokens, totals)
-            memory = self.memory.pack(first.window, tokens)
-        replies = self._drop_stale_thinking(replies, costs, since_tokens)
-        return PackedPrompt(self._windows.extend(first.window, replies), memory)
+        return room._replace(replies=replies, reply_costs=costs, is_outgrown=sum(costs) > room.reply_tokens_max)
 
-    def measure_reply_room(self, start: int) -> int:
-        """Return the tokens of replies beyond which `pack` returns None."""
-        first = self._pack_first(start)
-        return self._count_unused_tokens(first) - min(self._reservation.needed, first.memory.context.tokens)
+    def pack(self, room: TurnRoom, memory: MemoryPacker, displaced_tokens: int) -> PackedPrompt:
+        """Return the prompt of a turn that fits. Its steps had a first block until the replies cost `displaced_tokens`."""
+        least = max(self._reservation.least, 0 if memory.first is None else memory.first.needed_tokens)
+        packed = memory.pack(room.window, max(room.first_tokens, least))
+        if room.replies is None:
+            return PackedPrompt(room.window, packed)
+        totals = _total_by_step(room.replies.recent, room.reply_costs)
+        tokens, since_tokens = shrink_guesses(packed.context.tokens, least, room.unused_tokens, totals)
+        if since_tokens:
+            packed = memory.pack(room.window, tokens)
+        replies = self._drop_stale_thinking(room.replies, room.reply_costs, max(since_tokens, displaced_tokens))
+        return PackedPrompt(self._windows.extend(room.window, replies), packed)
 
-    def reserve_beside_run(self, task_tokens: int, *, had_window: bool) -> int:
-        """Return the room of the memory after compaction. A turn that has outgrown its window keeps its matches."""
-        reservation = divide_budget(self._chat, self._memory_size, task_tokens)
-        return max(reservation.beside_run, reservation.needed if had_window else 0)
-
-    def pack_compacted(self, window: Window, memory_tokens: int) -> PackedPrompt:
+    def pack_compacted(self, window: Window, memory: MemoryPacker, memory_tokens: int) -> PackedPrompt:
         """Return the prompt of a window that was compacted to leave `memory_tokens`."""
         packed = self._windows.pack(window, memory_tokens)
         if packed.incomplete_ordinals - {message.ordinal for message in window.omitted}:
@@ -138,36 +144,7 @@ class PromptPacker:
         end = self._chat.messages[-1].ordinal
         whole = [each for each in packed.conversation if each.ordinal <= end and each.ordinal not in window.shortened]
         budget = min(memory_tokens, self._max_tokens - packed.tokens)
-        memory = self.memory._replace(small_memory=None).pack(replace(packed, conversation=whole), budget)
-        return PackedPrompt(packed, memory, window.left_out_tokens)
-
-    def _count_unused_tokens(self, first: PackedPrompt) -> int:
-        """Return the room for the memory and the replies together."""
-        return max(self._max_tokens - first.window.tokens - 2 * ESTIMATE_ERROR_TOKENS, first.memory.context.tokens)
-
-    @property
-    def window_reservation(self) -> Reservation:
-        """Beside a short chat, the memory need not be measured."""
-        return NO_RESERVATION if is_short(self._chat) and not self._late_results else self._reservation
-
-    @cached_property
-    def _reservation(self) -> Reservation:
-        return divide_budget(self._chat, self._memory_size, self._chat.pins.tokens)
-
-    @cached_property
-    def _memory_size(self) -> MemorySize:
-        return self.memory.measure(self._chat.room)
-
-    def _pack_first(self, start: int) -> PackedPrompt:
-        """Return the prompt without the replies."""
-        window = self._windows.pack(cut_window(self._chat, start, self._late_results), self.window_reservation.needed)
-        unused_tokens = self._max_tokens - window.tokens
-        has_results = any(speaker_role(message) == "tool" for message in window.conversation)
-        reply_tokens = leave_for_replies(self._chat.room, unused_tokens, has_results=has_results)
-        budget = unused_tokens - max(reply_tokens, self._chat.call_tokens)
-        if budget < self._chat.room * MEMORY_SHARE_MAX:
-            budget = min(max(budget, self._reservation.needed), unused_tokens)
-        return PackedPrompt(window, self.memory.pack(window, budget))
+        return PackedPrompt(packed, memory.pack(replace(packed, conversation=whole), budget), window.left_out_tokens)
 
     def _prepare_replies(self, thinking_ordinals: Collection[int]) -> ContextCandidates:
         """Return the replies as the API accepts them after the question. Those at these ordinals keep their thinking."""

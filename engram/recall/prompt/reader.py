@@ -10,29 +10,38 @@ from engram.chat_formats.decoding import decode_once
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.projections.primary.turns import CallFinder
 from engram.recall.context.conversation_reader import LOOK_BACK_MESSAGES
-from engram.recall.context.inputs import ContextSources
-from engram.recall.context.message_recall import can_be_looked_up
+from engram.recall.context.inputs import ContextInputs, ContextSources
 from engram.recall.context.packing.response import Context
 from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.context.steps import ContextSteps, Recalled, run_packing
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.budget import MemorySize, Reservation, divide_budget, is_short
+from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
 from engram.recall.prompt.chat_turns import ChatTurnReader
+from engram.recall.prompt.first_block import FirstBlock, build_first_block
 from engram.recall.prompt.follow_ups import carry_memories
 from engram.recall.prompt.history import mark_old_turns, read_history
-from engram.recall.prompt.memory import MemoryPacker, count_stored_tokens
+from engram.recall.prompt.memory import MemoryPacker
 from engram.recall.prompt.outlines import Outliner
-from engram.recall.prompt.packing import PackedPrompt, PromptPacker
+from engram.recall.prompt.packing import PackedPrompt, PromptPacker, TurnRoom
 from engram.recall.prompt.pins import choose_pins, read_pin_candidates
 from engram.recall.prompt.run import Run, count_task_tokens, find_valid_thinking
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_reader import read_run
 from engram.recall.prompt.run_window import build_run_window
+from engram.recall.prompt.second_block import add_reports
 from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
-from engram.recall.prompt.small_memory import recall_small_memory
-from engram.recall.prompt.window import find_first_ordinal, find_window_start, needs_compaction, take_latest_messages
+from engram.recall.prompt.stock import take_stock
+from engram.recall.prompt.whole_memory import recall_whole_memory
+from engram.recall.prompt.window import (
+    find_first_ordinal,
+    find_window_start,
+    fits_whole,
+    needs_compaction,
+    take_latest_messages,
+)
+from engram.recall.prompt.window_packing import WindowPacker
 from engram.session_ids import is_default_session
 
 T = TypeVar("T")
@@ -83,10 +92,13 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
     chat = await reader.add_kept_messages()
     reader = reader._replace(chat=chat)
 
-    # 3. Recall, and fill the budget. A long chat is cut, and a long run is compacted.
-    estimate = divide_budget(chat, MemorySize(), chat.pins.tokens)
-    is_run = needs_compaction(chat, estimate)
-    recalled, packed = await (reader.pack_run() if is_run else reader.pack_chat(estimate))
+    # 3. Divide the budget, whatever is asked. A long chat is cut, and a long run is compacted.
+    stock = take_stock(sources, chat, has_date=request.include_date)
+    reservation = divide_budget(chat, stock, chat.pins.tokens)
+
+    # 4. Show the whole memory if it fits. Recall once for the question, and fill the rest.
+    pack = reader.pack_run if needs_compaction(chat, reservation) else reader.pack_chat
+    recalled, packed = await pack(stock, reservation)
     stored = [*history.messages, *turn.replies]
     return PromptDraft(prompt, steps, recalled, packed, turn.question, stored, turns.log_index)
 
@@ -130,65 +142,75 @@ class _PromptReader(NamedTuple):
         candidates = await read_pin_candidates(reads, self._session, chat)
         return chat._replace(pins=await self._run(partial(choose_pins, chat, candidates, self._outliner)))
 
-    async def pack_chat(self, estimate: Reservation) -> tuple[Recalled, PackedPrompt]:
-        """Return the prompt of a chat that is whole or cut, unless the memory or the replies call for compaction."""
-        chat = self.chat
-        # Recall what lies outside the likely window.
-        likely_start = find_window_start(chat, estimate)
-        recalled, packer = await self._recall(chat.messages[likely_start:], is_whole=likely_start == 0)
-
-        # Give the chat the room that those memories leave. What that cuts from it can be recalled, too.
-        start = await self._run(packer.choose_window_start)
-        if needs_compaction(chat, packer.window_reservation):
-            return await self.pack_run()
-        if start != likely_start:
-            recalled, packer = await self._recall(chat.messages[start:], is_whole=start == 0)
-
-        # Append the replies since the question.
-        packed = await self._run(partial(packer.pack, start))
-        if packed is None:
+    async def pack_chat(self, stock: Stock, reservation: Reservation) -> tuple[Recalled, PackedPrompt]:
+        """Return the prompt of a chat that is whole or cut, unless the replies call for compaction."""
+        start = find_window_start(self.chat, reservation)
+        inputs = self._build_inputs(self.chat.messages[start:])
+        packer = self._open_packer(inputs, reservation)
+        room = await self._run(partial(packer.measure_room, start))
+        if room.is_outgrown:
+            recalled, memory = await self._recall(inputs, None)
             run = await self._read_run()
-            packed = await self._compact(run, packer, start)
-        return recalled, packed
+            return recalled, await self._compact(run, stock, packer, memory, room.reply_tokens_max)
+        first = await self._read_first_block(inputs, stock, room) if fits_whole(self.chat, reservation) else None
+        displaced_tokens = 0 if first is None else room.find_displacement(first)
+        recalled, memory = await self._recall(inputs, None if displaced_tokens else first)
+        return recalled, await self._run(partial(packer.pack, room, memory, displaced_tokens))
 
-    async def pack_run(self) -> tuple[Recalled, PackedPrompt]:
+    async def pack_run(self, stock: Stock, reservation: Reservation) -> tuple[Recalled, PackedPrompt]:
         """Return the prompt of a run that did not fit when its question was asked."""
         run = await self._read_run()
         # "Continue" follows up on a task that may lie far back.
         latest = take_latest_messages(self.chat)
         first = min(message.ordinal for message in latest)
         requests = await self._read_messages(each.ordinal for each in run.list_requests() if each.ordinal < first)
-        recalled, packer = await self._recall([*requests, *latest], is_whole=False)
-        return recalled, await self._compact(run, packer, None)
+        inputs = self._build_inputs([*requests, *latest])
+        recalled, memory = await self._recall(inputs, None)
+        return recalled, await self._compact(run, stock, self._open_packer(inputs, reservation), memory, -1)
 
-    async def _recall(self, window: Sequence[MessageRow], *, is_whole: bool) -> tuple[Recalled, PromptPacker]:
-        """Recall for the question, and for what it follows up on. Beside a whole chat, a small memory is whole, too."""
-        steps, chat = self.steps, self.chat
+    def _build_inputs(self, window: Sequence[MessageRow]) -> ContextInputs:
         task = find_current_task(window, window) or self.sources.task
-        recalled = await steps.recall(
-            self.request, self.sources._replace(opening=chat.opening, recent=window, task=task)
-        )
-        recalled = await carry_memories(self.turns, steps, recalled)
-        # A turn that has outgrown the budget needs its first layout only to tell which thinking is still valid.
-        needs_layout = self.turn.is_complete or self.turn.thinking_start is not None
-        has_small_memory = is_whole and chat.is_complete and window and needs_layout
-        small_memory = await recall_small_memory(steps, recalled) if has_small_memory else None
-        memory = MemoryPacker(
-            recalled.candidates,
-            self.request.max_tokens,
-            steps.tokens,
-            small_memory,
-            count_stored_tokens(recalled),
-            is_short=self.request.has_short_block and all(map(can_be_looked_up, recalled.candidates.hits)),
-        )
-        return recalled, PromptPacker(chat, self.turn, memory, self.prompt.format)
+        sources = self.sources._replace(opening=self.chat.opening, recent=window, task=task)
+        return self.steps.build_inputs(self.request, sources)
 
-    async def _compact(self, run: Run, packer: PromptPacker, start: int | None) -> PackedPrompt:
-        """`start` is that of the window which the turn has outgrown, if it had one."""
-        time_zone = self.sources.time_zone
-        memory_tokens = await self._run(
-            partial(packer.reserve_beside_run, count_task_tokens(run, self.chat.room), had_window=start is not None)
+    def _open_packer(self, inputs: ContextInputs, reservation: Reservation) -> PromptPacker:
+        windows = WindowPacker(
+            self.chat,
+            self.turn.question,
+            self.request.max_tokens,
+            self.prompt.format,
+            self.steps.tokens,
+            inputs.now_ms,
+            self.sources.time_zone,
         )
+        return PromptPacker(windows, self.turn, reservation)
+
+    async def _read_first_block(self, inputs: ContextInputs, stock: Stock, room: TurnRoom) -> FirstBlock | None:
+        window = room.window
+        if len(window.conversation) == window.opening_count:
+            return None
+        whole = await recall_whole_memory(self.steps, inputs, stock, room.whole_tokens)
+        if whole is None:
+            return None
+        return await self._run(
+            partial(build_first_block, whole, self.chat, stock, window, room.whole_tokens, self.steps.tokens)
+        )
+
+    async def _recall(self, inputs: ContextInputs, first: FirstBlock | None) -> tuple[Recalled, MemoryPacker]:
+        """Recall for the question, and for what it follows up on."""
+        recalled = await self.steps.recall(inputs._replace(has_whole_memory=first is not None))
+        if first is None or first.lacks_messages:
+            recalled = await carry_memories(self.turns, self.steps, recalled)
+        if first is not None:
+            recalled = add_reports(recalled, first)
+        return recalled, MemoryPacker(recalled.candidates, self.request, self.steps.tokens, first)
+
+    async def _compact(
+        self, run: Run, stock: Stock, packer: PromptPacker, memory: MemoryPacker, reply_room: int
+    ) -> PackedPrompt:
+        """`reply_room` is what the replies had in the window that they have outgrown; -1 if the turn had none."""
+        time_zone = self.sources.time_zone
+        memory_tokens = divide_budget(self.chat, stock, count_task_tokens(run, self.chat.room)).least
         lay_out = partial(lay_out_run, run, self.chat.room, memory_tokens, time_zone)
         layout = await run_packing(lay_out, self.request.max_tokens, len(run.steps) // STEPS_PER_MESSAGE)
         rows = {message.ordinal: message for message in await self._read_messages(layout.ordinals)}
@@ -196,10 +218,11 @@ class _PromptReader(NamedTuple):
         def pack() -> PackedPrompt:
             thinking: set[int] = set()
             if self.turn.question is not None and self.turn.thinking_start is not None:
-                reply_room = -1 if start is None else packer.measure_reply_room(start)
                 valid = find_valid_thinking(run, layout.batch, self.turn.question.ordinal, reply_room, time_zone)
                 thinking.update(filter(self.turn.keeps_thinking, valid))
-            return packer.pack_compacted(build_run_window(layout, rows, thinking, self._outliner), memory_tokens)
+            return packer.pack_compacted(
+                build_run_window(layout, rows, thinking, self._outliner), memory, memory_tokens
+            )
 
         longest_tokens = max((row.tokens for row in rows.values()), default=0)  # a result is read whole to shorten it
         return await run_packing(pack, max(self.request.max_tokens, longest_tokens), len(rows))

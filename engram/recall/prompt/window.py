@@ -56,15 +56,22 @@ class Window(NamedTuple):
     """Messages from before a cut, which precede the others."""
 
 
+def fits_whole(chat: Chat, reservation: Reservation) -> bool:
+    """Return whether a chat is neither cut nor compacted."""
+    if not chat.is_complete or _apply_message_limit(chat, chat.turn_starts):
+        return False
+    return chat.tokens_from[0] <= chat.room - chat.call_tokens - reservation.least
+
+
 def find_window_start(chat: Chat, reservation: Reservation) -> int:
     """Return the position of the window's first message. Packing shortens a window that is still too long."""
     starts = chat.turn_starts
     first = _apply_message_limit(chat, starts)
     whole_room = chat.room - chat.call_tokens
     room = whole_room - chat.pins.tokens
-    if not chat.messages or chat.tokens_from[first] <= (whole_room if chat.is_complete else room) - reservation.needed:
+    if not chat.messages or chat.tokens_from[first] <= (whole_room if chat.is_complete else room) - reservation.least:
         return first
-    limit = room - reservation.steady
+    limit = room - reservation.beside_cut
     starts = [first, *(start for start in starts if start > first)]
     step = _choose_step(chat)
     while step:
@@ -73,7 +80,7 @@ def find_window_start(chat: Chat, reservation: Reservation) -> int:
         if chat.tokens_from[start] - chat.tokens_from[starts[-1]] > max(limit, 0) * WINDOW_SHARE_MIN:
             return start
         step //= 2
-    return _include_long_turn(chat, starts, room - reservation.needed)
+    return _include_long_turn(chat, starts, room - reservation.least)
 
 
 def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
@@ -91,7 +98,7 @@ def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
 def needs_compaction(chat: Chat, reservation: Reservation) -> bool:
     """Return whether a chat is a run that does not fit. A cut would take its task, and what the agent has done."""
     first = _apply_message_limit(chat, chat.turn_starts)
-    if chat.tokens_from[first] <= chat.room - chat.call_tokens - reservation.needed and (first or chat.is_complete):
+    if chat.tokens_from[first] <= chat.room - chat.call_tokens - reservation.least and (first or chat.is_complete):
         return False
     if chat.kept_calls and chat.kept_calls[0] < chat.messages[-1].ordinal:
         return True

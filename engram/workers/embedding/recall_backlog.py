@@ -10,7 +10,6 @@ from engram.events import RecallModelName
 from engram.projections.primary import recall_vectors
 from engram.projections.primary.recall_vectors import Owner
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.context.request import BROAD_TOKENS
 from engram.util.lru import LRU
 from engram.workers.embedding.owner_language import needs_multilingual_model
 
@@ -21,6 +20,9 @@ SMALL_QUERY_SESSIONS_MAX: Final = 16
 """A query about so few sessions takes less time than handing it to a thread."""
 
 OWNERS_MAX: Final = 10_000
+
+OWNER_TOKENS_MIN: Final = 2_000
+"""A smaller memory needs no model: even where it is ranked, the guesses have room for all of it."""
 
 REVIEW_GROWTH: Final = 1 / 8
 REVIEW_TEXTS_MAX: Final = 256
@@ -152,7 +154,7 @@ class RecallBacklog:
             await self._count(model, {key: owner for key, owner in owners.items() if owner in with_model})
         settled = {owner for owner, choice in choices.items() if choice.texts_until_review >= 0}
         if due := set(owners.values()) - settled:
-            query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=BROAD_TOKENS)
+            query = partial(recall_vectors.find_large_owners, owners=due, tokens_min=OWNER_TOKENS_MIN)
             for owner, message_counts in (await self._store.run_query(query, is_small=is_small)).items():
                 await self._assign_model(owner, message_counts)
 

@@ -5,8 +5,9 @@ from datetime import UTC
 
 from engram.chat_formats.parse import parse_message
 from engram.recall.context.inputs import ContextSources
-from engram.recall.context.request import PromptRequest
+from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.prompt.arguments import build_arguments
+from engram.recall.prompt.budget import Reservation
 from engram.recall.prompt.chat import History, OpenTurn, build_conversation, prepare_chat
 from engram.recall.prompt.memory import MemoryPacker
 from engram.recall.prompt.outlines import Outliner
@@ -14,6 +15,7 @@ from engram.recall.prompt.packing import PromptPacker
 from engram.recall.prompt.run import Run, split_into_steps
 from engram.recall.prompt.run_layout import lay_out_run
 from engram.recall.prompt.run_window import build_run_window
+from engram.recall.prompt.window_packing import WindowPacker
 from tests.recall.rows import TOKENS, message
 
 TASK = "Check the ledger. Do not touch payroll.csv."
@@ -43,6 +45,13 @@ def build_chat(messages, max_tokens=8_000, api="openai"):
     return prepare_chat(History(rows), sources, OpenTurn(rows[-1]), PromptRequest(api), max_tokens, TOKENS)
 
 
+def open_packers(chat, turn, max_tokens, api):
+    """Return those of a prompt that recalls nothing."""
+    windows = WindowPacker(chat, turn.question, max_tokens, api, TOKENS, None, UTC)
+    memory = MemoryPacker(build_conversation((), None), ContextRequest("chat", max_tokens), TOKENS)
+    return PromptPacker(windows, turn, Reservation(0, 0)), memory
+
+
 def compact(steps, api="openai", max_tokens=8_000, keep_tools=()):
     """Return the messages of the prompt for `TASK` after some steps."""
     rows = to_rows([say(TASK), *steps])
@@ -50,8 +59,8 @@ def compact(steps, api="openai", max_tokens=8_000, keep_tools=()):
     outliner = Outliner(TOKENS, api)
     run = Run(split_into_steps(outliner(rows), ()), 0, 0, frozenset(keep_tools))
     window = build_run_window(lay_out_run(run, chat.room, 0, UTC), dict(enumerate(rows)), (), outliner)
-    memory = MemoryPacker(build_conversation((), None), max_tokens, TOKENS)
-    packed = PromptPacker(chat, OpenTurn(rows[0]), memory, api).pack_compacted(window, 0)
+    packer, memory = open_packers(chat, OpenTurn(rows[0]), max_tokens, api)
+    packed = packer.pack_compacted(window, memory, 0)
     assert packed.tokens <= max_tokens
     [messages] = build_arguments(packed, rows[0], PromptRequest(api), rows).values()
     return messages

@@ -5,7 +5,7 @@ from datetime import UTC
 import pytest
 
 from engram.chat_formats.tool_use import list_calls
-from engram.recall.prompt.budget import NO_RESERVATION, Reservation
+from engram.recall.prompt.budget import Reservation
 from engram.recall.prompt.outlines import Outliner
 from engram.recall.prompt.pins import choose_pins
 from engram.recall.prompt.window import cut_window, find_window_start, needs_compaction
@@ -27,10 +27,10 @@ def pack(chat, start):
     )
 
 
-def test_the_matches_of_a_question_do_not_move_the_cut():
+def test_a_memory_that_grows_does_not_move_the_cut():
     chat = build_chat([say(TASK), *talk(70)])
 
-    [start] = {find_window_start(chat, Reservation(needed, 3_000, 0)) for needed in range(0, 3_001, 250)}
+    [start] = {find_window_start(chat, Reservation(least, 3_000)) for least in range(0, 3_001, 250)}
 
     assert 0 < chat.tokens_from[start] <= chat.room - 3_000
 
@@ -39,7 +39,7 @@ def test_the_matches_of_a_question_do_not_move_the_cut():
 def test_a_few_large_results_make_a_run(rows, is_run):
     chat = build_chat([say(TASK), *write_reads("openai", range(2), rows), *talk(50)])
 
-    assert needs_compaction(chat, NO_RESERVATION) == is_run
+    assert needs_compaction(chat, Reservation(0, 0)) == is_run
 
 
 @pytest.mark.parametrize(("sentences", "is_pinned"), [(1, True), (1_900, False), (4_000, True)])
@@ -48,7 +48,7 @@ def test_the_task_and_an_order_stay_unless_the_question_is_whole_only_without_th
     chat = build_chat([say(TASK * 50), *talk(2), order, *talk(70), say("Here it is. " * sentences)])
     chat = chat._replace(pins=choose_pins(chat, [chat.messages[0], chat.messages[5]], Outliner(TOKENS, "openai")))
 
-    packed = pack(chat, find_window_start(chat, NO_RESERVATION))
+    packed = pack(chat, find_window_start(chat, Reservation(0, 0)))
 
     assert ([each.text for each in packed.conversation[:2]] == [TASK * 50, "Pay nothing."]) == is_pinned
     assert (packed.conversation[-1] == chat.messages[-1], len(packed.gaps)) == (sentences < 4_000, 1 + is_pinned)

@@ -25,7 +25,7 @@ def count_call(frame, *_) -> None:
     if code.co_qualname == "BertEncoder.look_up_tokens":
         counters[MODEL_TOKENS] += sum(map(len, frame.f_locals["texts"]))
     elif frame.f_globals.get("__name__", "").startswith(COUNTED_MODULES):
-        counters[SEARCHES] += code.co_name == "rank_scope"
+        counters[SEARCHES] += code.co_name == "score_scope"
         counters[CALLS] += code.co_name.isidentifier() and not code.co_flags & RESUMABLE
 
 

@@ -8,11 +8,10 @@ from msgspec.structs import replace
 
 from engram.events import MULTILINGUAL_LEVEL, RECALL_VECTOR_BYTES, RecallVectorsAdded
 from engram.observability.metrics import Metrics
-from engram.recall.context.request import BROAD_TOKENS
 from engram.recall.recall_model import RecallModels
 from engram.workers.embedding.message_chunks import choose_chunks
 from engram.workers.embedding.owner_language import is_foreign_prose
-from engram.workers.embedding.recall_backlog import RecallBacklog
+from engram.workers.embedding.recall_backlog import OWNER_TOKENS_MIN, RecallBacklog
 from engram.workers.embedding.recall_rpc_methods import EmbeddedBatch
 from engram.workers.embedding.recall_vectors import RecallVectorWorker, compute_pause_s
 from tests.projections.histories import MemoryLog, appended, created, open_store, session_deleted
@@ -33,7 +32,7 @@ async def store(tmp_path: Path):
 def add_chat(log: MemoryLog, tenant: str, user: str) -> int:
     """Return the key of a new session, whose id is that key, too."""
     session_id = str(log.applied_index + 1)
-    events = [created(session_id, user_id=user), appended("m", "x" * BROAD_TOKENS, session_id=session_id)]
+    events = [created(session_id, user_id=user), appended("m", "x" * OWNER_TOKENS_MIN, session_id=session_id)]
     return log.append(*(replace(event, tenant=tenant) for event in events)).index
 
 

@@ -10,7 +10,7 @@ guesses, and last to more passages of related files. `omitted` does not list old
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import Final
 
 from msgspec import structs
@@ -78,8 +78,10 @@ SHORT_MESSAGE_TOKENS: Final = 50
 """A message of up to this many tokens is added right after its anchor hit."""
 
 SMALL_REST_TOKENS: Final = 150
-SMALL_RESTS_SHARE: Final = 1 / 8
-"""A passage that lacks no more becomes whole. Such rests may add this share of the tokens for long answers."""
+"""A passage that lacks no more becomes whole."""
+
+CARRIED_TOKENS_MAX: Final = 1_000
+"""For the memories of the requests that a question follows up on. They leave it half of what is free."""
 
 NO_CONVERSATION_PARTS: Final[Mapping[MessageKey, Sequence[MessageRow]]] = {}
 
@@ -192,26 +194,34 @@ def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     spent_max -= notice_cost
     counted_tokens = allocation.memory_tokens - allocation.plea_tokens + notice_cost
     own_max = min(spent_max, allocation.spent + candidates.guess_tokens - counted_tokens)
-    carried = candidates.carried
-    shared_tokens = min(spent_max - allocation.spent, candidates.long_answer_tokens)
-    _add_groups(allocation, carried.groups, int(shared_tokens * carried.share))
+    _add_groups(allocation, candidates.carried, min((spent_max - allocation.spent) // 2, CARRIED_TOKENS_MAX))
+    optional_max = spent_max
     if candidates.has_further_matches:
+        optional_max -= _measure_small_rests(candidates)
         hits = _sort_by_rank_and_cost([*candidates.hits, *candidates.reserve])
         clear = [hit for hit in hits if hit.is_clear]
         _add_memories(allocation, clear, len(allocation.memories) + len(clear), spent_max - allocation.spent)
-        further_tokens = min(spent_max - allocation.spent, candidates.long_answer_tokens - allocation.memory_tokens)
+        further_tokens = min(
+            optional_max - allocation.spent, candidates.further_match_tokens - allocation.memory_tokens
+        )
         _add_memories(allocation, hits, len(allocation.memories) + len(hits), further_tokens)
     spent = allocation.spent
     _unfold(allocation, spent_max, partial(_may_take_free_budget, allocation))
-    own_max = min(own_max + allocation.spent - spent, spent_max)  # a long log must not push out an allergy
+    own_max = min(own_max + allocation.spent - spent, optional_max)  # a long log must not push out an allergy
     if candidates.guess_tokens:
         _unfold(allocation, (allocation.spent + own_max) // 2, lambda repeats: repeats.lead.message.role == "user")
     _add_groups(allocation, [*candidates.long_answers, *candidates.guesses], own_max - allocation.spent)
     if candidates.guess_tokens:
         _unfold(allocation, own_max, lambda _: True)
-    _add_groups(allocation, carried.groups, min(spent_max - allocation.spent, carried.extra_tokens))
     if allocation.guesses:
         allocation.spent += notice_cost
+
+
+def _measure_small_rests(candidates: ContextCandidates) -> int:
+    """Return what `complete_passages` may need."""
+    hits = chain(candidates.hits, candidates.reserve, *candidates.carried, *candidates.guesses)
+    rests = (hit.uncut.tokens - hit.message.tokens for hit in hits if hit.uncut is not None)
+    return min(sum(rest for rest in rests if 0 < rest <= SMALL_REST_TOKENS), candidates.completion_tokens)
 
 
 def _unfold(allocation: BudgetAllocation, spent_max: int, is_eligible: Callable[[Repeats], bool]) -> None:
@@ -239,8 +249,8 @@ def extend_sections(allocation: BudgetAllocation, spent_max: int) -> None:
 
 
 def complete_passages(allocation: BudgetAllocation, spent_max: int) -> None:
-    """Undo the cuts that save little, in room that nothing else needs: "I'll take the first" misleads after a list that lacks its first item."""
-    spent_max = min(spent_max, allocation.spent + int(allocation.candidates.long_answer_tokens * SMALL_RESTS_SHARE))
+    """Undo the cuts that save little: "I'll take the first" misleads after a list that lacks its first item."""
+    spent_max = min(spent_max, allocation.spent + allocation.candidates.completion_tokens)
     for key, whole in allocation.uncut.items():
         passage = allocation.memories[key]
         if whole.tokens - passage.tokens > SMALL_REST_TOKENS:

@@ -17,17 +17,6 @@ REPORTED_HITS_MAX: Final = 10
 """Hits that the response lists if they are left out; with `explain` also as many unrelated ones."""
 
 
-class CarriedMemories(NamedTuple):
-    """Those of the requests that the question may follow up on."""
-
-    groups: Sequence[Sequence[SearchHit]] = ()
-    """Best first."""
-    share: float = 0.0
-    """What they can take of the room for the question's own guesses."""
-    extra_tokens: int = 0
-    """What they get besides, if the budget has it."""
-
-
 class Repeats(NamedTuple):
     """The messages that one memory stands for."""
 
@@ -63,6 +52,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Such groups around an answer without a limit of length. They may displace memories that fit less well, ..."""
     long_answer_tokens: int = 0
     """... and have so many tokens of their own."""
+    completion_tokens: int = 0
+    """For undoing the cuts that save little."""
     pleas: Sequence[Sequence[SearchHit]] = ()
     """Groups of messages that get their room before all other memories."""
     expected_pleas: Sequence[MessageRow] = ()
@@ -95,8 +86,8 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """By the keys of their leads, the best first."""
     has_match_limit: bool = False
     """Whether the caller has set `memories_max`, which then holds for the repeats of matches, too."""
-    has_surplus: bool = False
-    """Whether there are clear matches besides those here."""
+    expected: Sequence[MessageRow] = ()
+    """Without one of these, a list or a total may be incomplete."""
 
     has_block: bool = False
     """Whether all but the conversation goes into the memory block."""
@@ -108,15 +99,18 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """What its other parts have of the budget. Shares are still those of the whole budget."""
     shown: Sequence[MessageRow] = ()
     """The messages of its window, which the memory does not repeat."""
-    carried: CarriedMemories = CarriedMemories()
+    carried: Sequence[Sequence[SearchHit]] = ()
+    """Groups for the requests that the question may follow up on, best first."""
     has_further_matches: bool = False
-    """Whether hits beyond `memories_max` take the room of guesses, and clear ones all that is free."""
+    """Whether clear hits beyond `memories_max` take all that is free, ..."""
+    further_match_tokens: int = 0
+    """... and others are added until all memories together have so many tokens."""
 
     @property
     def tokens(self) -> int:
         """The length of all texts, which says how long packing takes."""
         repeats = (each.hits or () for each in self.repeats.values())
-        hits = chain(self.hits, *self.long_answers, *self.carried.groups, *self.guesses, *repeats)
+        hits = chain(self.hits, *self.long_answers, *self.carried, *self.guesses, *repeats)
         return (
             sum([row.tokens for section in self.sections for row in section.rows])
             + sum([message.tokens for message in self.conversation])

@@ -215,9 +215,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
 
 
 def _lacks_matches(allocation: BudgetAllocation) -> bool:
-    candidates = allocation.candidates
-    hits = (*candidates.hits, *candidates.reserve)
-    return candidates.has_surplus or any(hit.is_clear and not allocation.includes(hit.message) for hit in hits)
+    return not all(map(allocation.includes, allocation.candidates.expected))
 
 
 def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from engram.recall.index.session import HAS_CALL
 from engram.recall.ranking.call_pairs import find_call, find_results
 from engram.recall.ranking.candidates import RankedCandidates, SelectedRow
-from engram.recall.ranking.rank import Booleans, top_k_positions
+from engram.recall.ranking.rank import Booleans, Floats, top_k_positions
 from engram.recall.ranking.timeline import Timeline
 
 RESULTS_MAX: Final = 8
@@ -76,12 +76,15 @@ def select_actions_of_exchange(row: int, rank: int, candidates: RankedCandidates
             yield action
 
 
-def mark_guessed_calls(candidates: RankedCandidates, is_eligible: Booleans) -> Booleans:
-    """Return which of the eligible calls may be guessed."""
-    timeline = candidates.timeline
+def mark_guessed_calls(timeline: Timeline, is_eligible: Booleans, scores: Floats | None) -> Booleans:
+    """Return which of the eligible calls may be guessed. Without scores to choose by, that is none of many."""
     calls = np.flatnonzero(is_eligible & timeline.frame.is_action & timeline.frame.has_call)
     is_guessed = np.zeros_like(is_eligible)
-    for call in calls[top_k_positions(candidates.scope.scores[calls], GUESSED_CALLS_MAX)].tolist():
+    if len(calls) > GUESSED_CALLS_MAX:
+        if scores is None:
+            return is_guessed
+        calls = calls[top_k_positions(scores[calls], GUESSED_CALLS_MAX)]
+    for call in calls.tolist():
         is_guessed[call] = (timeline.term_counts[find_results(call, timeline)] <= GUESSED_RESULT_TERMS_MAX).all()
     return is_guessed
 

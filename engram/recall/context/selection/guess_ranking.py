@@ -133,18 +133,24 @@ def _estimate_costs(best: Numbers, terms: Floats, flags: Numbers) -> Floats:
 
 
 def mark_eligible_rows(candidates: RankedCandidates, own_sessions: Collection[int]) -> Booleans:
+    """Return which rows may be guessed for a query."""
+    return mark_guessable_rows(candidates.timeline, candidates.conversation, own_sessions, candidates.scope.scores)
+
+
+def mark_guessable_rows(
+    timeline: Timeline, conversation: Collection[int], own_sessions: Collection[int], scores: Floats | None = None
+) -> Booleans:
     """Return which rows may be guessed: none of another user or of a tool, no pasted document, and few calls."""
-    timeline = candidates.timeline
     frame = timeline.frame
     is_eligible: Booleans = (timeline.by_user | frame.by_assistant | frame.has_call) & timeline.session_mask(
         own_sessions
     )
-    is_eligible[list(candidates.conversation)] = False
+    is_eligible[list(conversation)] = False
     is_eligible &= timeline.term_counts <= DOCUMENT_TERMS
     requests = frame.requests
     is_eligible &= is_eligible[requests] | (requests == NO_ROW)  # an answer may repeat its request
     if frame.has_actions:
-        is_eligible &= ~frame.is_action | mark_guessed_calls(candidates, is_eligible)
+        is_eligible &= ~frame.is_action | mark_guessed_calls(timeline, is_eligible, scores)
     return is_eligible
 
 

@@ -43,7 +43,6 @@ from engram.recall.context.selection.relevance import (
     find_self_statements,
 )
 from engram.recall.context.selection.repeats import add_repeats
-from engram.recall.context.selection.small_memory import add_small_memory
 from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
@@ -127,12 +126,11 @@ class MemorySelector(NamedTuple):
     """Candidates that are reported as unrelated."""
     guess_tokens: int = 0
     """Guesses are selected for so many tokens."""
-    has_long_answers: bool = False
+    has_guesses: bool = False
+    """Long answers are among them, and need no `guess_tokens`."""
     clear_matches_max: int = 0
     """Clear matches are selected up to this rank, if it exceeds `matches_max`."""
     shows_private: bool = False
-    small_memory_tokens: int = 0
-    """With `has_long_answers`: a memory of up to so many tokens is selected whole, too."""
 
     @property
     def cache_key(self) -> str:
@@ -154,7 +152,7 @@ class MemorySelector(NamedTuple):
             surplus=[each for each in (*surplus, *selected[len(read) :]) if each.is_clear][:1],
             unrelated=list(islice(unrelated, self.unrelated_max)),
         )
-        if self.has_long_answers:
+        if self.has_guesses:
             selection = self._add_guesses(selection, candidates)
         selection = add_repeats(
             selection, candidates, self.own_sessions, self.max_tokens, self.guess_tokens or self.max_tokens
@@ -165,8 +163,6 @@ class MemorySelector(NamedTuple):
     def _add_guesses(self, selection: Selection[SelectedRow], candidates: RankedCandidates) -> Selection[SelectedRow]:
         timeline = candidates.timeline
         is_eligible = mark_eligible_rows(candidates, self.own_sessions)
-        if self.small_memory_tokens:
-            selection = add_small_memory(selection, timeline, is_eligible, self.small_memory_tokens)
         may_be_whole = is_eligible & ~timeline.frame.is_action
         if self.question.period and not self.question.looks_ahead:
             may_be_whole &= timeline.period_mask(self.question.period)

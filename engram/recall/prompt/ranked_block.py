@@ -1,0 +1,45 @@
+"""Packs the block that stands before the question, with the best of what was found for it. Pure."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from engram.inference.tokens import TokenCounter
+from engram.projections.primary.rows import MessageRow
+from engram.recall.context.message_recall import can_be_looked_up
+from engram.recall.context.packing.candidates import ContextCandidates
+from engram.recall.context.packing.packing import PackedContext, pack_context
+from engram.recall.context.request import ContextRequest
+
+SHORT_BLOCK_TOKENS: Final = 2_000
+"""For all messages of a short block."""
+
+
+def pack_ranked(
+    candidates: ContextCandidates,
+    shown: Sequence[MessageRow],
+    request: ContextRequest,
+    budget: int,
+    tokens: TokenCounter,
+) -> PackedContext:
+    """Return a block of at most `budget` tokens, which repeats nothing that is `shown`."""
+    if request.has_short_block and all(map(can_be_looked_up, candidates.hits)):
+        list_tokens = pack_lists(candidates, shown, request.max_tokens, budget, tokens).tokens
+        budget = min(list_tokens + SHORT_BLOCK_TOKENS, budget)
+    return _pack(candidates, shown, request.max_tokens, budget, tokens)
+
+
+def pack_lists(
+    candidates: ContextCandidates, shown: Sequence[MessageRow], max_tokens: int, budget: int, tokens: TokenCounter
+) -> PackedContext:
+    """Return the same without matches and guesses."""
+    lists = replace(candidates, hits=(), reserve=(), long_answers=(), guesses=(), carried=())
+    return _pack(lists, shown, max_tokens, budget, tokens)
+
+
+def _pack(
+    candidates: ContextCandidates, shown: Sequence[MessageRow], max_tokens: int, budget: int, tokens: TokenCounter
+) -> PackedContext:
+    memory = replace(candidates, opening=(), recent=(), task=(), shown=shown, reserved_tokens=max_tokens - budget)
+    return pack_context(memory, max_tokens, tokens)

@@ -1,0 +1,79 @@
+"""Recalls all that a user has said in other chats, if that may fit. It ignores the question, so it can be cached.
+
+Its messages are guesses, and pass admission as such in every turn.
+"""
+
+import sys
+from collections.abc import Collection
+from functools import partial
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.inputs import ContextInputs
+from engram.recall.context.message_recall import build_search_request
+from engram.recall.context.selection.exchanges import select_partners
+from engram.recall.context.selection.guess_ranking import SPEAKER_TOKENS, add_neighbours, mark_guessable_rows
+from engram.recall.context.selection.query import ContextQuery
+from engram.recall.context.steps import ContextSteps, Recalled, choose_profile
+from engram.recall.prompt.budget import Stock
+from engram.recall.ranking.candidates import SelectedRow, Selection
+from engram.recall.ranking.timeline import Timeline
+
+UNLIMITED: Final = sys.maxsize
+
+
+async def recall_whole_memory(steps: ContextSteps, inputs: ContextInputs, stock: Stock, room: int) -> Recalled | None:
+    """Return the lists and all messages outside the conversation; None if these cannot fit, or may not be guessed."""
+    room = min(room, inputs.request.whole_memory_tokens)
+    if stock.messages and (_is_small_talk(inputs) or _count_other_messages(inputs) * SPEAKER_TOKENS >= room):
+        return None
+    inputs = _drop_question(inputs)
+    notes = await steps.read_notes(inputs)
+    search = build_search_request(inputs, None, choose_profile(inputs.request, notes).wish_keys)
+    lister = partial(_list_all, own_sessions=inputs.sources.own_session_keys, room=room)
+    result = await steps.searcher.search(inputs.sources.scope, search._replace(lister=lister))
+    text_tokens = sum([hit.message.tokens for hit in result.selection.guesses if hit.anchor is None])
+    if stock.messages and not 0 < text_tokens <= room:
+        return None
+    return await steps.admit_with_lists(inputs, notes, result)
+
+
+def _is_first_turn(inputs: ContextInputs) -> bool:
+    return sum(map(has_user_text, inputs.sources.recent)) <= 1
+
+
+def _is_small_talk(inputs: ContextInputs) -> bool:
+    """Return whether the chat has had nothing else so far."""
+    has_request = inputs.question is not None and inputs.question.takes_guesses(in_full=True)
+    return inputs.is_greeting or (not has_request and _is_first_turn(inputs))
+
+
+def _count_other_messages(inputs: ContextInputs) -> int:
+    sources = inputs.sources
+    others = set(sources.own_session_keys) - {message.session_key for message in sources.recent[:1]}
+    return sum([row.message_count for row in sources.scope if row.session_key in others])
+
+
+def _drop_question(inputs: ContextInputs) -> ContextInputs:
+    question = inputs.question
+    if question is not None:
+        # Only in the first turn does a mere "yes" stand next to the open questions of other chats.
+        is_mere_reply = question.is_mere_reply and _is_first_turn(inputs)
+        question = ContextQuery("", None, "", is_personal=False, is_mere_reply=is_mere_reply)
+    return inputs._replace(question=question, guess_tokens=UNLIMITED)
+
+
+def _list_all(
+    timeline: Timeline, conversation: Collection[int], own_sessions: Collection[int], room: int
+) -> Selection[SelectedRow]:
+    """Return all rows that may be guessed, uncut; none if their terms alone exceed the room."""
+    is_eligible = mark_guessable_rows(timeline, conversation, own_sessions)
+    if (timeline.term_counts[is_eligible] + SPEAKER_TOKENS).sum() > room:
+        return Selection()
+    leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
+    guesses = add_neighbours(leads, timeline, is_eligible)
+    selection = Selection(guesses=guesses, partners=select_partners(guesses, timeline))
+    return selection.refill(replace(each, characters_max=UNLIMITED) for each in selection.flatten())
