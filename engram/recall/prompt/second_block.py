@@ -20,6 +20,7 @@ from engram.recall.context.packing.packing import (
 from engram.recall.context.steps import Recalled
 from engram.recall.prompt.first_block import FirstBlock
 from engram.recall.search_types import SearchHit
+from engram.recall.text.masking import MASK
 
 
 def add_reports(recalled: Recalled, first: FirstBlock) -> Recalled:
@@ -87,7 +88,7 @@ def _says_more(hit: SearchHit, first: FirstBlock) -> bool:
     stable = first.hits.get(message_key(hit.message))
     if stable is None or stable.message.text == hit.message.text:
         return False
-    return bool(stable.left_out_tokens) or not set(stable.rules) <= set(hit.rules)
+    return bool(stable.left_out_tokens) or hit.message.text.count(MASK) < stable.message.text.count(MASK)
 
 
 def _list_whole_wishes(first: FirstBlock) -> Iterator[MessageRow]:
