@@ -38,7 +38,7 @@ def test_a_chat_that_takes_most_of_the_budget_is_whole_and_guesses_get_the_rest(
     assert count_turns(prompt) == 250
     assert MARK not in str(prompt)
     assert "vegan" in str(prompt)
-    assert "Some may be unrelated" in str(prompt)
+    assert "Do not bring up other parts of the user" in str(prompt)
 
 
 @pytest.mark.parametrize("api", FORMATS)

@@ -11,7 +11,7 @@ from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import NO_PROFILE, Profile
-from engram.recall.context.layout.folding import describe_repeats
+from engram.recall.context.layout.folding import count_repeats, describe_repeats
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import find_hours_start
 from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
@@ -56,7 +56,7 @@ def admit_candidates(
         memories_max=recall.memories_max,
         has_further_matches=request.has_further_matches,
         further_match_tokens=request.further_match_tokens,
-        expected=[hit.message for hit in (*selection.surplus, *memories) if hit.is_clear],
+        expected=_list_expected(selection, memories),
         has_match_limit=(request.long_term_top_k, request.max_matches) != (None, None),
         has_hard_limit=request.long_term_top_k is not None,
         similarity_threshold=request.similarity_threshold,
@@ -71,6 +71,13 @@ def admit_candidates(
     candidates = _add_guesses(candidates, inputs, selection, notes, admission)
     candidates = _add_repeats(candidates, inputs, selection, notes, admission)
     return _add_records_of_admission(candidates, inputs, profile, admission)
+
+
+def _list_expected(selection: Selection[SearchHit], memories: Sequence[SearchHit]) -> list[MessageKey]:
+    """A message that is withheld, or that says nothing, is not missing."""
+    dropped = {message_key(hit.message) for hit in selection.matches}
+    dropped -= {message_key(hit.message) for hit in memories}
+    return [key for key in selection.expected if key not in dropped]
 
 
 def _complete_sections(
@@ -129,10 +136,13 @@ def _add_repeats(
         whens_ms, keys = lead.repeats
         admitted = admission.admit_repeats(lead, (proposed[key] for key in keys if key in proposed and key != lead_key))
         hits = [hit for each in admitted for hit in cut_guess(each, finder, inputs.count_tokens)]
-        texts = {message_key(hit.message): hit.message.text for hit in hits}
-        first = texts.get(keys[0], "")
-        last = texts.get(keys[-1], "")
-        note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.time_zone)
+        if lead.reason == "guess":
+            note = count_repeats(len(whens_ms))
+        else:
+            texts = {message_key(hit.message): hit.message.text for hit in hits}
+            first = texts.get(keys[0], "")
+            last = texts.get(keys[-1], "")
+            note = describe_repeats(lead.message.text, first, last, whens_ms, candidates.time_zone)
         annotated = notes.messages.annotate(hits, candidates.time_zone, inputs.count_tokens)
         repeats[lead_key] = Repeats(lead, annotated if len(keys) == len(whens_ms) else None, note)
     return replace(candidates, repeats=repeats)

@@ -27,7 +27,7 @@ EXPENSES = [
 
 @pytest.fixture
 def user(user):
-    user.say("01-10T10:00", *({"role": "user", "content": text} for text in TRIPS))
+    user.trips = user.say("01-10T10:00", *({"role": "user", "content": text} for text in TRIPS))
     return user
 
 
@@ -129,3 +129,66 @@ def test_an_answer_that_all_users_got_brings_none_of_their_requests(user):
     text = user.call("GET", "/sessions/new/context?scope=agent")["context"]
 
     assert (text.count("parcel of"), "parcel of eli" in text, "similar" in text) == (1, True, False)
+
+
+def log_runs(user, count):
+    """Return entries that share no word with a question about runs."""
+    feelings = ["felt easy", "legs heavy", "rain all the way", "with the club", "hill repeats", "along the canal"]
+    entries = [f"Ran {4 + n / 16:.2f} km this morning, {feelings[n % 6]}." for n in range(count)]
+    for n, entry in enumerate(entries):
+        user.say(f"02-{1 + n % 28:02}T{6 + n // 28:02}:00", entry, "Logged.")
+    return entries
+
+
+@pytest.mark.parametrize(
+    ("count", "options", "is_complete"),
+    [
+        (10, {}, True),
+        (60, {"max_tokens": 1_000}, False),
+        (200, {}, False),
+        (200, {"memory_tool": True}, False),
+        (200, {"recall": "strict"}, False),
+        (200, {"recall": "full", "max_tokens": 32_000}, True),
+    ],
+)
+def test_the_block_says_if_it_has_only_a_part_of_a_period(user, count, options, is_complete):
+    entries = log_runs(user, count)
+
+    text = user.ask("What did I do in February?", **options)["text"]
+
+    assert all(entry in text for entry in entries) == is_complete
+    assert (SURPLUS_NOTICE in text) != is_complete
+
+
+@pytest.mark.parametrize("withheld", [{"content": "I sold the ring.", "private": True}, "Off the record, I quit."])
+@pytest.mark.parametrize("max_tokens", [1_000, 8_000])
+def test_no_notice_tells_of_a_withheld_message_of_the_period(user, withheld, max_tokens):
+    entries = log_runs(user, 16)
+    user.say("02-01T05:00", withheld)
+    user.say("02-01T04:00", "Thanks!")
+
+    text = user.ask("What did I do in February?", max_tokens=max_tokens)["text"]
+
+    assert all(entry in text for entry in entries)
+    assert SURPLUS_NOTICE not in text
+
+
+def test_the_note_on_unrelated_repeats_is_only_a_count(user):
+    log_weights(user)
+    user.call("DELETE", user.trips)
+
+    [line] = list_folded(user.ask("What is a comet?", max_tokens=600))
+
+    assert line.endswith(" kg (one of 24 similar messages)")
+
+
+@pytest.mark.parametrize("is_same_question", [True, False])
+def test_a_short_reply_repeats_only_those_to_the_same_question(user, is_same_question):
+    for day, word in enumerate(["calle", "perro", "mesa", "queso", "lluvia", "puente"], 1):
+        question = f"What does {'calle' if is_same_question else word} mean?"
+        user.say(f"02-{day:02}T07:00", "Quiz me on a word of Spanish.", question, "keine Ahnung")
+
+    prompt = user.ask("When did I say keine Ahnung?", long_term_top_k=2)
+
+    assert "keine Ahnung" in prompt["text"]
+    assert ("keine Ahnung (one of 6" in prompt["text"]) == is_same_question

@@ -15,7 +15,8 @@ CHORES = [
     for text in (f"the {thing} {state}", "I see.")
 ]
 TRIPS = [
-    f"Tell me more about the {place} in {city}, I want to go there on my second trip with the whole family."
+    f"Tell me more about the {place} in {city}, I want to go there on my second trip with the whole family. "
+    "We like to walk, we travel by train, and we would rather get up early than stand in a queue for an hour."
     for city in (
         "Rome",
         "Paris",

@@ -15,8 +15,13 @@ QUOTE_CHARACTERS_MAX: Final = 200
 """A longer text is not quoted, since a cut might take its value."""
 
 
+def count_repeats(count: int) -> str:
+    """Return the note for a guess. The dates of a routine would take the room of other guesses."""
+    return f" (one of {count} similar messages)"
+
+
 def describe_repeats(text: str, first: str, last: str, whens_ms: Sequence[int], time_zone: tzinfo) -> str:
-    """Return the note for a text, given those of the first and the last of its group; these are empty if withheld."""
+    """Return the note for a match, given the texts of the first and the last of its group; these are empty if withheld."""
     days = [format_date(when_ms, time_zone) for when_ms in whens_ms]
     quotes = [
         f'the {name}: "{other}"'

@@ -42,6 +42,12 @@ HEADINGS: Final = (
 GUESSES_NOTICE = "    (Some may be unrelated to the request. Use only those that matter.)"
 """Below the heading of a section that has guesses. It is indented, because released clients take any other line there for an item."""
 
+BLOCK_GUESSES_NOTICE = (
+    "    (Most may be unrelated. Use one only if the request is about it or follows from it, or if your answer would be "
+    "wrong or unsafe without it. Do not bring up other parts of the user's life, or use them as examples.)"
+)
+"""The same for the memories of a block. The last sentence halves how often a model drags them into an answer."""
+
 GAP_MARKER = "[… messages left out …]"
 """Marks messages left out between two messages of the conversation."""
 

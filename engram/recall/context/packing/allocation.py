@@ -71,7 +71,9 @@ class BudgetAllocation:
         return len(self.memories) - len(self.companions)
 
     def includes(self, message: MessageRow) -> bool:
-        key = message_key(message)
+        return self.includes_key(message_key(message))
+
+    def includes_key(self, key: MessageKey) -> bool:
         return key in self.turns or key in self.memories or key in self.skipped
 
     def get_fold_note(self, key: MessageKey) -> str:

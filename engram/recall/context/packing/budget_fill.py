@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import structs
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
-from engram.recall.context.layout.render import GAP_MARKER, GUESSES_NOTICE
+from engram.recall.context.layout.render import GAP_MARKER
 from engram.recall.context.layout.sections import SectionName
 from engram.recall.context.layout.token_costs import TokenCosts
 from engram.recall.context.packing.allocation import BudgetAllocation, TokenAllowance
@@ -153,7 +153,7 @@ def add_long_answers(allocation: BudgetAllocation, spent_max: int) -> BudgetAllo
     hits = {message_key(hit.message): hit for hit in (*candidates.reserve, *candidates.hits)}
     matches = {key: hits[key] for key in allocation.memories if key in hits}
     spent = allocation.spent - allocation.memory_tokens
-    spent_max -= allocation.costs.count_heading(GUESSES_NOTICE)
+    spent_max -= allocation.costs.count_heading(candidates.guesses_notice)
     result = replace(
         allocation,
         spent=spent,
@@ -190,7 +190,7 @@ def _comes_before(hit: SearchHit, anchor: SearchHit, answer: SearchHit) -> bool:
 def add_guesses(allocation: BudgetAllocation, spent_max: int) -> None:
     """Add guesses to a finished allocation, until it costs `spent_max` at most. They come last, so they displace nothing."""
     candidates = allocation.candidates
-    notice_cost = allocation.costs.count_heading(GUESSES_NOTICE)
+    notice_cost = allocation.costs.count_heading(candidates.guesses_notice)
     spent_max -= notice_cost
     counted_tokens = allocation.memory_tokens - allocation.plea_tokens + notice_cost
     own_max = min(spent_max, allocation.spent + candidates.guess_tokens - counted_tokens)

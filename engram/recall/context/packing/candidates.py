@@ -10,6 +10,7 @@ import msgspec
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
 from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.layout.render import BLOCK_GUESSES_NOTICE, GUESSES_NOTICE
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.search_types import SearchHit
 
@@ -86,7 +87,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """By the keys of their leads, the best first."""
     has_match_limit: bool = False
     """Whether the caller has set `memories_max`, which then holds for the repeats of matches, too."""
-    expected: Sequence[MessageRow] = ()
+    expected: Sequence[MessageKey] = ()
     """Without one of these, a list or a total may be incomplete."""
 
     has_block: bool = False
@@ -105,6 +106,11 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     """Whether clear hits beyond `memories_max` take all that is free, ..."""
     further_match_tokens: int = 0
     """... and others are added until all memories together have so many tokens."""
+
+    @property
+    def guesses_notice(self) -> str:
+        """What stands above the memories if some are guesses."""
+        return BLOCK_GUESSES_NOTICE if self.has_block else GUESSES_NOTICE
 
     @property
     def tokens(self) -> int:

@@ -33,7 +33,6 @@ from engram.recall.context.layout.folding import FOLD_RULE
 from engram.recall.context.layout.memory_block import SURPLUS_NOTICE, MemoryBlock, build_memory_block
 from engram.recall.context.layout.render import (
     GAP_MARKER,
-    GUESSES_NOTICE,
     LINE_JOINER,
     NO_DATE_LABELS,
     TextSection,
@@ -215,7 +214,7 @@ def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocati
 
 
 def _lacks_matches(allocation: BudgetAllocation) -> bool:
-    return not all(map(allocation.includes, allocation.candidates.expected))
+    return not all(map(allocation.includes_key, allocation.candidates.expected))
 
 
 def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) -> TextSection:
@@ -227,7 +226,7 @@ def render_memories(hits: Sequence[SearchHit], candidates: ContextCandidates) ->
         has_references=candidates.has_memory_tool,
     )
     if any(hit.reason == "guess" for hit in hits):
-        return section._replace(heading=section.heading + LINE_JOINER + GUESSES_NOTICE)
+        return section._replace(heading=section.heading + LINE_JOINER + candidates.guesses_notice)
     return section
 
 

@@ -23,9 +23,6 @@ from engram.recall.text.small_talk import is_small_talk
 
 SHORT_ANSWER_TERMS_MAX: Final = 8
 
-FRAGMENT_TERMS_MAX: Final = 2
-"""So short a message of the user needs the assistant's question before it."""
-
 CHANGE_TERMS_MAX: Final = 20
 CHANGES_MAX: Final = 4
 """So many short exchanges after a long answer may change it."""
@@ -63,11 +60,7 @@ def select_revision(match: SelectedRow, timeline: Timeline, is_eligible: Boolean
 
 def find_short_question(row: int, timeline: Timeline) -> int | None:
     """Return the assistant's short question that a fragment of the user answers."""
-    if (
-        timeline.term_count(row) > FRAGMENT_TERMS_MAX
-        or timeline.is_question(row)
-        or timeline.frame.is_self_statement[row]
-    ):
+    if not timeline.is_fragment[row]:
         return None
     question = timeline.find_preceding_question(row)
     return question if question is not None and timeline.term_count(question) <= CHANGE_TERMS_MAX else None

@@ -11,7 +11,7 @@
 
 import math
 from bisect import bisect_right
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from engram.projections.primary.rows import message_key
+from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.selection.actions import (
     CALL_CHARACTERS,
     ActionBudget,
@@ -29,6 +29,7 @@ from engram.recall.context.selection.actions import (
 from engram.recall.context.selection.exchanges import select_partners, select_revision
 from engram.recall.context.selection.guess_ranking import (
     CORRECTION_TERMS_MAX,
+    SPEAKER_TOKENS,
     add_neighbours,
     mark_eligible_rows,
     rank_guesses,
@@ -43,7 +44,7 @@ from engram.recall.context.selection.relevance import (
     find_self_statements,
 )
 from engram.recall.context.selection.repeats import add_repeats
-from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
+from engram.recall.index.session import FIRST_PERSON, IS_PRIVATE, IS_QUESTION, OFF_THE_RECORD
 from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT
 from engram.recall.ranking.scope_rows import Booleans
@@ -143,14 +144,12 @@ class MemorySelector(NamedTuple):
         if self.has_other_users:
             candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
         timeline = candidates.timeline
-        matches, surplus = self._select_matches(candidates)
+        matches, expected_rows = self._select_matches(candidates)
         unrelated = (SelectedRow(each.row, "match") for each in candidates.ranked if each.row not in matches)
-        selected = list(matches.values())
-        read = self._limit_to_read_budget(selected, timeline)
         selection = Selection(
-            matches=read,
-            surplus=[each for each in (*surplus, *selected[len(read) :]) if each.is_clear][:1],
+            matches=self._limit_to_read_budget(list(matches.values()), timeline),
             unrelated=list(islice(unrelated, self.unrelated_max)),
+            expected=self._list_expected_keys(expected_rows, timeline),
         )
         if self.has_guesses:
             selection = self._add_guesses(selection, candidates)
@@ -180,8 +179,18 @@ class MemorySelector(NamedTuple):
             guesses=add_neighbours([*revision, *guesses], timeline, is_eligible),
         )
 
-    def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], Sequence[SelectedRow]]:
-        """Return the matches and the messages around them by their rows, the most important first; and those beyond the limits."""
+    def _list_expected_keys(self, rows: Iterable[int], timeline: Timeline) -> list[MessageKey]:
+        """Return no more than it takes to exceed the budget. A notice must not tell of a private message."""
+        flags = timeline.frame.exchange_flags
+        hidden = OFF_THE_RECORD if self.shows_private else OFF_THE_RECORD | IS_PRIVATE
+        visible = (row for row in rows if not flags.item(row) & hidden)
+        return list(map(timeline.find_key, islice(visible, self.max_tokens // SPEAKER_TOKENS + 1)))
+
+    def _select_matches(self, candidates: RankedCandidates) -> tuple[dict[int, SelectedRow], Sequence[int]]:
+        """Return the matches and the messages around them by their rows, the most important first.
+
+        Return also the rows that a list or a total needs: all clear matches, and all of the question's period.
+        """
         timeline = candidates.timeline
         is_own_row = candidates.by_user & timeline.session_mask(self.own_sessions)
         is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
@@ -195,11 +204,13 @@ class MemorySelector(NamedTuple):
         ]
         further_max = max(self.clear_matches_max - self.matches_max, 0)
         by_time: Sequence[SelectedRow] = ()
+        period_rows: Sequence[int] = ()
         if period := self.question.period:
             within = timeline.period_mask(period)
-            by_time = self._select_from_period(
-                candidates, self._narrow_to_subject(candidates, matches, is_own_row & within)
+            period_rows = timeline.interleave_episodes(
+                self._narrow_to_subject(candidates, matches, is_own_row & within)
             )
+            by_time = self._select_from_period(candidates, period_rows)
             if by_time and self.question.is_only_about_period and all(span.end_ms <= self.now_ms for span in period):
                 # A row from the day after may stand for the repeats within the period.
                 is_kept = within | (timeline.loose_period_mask(period) & timeline.frame.may_have_repeats)
@@ -215,7 +226,7 @@ class MemorySelector(NamedTuple):
         }
         for row in clear_rows & selected.keys():
             selected[row] = replace(selected[row], is_clear=True)
-        return selected, [each for each in further if each.row not in selected]
+        return selected, [*sorted(clear_rows.difference(period_rows)), *period_rows]
 
     def _expand_matches(
         self,
@@ -332,9 +343,8 @@ class MemorySelector(NamedTuple):
         ]
         return on_subject if len(fits) > 1 or max(fits, default=0.0) >= CONFIDENT_FIT else marked
 
-    def _select_from_period(self, candidates: RankedCandidates, marked: Booleans) -> Sequence[SelectedRow]:
+    def _select_from_period(self, candidates: RankedCandidates, rows: Sequence[int]) -> Sequence[SelectedRow]:
         timeline = candidates.timeline
-        rows = timeline.interleave_episodes(marked)
         rows = rows[: max(PERIOD_MESSAGES_MIN, self.max_tokens // PERIOD_MESSAGE_TOKENS)]
         selected = [SelectedRow(row, "time", None, LONG_CHARACTERS) for row in rows]
         if len(rows) > PERIOD_ANSWERS_MAX and not candidates.is_about_assistant:
