@@ -3,6 +3,8 @@
 A high fit is not enough. In a long history, one rare word gives it: "How long are elephants pregnant?" fits
 "I am nine weeks pregnant" better than any other message. But such a question brings a subject of its own.
 Nor are shared words enough: "What should I get Tom for Christmas?" does not ask for "I will leave Tom after Christmas".
+And a question in which nobody speaks of themselves is about the world, even if all its words are shared: "When is the
+Hanover fair?".
 """
 
 import math
@@ -15,7 +17,7 @@ from engram.inference.quantities import list_meanings
 from engram.inference.secret_detection import asks_to_recall
 from engram.recall.ranking.relevance_score import CONFIDENT_FIT, RELEVANT_FIT_PER_LOG, RELEVANT_ROWS_MAX
 from engram.recall.text.alphabets import possible_languages
-from engram.recall.text.first_person import POSSESSION, is_about_author
+from engram.recall.text.first_person import POSSESSION, is_about_addressee, is_about_author
 from engram.recall.text.languages import detect_language
 from engram.recall.text.query_cues import QUERY_CHARS_MAX, is_question
 from engram.recall.text.questions import has_question_clause
@@ -49,7 +51,7 @@ def is_clear_request(
     fit_min = _compute_fit_min(message_count)
     if fit < fit_min:
         return False
-    if fit >= CONFIDENT_FIT and asks_to_recall(question):
+    if fit >= CONFIDENT_FIT and _asks_what_was_said(question):
         return True
     words = split_words(question[:QUERY_CHARS_MAX])
     shared_words = _find_shared_words(words, message_terms)
@@ -65,7 +67,7 @@ def is_clear_request(
 
 def _is_explicit(question: str, words: Sequence[str], shared_words: set[str], *, is_query: bool) -> bool:
     """Return whether a text asks for what the user has, or has said, and not for advice or about the world."""
-    if asks_to_recall(question):
+    if _asks_what_was_said(question):
         return True
     new_words = {word for word in words if word not in shared_words and _weigh_word(word)}
     if any(subject in {"i", "we"} and verb in new_words for subject, verb in pairwise(words)):
@@ -75,7 +77,12 @@ def _is_explicit(question: str, words: Sequence[str], shared_words: set[str], *,
         return is_query and (len(words) <= KEYWORDS_MAX or not has_new_subject)
     if POSSESSION.search(question) or "my" in list_meanings(question):
         return True
-    return not has_new_subject and (is_about_author(question) or sum(map(_weigh_word, shared_words)) > 1)
+    return not has_new_subject and is_about_author(question)
+
+
+def _asks_what_was_said(question: str) -> bool:
+    """Return True for "Do you remember the fair?", but not for "Who gave the speech at the fair?"."""
+    return asks_to_recall(question) and (is_about_author(question) or is_about_addressee(question))
 
 
 def _compute_fit_min(message_count: int) -> float:

@@ -267,6 +267,25 @@ def test_shared_words_do_not_ask_for_a_private_message(user, text):
     assert DIVORCE not in user.ask(text)["text"]
 
 
+@pytest.mark.parametrize(
+    ("question", "is_shown"),
+    [
+        ("When is the Hanover fair?", False),
+        ("Who gave the client a drink at the Hanover fair?", False),
+        ("What is it like to be drunk at the Hanover fair?", False),
+        ("Was I drunk at the Hanover fair?", True),
+        ("Do you remember the client at the Hanover fair?", True),
+    ],
+)
+def test_a_question_about_the_world_releases_no_private_message(user, question, is_shown):
+    said = "I got drunk with the client at the Hanover fair."
+    user.say("03-01T10:00", {"content": said, "private": True}, "I understand.")
+
+    results = user.ask(question)["text"], user.context(question)["context"], str(user.search(question))
+
+    assert [said in each for each in results] == [is_shown] * 3
+
+
 def test_a_mask_stays_in_its_sentence_and_the_block_explains_it(user):
     user.say("03-01T10:00", "My printer is a HL-L2350DW.")
     assert MASK_NOTICE not in user.ask(UNRELATED[0])["text"]
