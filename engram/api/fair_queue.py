@@ -5,14 +5,14 @@ worth 16 KiB of text: after a longer text, its tenant skips as many turns as the
 no short request waits for one to finish. While other tenants are active, a tenant has a cooldown between its long texts, during which it
 gets no slot. Only a few long bodies of a tenant are read at a time: the others are not received yet, so they cost no memory.
 
-Costly reads with a short text pass the `read_queue` first. Health checks, operators' routes, streams, backups, exports and imports never queue.
+Costly reads with a short text pass the `read_queue` first. Among a tenant's costly reads, its users take turns.
+Health checks, operators' routes, streams, backups, exports and imports never queue.
 """
 
 import asyncio
 import heapq
 import itertools
 from collections import deque
-from contextlib import suppress
 from math import inf
 from typing import Final, NamedTuple
 
@@ -43,7 +43,7 @@ MENTION_LISTS_MAX: Final = 2
 """Lists of mentions that are made at a time. Each has all of a user's texts in memory, and takes one of the few shared threads."""
 
 QUEUED_PER_TENANT_MAX: Final = 256
-"""Requests of one tenant that wait."""
+"""Requests of one tenant that wait before a new one."""
 
 QUEUE_TIMEOUT_S: Final = 2.0
 LONG_QUEUE_TIMEOUT_S: Final = 10.0
@@ -76,14 +76,46 @@ class _Waiter(NamedTuple):
     granted: asyncio.Future[None]
     turns: int
     """How many turns its text is worth."""
+    user: str
 
 
 class _TenantQueue:
-    """The queue of one tenant."""
+    """The queue of one tenant, in which its users take turns."""
 
     def __init__(self, tenant: str) -> None:
         self.tenant = tenant
-        self.waiters: deque[_Waiter] = deque()
+        self._by_user: dict[str, deque[_Waiter]] = {}
+        """The next one first. None is empty."""
+
+    def __len__(self) -> int:
+        return sum(map(len, self._by_user.values()))
+
+    def __bool__(self) -> bool:
+        return bool(self._by_user)
+
+    def count_ahead(self, user: str) -> int:
+        """Return how many requests would be served before a new one of this user."""
+        rounds = len(self._by_user.get(user, ())) + 1
+        return sum(min(len(waiters), rounds) for waiters in self._by_user.values())
+
+    def append(self, waiter: _Waiter) -> None:
+        self._by_user.setdefault(waiter.user, deque()).append(waiter)
+
+    def pop(self) -> _Waiter:
+        """Take the next request. Its user goes to the end."""
+        user = next(iter(self._by_user))
+        waiters = self._by_user.pop(user)
+        waiter = waiters.popleft()
+        if waiters:
+            self._by_user[user] = waiters
+        return waiter
+
+    def discard(self, waiter: _Waiter) -> None:
+        waiters = self._by_user.get(waiter.user)
+        if waiters and waiter in waiters:
+            waiters.remove(waiter)
+            if not waiters:
+                del self._by_user[waiter.user]
 
 
 class SlotPool:
@@ -111,17 +143,17 @@ class SlotPool:
     @property
     def waiting_count(self) -> int:
         """How many requests wait in the queues."""
-        return sum(len(queue.waiters) for queue in self._queues.values())
+        return sum(map(len, self._queues.values()))
 
     @property
     def tenant_count(self) -> int:
         """How many tenants take turns at present."""
         return len(self._queues)
 
-    def count_waiting(self, tenant: str) -> int:
-        """Return how many requests of a tenant wait for a slot."""
+    def count_ahead(self, tenant: str, user: str = "") -> int:
+        """Return how many requests of a tenant would get a slot before a new one of this user."""
         queue = self._queues.get(tenant)
-        return 0 if queue is None else len(queue.waiters)
+        return 0 if queue is None else queue.count_ahead(user)
 
     def try_acquire(self, tenant: str = "") -> bool:
         """Take a slot; return False if none is free, or the tenant is in its cooldown. `release` frees it."""
@@ -130,20 +162,20 @@ class SlotPool:
         self.in_use += 1
         return True
 
-    async def acquire(self, tenant: str, size_bytes: int) -> None:
+    async def acquire(self, tenant: str, size_bytes: int, user: str = "") -> None:
         """Take a slot when the tenant's turn comes.
 
         Raises:
             QueueRejectedError: The wait timed out, or too many requests of the tenant are queued already.
         """
         queue = self._get_or_create_queue(tenant)
-        if len(queue.waiters) >= QUEUED_PER_TENANT_MAX:
+        if queue.count_ahead(user) >= QUEUED_PER_TENANT_MAX:
             raise QueueRejectedError(
                 f"{QUEUED_PER_TENANT_MAX} requests of the tenant are queued already, the limit", "full"
             )
         loop = asyncio.get_running_loop()
-        waiter = _Waiter(loop.create_future(), 1 + size_bytes // TURN_BYTES)
-        queue.waiters.append(waiter)
+        waiter = _Waiter(loop.create_future(), 1 + size_bytes // TURN_BYTES, user)
+        queue.append(waiter)
         deadline = loop.call_later(self._timeout_s, self._time_out_waiter, queue, waiter)
         if self.in_use < self._capacity:
             self._grant_free_slots()
@@ -151,8 +183,7 @@ class SlotPool:
             await waiter.granted
         except asyncio.CancelledError:
             if waiter.granted.cancelled():
-                with suppress(ValueError):  # it is no longer in the queue
-                    queue.waiters.remove(waiter)
+                queue.discard(waiter)
             elif waiter.granted.exception() is None:  # its turn had just come
                 self.release()
             raise
@@ -189,7 +220,7 @@ class SlotPool:
         cooling_down: list[tuple[int, int, _TenantQueue]] = []
         while self._schedule and self.in_use < self._capacity:
             turn, _, queue = self._schedule[0]
-            if queue.waiters and self._remaining_cooldown_s(queue.tenant) > 0:
+            if queue and self._remaining_cooldown_s(queue.tenant) > 0:
                 cooling_down.append(heapq.heappop(self._schedule))
             elif not self._grant_to_first_waiter(turn, queue):
                 heapq.heappop(self._schedule)
@@ -203,8 +234,8 @@ class SlotPool:
     def _grant_to_first_waiter(self, turn: int, queue: _TenantQueue) -> bool:
         """Give a slot to the first request in a queue; return whether there was one."""
         self._current_turn = turn
-        while queue.waiters:
-            granted, turns = queue.waiters.popleft()
+        while queue:
+            granted, turns, _ = queue.pop()
             if not granted.done():  # else its client has gone
                 heapq.heapreplace(self._schedule, (turn + turns, next(self._sequence), queue))
                 self.in_use += 1
@@ -230,7 +261,7 @@ class SlotPool:
 
     def _time_out_waiter(self, queue: _TenantQueue, waiter: _Waiter) -> None:
         if not waiter.granted.done():
-            queue.waiters.remove(waiter)
+            queue.discard(waiter)
             waiter.granted.set_exception(
                 QueueRejectedError(f"the request was queued for {self._timeout_s:g} s, the limit", "late")
             )

@@ -83,17 +83,17 @@ class ReadQueue:
         """How many reads wait or run."""
         return self.slots.waiting_count + self.slots.in_use + self.overdue_count + self.lending_count
 
-    async def acquire(self, tenant: str) -> "ReadSlot":
-        """Return a slot when the tenant's turn comes.
+    async def acquire(self, tenant: str, user: str = "") -> "ReadSlot":
+        """Return a slot when the tenant's turn comes, and within the tenant the user's.
 
         Raises:
             QueueRejectedError: The process is overloaded, or the wait timed out.
         """
         loop = asyncio.get_running_loop()
         if not self.slots.try_acquire():
-            self._refuse_surplus(tenant, loop.time())
+            self._refuse_surplus(tenant, user, loop.time())
             try:
-                await self.slots.acquire(tenant, 0)
+                await self.slots.acquire(tenant, 0, user)
             except QueueRejectedError:
                 self.note_overload()
                 raise
@@ -116,12 +116,12 @@ class ReadQueue:
         """Note that a read has waited in vain, or was refused."""
         self._overloaded_until_s = asyncio.get_running_loop().time() + OVERLOAD_END_S
 
-    def _refuse_surplus(self, tenant: str, now_s: float) -> None:
-        """Only a tenant's own reads count against it: one tenant's flood must not shut out the others."""
+    def _refuse_surplus(self, tenant: str, user: str, now_s: float) -> None:
+        """Only the reads that would be served first count: the flood of one tenant or user must not shut out the others."""
         if now_s >= self._overloaded_until_s:
             return
         waiting_max = max(self._begun.count(now_s), ACTIVE_READS_MAX)
-        waiting = self.slots.count_waiting(tenant)
+        waiting = self.slots.count_ahead(tenant, user)
         if waiting * self.slots.tenant_count >= waiting_max:
             self.note_overload()
             self._refused.add(now_s)

@@ -147,14 +147,15 @@ class RequestContext:
         loop = asyncio.get_running_loop()
         queue = self.node.read_queue
         arrived_s = loop.time()
+        user = self._identify_reader()
         was_queued = False
         if size_bytes <= TURN_BYTES:  # longer ones run one at a time anyway
             was_queued = queue.slots.is_full
-            self._read_slot = await queue.acquire(self.access.tenant)
+            self._read_slot = await queue.acquire(self.access.tenant, user)
             REMOTE_WAIT_HOOK.set(self._read_slot.lend)
         if not self._take_free_slot(size_bytes):
             was_queued = True
-            await self._wait_for_slot(size_bytes)
+            await self._wait_for_slot(size_bytes, user)
         if was_queued:
             await queue.give_way()
         # A read may never await anything. Those that arrived with it would then all run in one step of the event loop.
@@ -165,9 +166,13 @@ class RequestContext:
                 queue.note_overload()
             raise QueueRejectedError("the client closed its connection while the request was queued", "gone")
 
-    async def _wait_for_slot(self, size_bytes: int) -> None:
+    def _identify_reader(self) -> str:
+        """Return the key's user, or else the first id in the path. To find a session's owner would take a read."""
+        return self.access.reach.user_id or next(iter(self.path_params), "")
+
+    async def _wait_for_slot(self, size_bytes: int, user: str = "") -> None:
         slots = self.node.fair_queue.slots_for_size(size_bytes)
-        await slots.acquire(self.access.tenant, size_bytes)
+        await slots.acquire(self.access.tenant, size_bytes, user)
         self._slot_pool, self._slot_acquired_s = slots, asyncio.get_running_loop().time()
 
     def release_long_slot(self) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from itertools import zip_longest
 
 import pytest
 from aiohttp import ClientSession
@@ -35,8 +36,9 @@ def queue(monkeypatch: pytest.MonkeyPatch) -> ReadQueue:
 async def enqueue() -> AsyncIterator:
     tasks = []
 
-    async def start(queue: ReadQueue, tenants: str) -> list[asyncio.Task[ReadSlot]]:
-        started = [asyncio.get_running_loop().create_task(queue.acquire(tenant)) for tenant in tenants]
+    async def start(queue: ReadQueue, tenants: str, users: str = "") -> list[asyncio.Task[ReadSlot]]:
+        readers = zip_longest(tenants, users, fillvalue="")
+        started = [asyncio.get_running_loop().create_task(queue.acquire(*reader)) for reader in readers]
         tasks.extend(started)
         await asyncio.sleep(0)
         return started
@@ -66,6 +68,26 @@ async def test_after_a_timeout_the_surplus_is_refused_at_once_but_not_another_te
 
     errors = await asyncio.gather(*await enqueue(queue, "aaaab"), return_exceptions=True)
     assert [error.reason for error in errors] == ["late", "late", "full", "full", "late"]
+
+
+async def test_users_take_turns_within_the_turns_of_their_tenant(queue: ReadQueue, enqueue) -> None:
+    slot, _ = await occupy(queue)
+    tasks = await enqueue(queue, "aaaaabb", "xxxyzxx")
+
+    for position in (0, 5, 3, 6, 4, 1, 2):
+        slot.release()
+        slot = await asyncio.wait_for(tasks[position], DEADLINE_S)
+    assert queue.slots.waiting_count == 0
+
+
+async def test_under_overload_a_flood_of_one_user_refuses_no_other_but_a_crowd_does(queue: ReadQueue, enqueue) -> None:
+    await occupy(queue)
+    await enqueue(queue, "a" * 24, "x" * 24)
+    queue.note_overload()
+
+    tasks = await enqueue(queue, "aaa", "xyz")
+
+    assert [task.done() and task.exception().reason for task in tasks] == ["full", False, "full"]
 
 
 async def test_retry_after_grows_with_the_surplus_up_to_its_limit(queue: ReadQueue, enqueue) -> None:
@@ -130,7 +152,7 @@ async def occupied(node: Node, queue: ReadQueue) -> list[ReadSlot]:
 async def test_writes_pass_while_every_costly_read_is_refused(
     occupied: list[ReadSlot], queue: ReadQueue, http: ClientSession, enqueue
 ) -> None:
-    await enqueue(queue, ["default"] * ACTIVE_READS_MAX)
+    await enqueue(queue, ["default"] * ACTIVE_READS_MAX, "xy")
     queue.note_overload()
 
     assert (await http.post("/users/ann/messages", json=MESSAGE)).status == 204
@@ -150,11 +172,38 @@ async def test_writes_pass_while_every_costly_read_is_refused(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("owner", ["users", "sessions"])
+async def test_a_read_takes_the_turn_of_the_user_or_session_in_its_path(
+    occupied: list[ReadSlot], queue: ReadQueue, http: ClientSession, owner: str
+) -> None:
+    async def start_prompt(name: str) -> asyncio.Task:
+        async def is_queued() -> bool:
+            return queue.slots.waiting_count > waiting_count
+
+        waiting_count = queue.slots.waiting_count
+        task = group.create_task(http.post(f"/{owner}/{name}/prompt"))
+        await wait_until(is_queued, "the prompt is queued", within_s=DEADLINE_S)
+        return task
+
+    for name in "xy":
+        await http.post(f"/{owner}/{name}/messages", json=MESSAGE)
+    async with asyncio.TaskGroup() as group:
+        for _ in range(3):
+            await start_prompt("x")
+        queue.note_overload()
+        refused = await http.post(f"/{owner}/x/prompt")
+        other = await start_prompt("y")
+        occupied[0].release()
+
+    assert (refused.status, other.result().status) == (503, 200)
+
+
+@pytest.mark.slow
 async def test_nothing_is_computed_for_a_client_that_hung_up_in_the_queue(
     occupied: list[ReadSlot], queue: ReadQueue, server: HttpServer, http: ClientSession
 ) -> None:
     async def is_queued() -> bool:
-        return queue.slots.count_waiting("default") > 0
+        return queue.slots.waiting_count > 0
 
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(PROMPT)
