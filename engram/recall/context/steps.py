@@ -25,6 +25,7 @@ from engram.recall.context.kinds.profile import NO_PROFILE, Profile, read_profil
 from engram.recall.context.kinds.summaries import read_summaries_section
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher, choose_recall
+from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.packing.response import (
@@ -36,7 +37,8 @@ from engram.recall.context.packing.response import (
 )
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.query import ContextQuery, build_context_query
-from engram.recall.search_types import SearchResult
+from engram.recall.ranking.candidates import Selection
+from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.small_talk import resembles_small_talk
 from engram.util.clock import Clock
 
@@ -148,7 +150,7 @@ class ContextSteps:
         sections = [*sections, *files.sections, instructions.section]
         evidence = await read_evidence(self._reads, inputs, result, instructions, notes.messages)
         admission = Admission(evidence, inputs.count_tokens)
-        candidates = admit_candidates(choose_recall(inputs), sections, result.selection, notes, admission)
+        candidates = await _run_admission(inputs, sections, result.selection, notes, admission)
         if admission.has_failed:
             result = result._replace(degraded=True)
         return Recalled(inputs, candidates, result, files, notes, instructions)
@@ -200,7 +202,7 @@ class ContextSteps:
         admission = Admission(evidence, inputs.count_tokens)
         matches = [hit for hit in result.selection.matches if only is None or message_key(hit.message) in only]
         selection = result.selection._replace(matches=matches)
-        candidates = admit_candidates(choose_recall(inputs), (), selection, notes, admission)
+        candidates = await _run_admission(inputs, (), selection, notes, admission)
         return recalled._replace(inputs=inputs, candidates=replace(candidates, sections=()), result=result)
 
     def build_response(self, recalled: Recalled, packed: PackedContext) -> Context:
@@ -235,6 +237,18 @@ async def run_packing(pack: Callable[[], T], tokens: int, message_count: int) ->
     if tokens <= INLINE_TOKENS_MAX and message_count <= INLINE_MESSAGES_MAX:
         return pack()
     return await asyncio.to_thread(pack)
+
+
+async def _run_admission(
+    inputs: ContextInputs,
+    sections: Sequence[ListSection],
+    selection: Selection[SearchHit],
+    notes: Profile,
+    admission: Admission,
+) -> ContextCandidates:
+    tokens = sum([hit.message.tokens + LINE_OVERHEAD_TOKENS for hit in selection.list_proposed()])
+    admit = partial(admit_candidates, choose_recall(inputs), sections, selection, notes, admission)
+    return await run_packing(admit, tokens, 0)
 
 
 def _build_question(request: ContextRequest, sources: ContextSources, now_ms: int) -> ContextQuery | None:
