@@ -113,20 +113,19 @@ class ContextSteps:
         self._clock = clock
         self._timer = _StageTimer(clock)
 
-    async def recall(self, inputs: ContextInputs) -> Recalled:
-        """Return all that may be shown for the request's query, or for the last message of the user."""
-        sections = await self._read_sections(inputs)
+    async def recall(self, inputs: ContextInputs, result: SearchResult | None = None) -> Recalled:
+        """Return all that may be shown for the request's query, or for the last message of the user.
+
+        With a `result`, the caller has chosen the messages.
+        """
+        sections = [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
         notes = await self.read_notes(inputs)
         self._timer.end_stage("read")
-        result = await self.search(inputs, notes)
+        if result is None:
+            result = await self.search(inputs, notes)
         files = await read_files_section(self.searcher, inputs)
         self._timer.end_stage("search")
         return await skip_faulty_messages(partial(self._admit, inputs, sections, files, notes), result)
-
-    async def admit_with_lists(self, inputs: ContextInputs, notes: Profile, result: SearchResult) -> Recalled:
-        """Return what may be shown of the caller's own selection, and of all other kinds of memory but files."""
-        sections = await self._read_sections(inputs)
-        return await skip_faulty_messages(partial(self._admit, inputs, sections, FilesSection(), notes), result)
 
     async def read_notes(self, inputs: ContextInputs) -> Profile:
         """Return them if they are shown, or if guesses need them for admission."""
@@ -134,9 +133,6 @@ class ContextSteps:
         if owner is None or not (inputs.request.include_profile or inputs.request.guess_tokens):
             return NO_PROFILE
         return await read_profile(self._reads, owner, self.loader.reach)
-
-    async def _read_sections(self, inputs: ContextInputs) -> list[ListSection]:
-        return [await read_section(self._reads, inputs) for read_section in SECTION_READERS]
 
     async def _admit(
         self,

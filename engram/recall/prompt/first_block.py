@@ -42,8 +42,8 @@ class FirstBlock(NamedTuple):
     """What it was made from."""
     covered: Sequence[MessageRow]
     """The messages to which no question could add anything. It has them all, but for those that say nothing."""
-    lacks_messages: bool
-    """Whether a question can bring more: a secret, a tool's result, or a pasted document."""
+    needs_search: bool
+    """Whether a match can bring more: a secret, a tool's result, a pasted document, or a note that corrects the chat."""
     needed_tokens: int
     """With the least room for a second block."""
 
@@ -77,7 +77,9 @@ def build_first_block(
     needed_tokens = block.tokens + PLACEHOLDER_TOKENS + divide_budget(chat, add_frame(rest), 0).least
     if block.tokens < (BLOCK_TOKENS_MIN if hits else 1) or needed_tokens > budget:
         return None
-    return FirstBlock(block, sections, hits, start_ms, recalled, covered, rest.messages > 0, needed_tokens)
+    lacks_messages = recalled.outside_count > len(covered) or bool(recalled.result.sessions_left_out)
+    needs_search = lacks_messages or bool(recalled.notes.messages.outdated)
+    return FirstBlock(block, sections, hits, start_ms, recalled, covered, needs_search, needed_tokens)
 
 
 def _collect_hits(candidates: ContextCandidates, listed: set[MessageKey]) -> dict[MessageKey, SearchHit]:

@@ -42,6 +42,7 @@ from engram.recall.prompt.window import (
     take_latest_messages,
 )
 from engram.recall.prompt.window_packing import WindowPacker
+from engram.recall.ranking.candidates import Selection
 from engram.session_ids import is_default_session
 
 T = TypeVar("T")
@@ -198,9 +199,13 @@ class _PromptReader(NamedTuple):
 
     async def _recall(self, inputs: ContextInputs, first: FirstBlock | None) -> tuple[Recalled, MemoryPacker]:
         """Recall for the question, and for what it follows up on."""
-        recalled = await self.steps.recall(inputs._replace(has_whole_memory=first is not None))
-        if first is None or first.lacks_messages:
-            recalled = await carry_memories(self.turns, self.steps, recalled)
+        inputs = inputs._replace(has_whole_memory=first is not None)
+        if first is None or first.needs_search:
+            recalled = await carry_memories(self.turns, self.steps, await self.steps.recall(inputs))
+        elif self.request.explain:  # it tells the matches from the other lines
+            recalled = await self.steps.recall(inputs)
+        else:
+            recalled = await self.steps.recall(inputs, first.recalled.result._replace(selection=Selection()))
         if first is not None:
             recalled = add_reports(recalled, first)
         return recalled, MemoryPacker(recalled.candidates, self.request, self.steps.tokens, first)

@@ -38,7 +38,7 @@ async def recall_whole_memory(steps: ContextSteps, inputs: ContextInputs, stock:
     text_tokens = sum([hit.message.tokens for hit in result.selection.guesses if hit.anchor is None])
     if stock.messages and not 0 < text_tokens <= room:
         return None
-    return await steps.admit_with_lists(inputs, notes, result)
+    return await steps.recall(inputs, result)
 
 
 def _is_first_turn(inputs: ContextInputs) -> bool:
@@ -63,7 +63,8 @@ def _drop_question(inputs: ContextInputs) -> ContextInputs:
         # Only in the first turn does a mere "yes" stand next to the open questions of other chats.
         is_mere_reply = question.is_mere_reply and _is_first_turn(inputs)
         question = ContextQuery("", None, "", is_personal=False, is_mere_reply=is_mere_reply)
-    return inputs._replace(question=question, guess_tokens=UNLIMITED)
+    sources = inputs.sources._replace(file_sessions=())
+    return inputs._replace(sources=sources, question=question, guess_tokens=UNLIMITED)
 
 
 def _list_all(
