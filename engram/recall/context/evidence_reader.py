@@ -1,6 +1,7 @@
 """Reads what the rules of admission need to know."""
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.evidence import Evidence
@@ -12,6 +13,7 @@ from engram.recall.context.kinds.instructions import Instructions
 from engram.recall.context.kinds.knowledge import read_ended_sources
 from engram.recall.context.kinds.noted_messages import NotedMessages
 from engram.recall.context.selection.exchanges import group_partners
+from engram.recall.context.threads import run_on_messages
 from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 
 
@@ -26,12 +28,14 @@ async def read_evidence(
         guessed += [*selection.repeats, *selection.partners]
     ended_sources = await _read_ended_sources(reads, inputs, guessed)
     ended_wishes: Mapping[MessageKey, int] = noted.ended_wishes if inputs.request.include_profile else {}
-    texts = {message_key(hit.message): hit.message.text for hit in selection.list_proposed()}
+    proposed = selection.list_proposed()
+    messages = [hit.message for hit in proposed]
+    texts = {message_key(message): message.text for message in messages}
     whole = {message_key(hit.message) for hit in selection.long_answers if hit.anchor is None}
     partners = [hit for hit in selection.partners if message_key(hit.message) not in whole]  # a partner is cut
     secrets = Secrets(
         result.standing.secrets,
-        selection.list_proposed(),
+        proposed,
         inputs.question,
         result.message_count,
         masks_codes=inputs.request.guess_tokens > 0,
@@ -49,7 +53,7 @@ async def read_evidence(
         secrets=secrets,
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
         pleas=_choose_pleas(inputs, result.standing.pleas, secrets),
-        partners=group_partners(partners, texts),
+        partners=await run_on_messages(partial(group_partners, partners, texts), messages),
     )
 
 

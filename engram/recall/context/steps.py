@@ -1,9 +1,8 @@
 """The steps that a context and a prompt share: load the sources, recall, and build the response."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -25,7 +24,6 @@ from engram.recall.context.kinds.profile import NO_PROFILE, Profile, read_profil
 from engram.recall.context.kinds.summaries import read_summaries_section
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.message_recall import MessageSearcher, choose_recall
-from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import PackedContext
 from engram.recall.context.packing.response import (
@@ -37,12 +35,11 @@ from engram.recall.context.packing.response import (
 )
 from engram.recall.context.request import ContextRequest
 from engram.recall.context.selection.query import ContextQuery, build_context_query
+from engram.recall.context.threads import run_on_messages
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.small_talk import resembles_small_talk
 from engram.util.clock import Clock
-
-T = TypeVar("T")
 
 SECTION_READERS: Final[Sequence[Callable[[ContextReads, ContextInputs], Awaitable[ListSection]]]] = (
     read_facts_section,
@@ -50,12 +47,6 @@ SECTION_READERS: Final[Sequence[Callable[[ContextReads, ContextInputs], Awaitabl
     read_summaries_section,
 )
 """The kinds of memory that need no search. Files do, and the profile and standing instructions depend on which messages are recalled."""
-
-INLINE_TOKENS_MAX = 16_000
-"""Counting this many takes about 5 ms; more is counted in a thread, away from the event loop."""
-
-INLINE_MESSAGES_MAX = 64
-"""Pairing and counting so many tool calls and results takes about as long."""
 
 EMPTY_SEARCH_RESULT: Final = SearchResult([], degraded=False)
 
@@ -195,7 +186,8 @@ class ContextSteps:
         notes = recalled.notes
         present = inputs._replace(question=question)
         evidence = await read_evidence(self._reads, present, result, recalled.instructions, notes.messages)
-        admission = Admission(evidence, inputs.count_tokens)
+        # `recalled` has the pleas for the conversation already.
+        admission = Admission(evidence._replace(pleas=evidence.pleas._replace(latest_ms=0)), inputs.count_tokens)
         matches = [hit for hit in result.selection.matches if only is None or message_key(hit.message) in only]
         selection = result.selection._replace(matches=matches)
         candidates = await _run_admission(inputs, (), selection, notes, admission)
@@ -228,13 +220,6 @@ class ContextSteps:
         return replace(add_excerpts(context, packed), explain=explained)
 
 
-async def run_packing(pack: Callable[[], T], tokens: int, message_count: int) -> T:
-    """Call a function that counts so many tokens and messages; in a thread, if that takes long."""
-    if tokens <= INLINE_TOKENS_MAX and message_count <= INLINE_MESSAGES_MAX:
-        return pack()
-    return await asyncio.to_thread(pack)
-
-
 async def _run_admission(
     inputs: ContextInputs,
     sections: Sequence[ListSection],
@@ -242,9 +227,9 @@ async def _run_admission(
     notes: Profile,
     admission: Admission,
 ) -> ContextCandidates:
-    tokens = sum([hit.message.tokens + LINE_OVERHEAD_TOKENS for hit in selection.list_proposed()])
+    messages = [*inputs.sources.recent, *(hit.message for hit in selection.list_proposed())]
     admit = partial(admit_candidates, choose_recall(inputs), sections, selection, notes, admission)
-    return await run_packing(admit, tokens, 0)
+    return await run_on_messages(admit, messages)
 
 
 def _build_question(request: ContextRequest, sources: ContextSources, now_ms: int) -> ContextQuery | None:

@@ -16,7 +16,8 @@ from engram.recall.context.kinds.profile import Profile
 from engram.recall.context.message_recall import CANDIDATES_MIN, build_search_request
 from engram.recall.context.packing.response import build_memory_item
 from engram.recall.context.selection.exclusions import NO_EXCLUSIONS
-from engram.recall.context.steps import ContextSteps, Recalled, choose_profile, run_packing
+from engram.recall.context.steps import ContextSteps, Recalled, choose_profile
+from engram.recall.context.threads import run_packing
 from engram.recall.files.selection import PassageQuery
 from engram.recall.index.session import HAS_SECRET
 from engram.recall.look_up.arguments import LookUp, quote

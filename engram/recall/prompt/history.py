@@ -1,5 +1,6 @@
 """Reads as much of a chat as a prompt can show."""
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -15,7 +16,8 @@ from engram.recall.context.conversation_reader import (
 )
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.request import PrivateMode
-from engram.recall.context.steps import ContextSteps, run_packing
+from engram.recall.context.steps import ContextSteps
+from engram.recall.context.threads import run_packing
 from engram.recall.prompt.chat import History
 from engram.recall.prompt.hidden_turns import HiddenTurns
 from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
@@ -67,6 +69,8 @@ async def read_history(
         characters += sum(message.characters for message in page)
         is_enough = tokens > max_tokens or characters > READ_CHARACTERS_MAX or len(newest_first) > messages_max
         limit = 1 if is_enough else min(len(newest_first), PAGE_MESSAGES_MAX)
+        if limit == PAGE_MESSAGES_MAX:
+            await asyncio.sleep(0)  # a page is read on the event loop
         page = await reads.messages(oldest.session_key, after=oldest.ordinal, limit=limit, descending=True)
         if page and is_enough:
             earlier_tokens = await reads.tokens_before(oldest.session_key, oldest.ordinal)

@@ -14,7 +14,8 @@ from engram.recall.context.inputs import ContextInputs, ContextSources
 from engram.recall.context.packing.response import Context
 from engram.recall.context.recent_messages import find_current_task
 from engram.recall.context.request import ContextRequest, PromptRequest
-from engram.recall.context.steps import ContextSteps, Recalled, run_packing
+from engram.recall.context.steps import ContextSteps, Recalled
+from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
 from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
@@ -106,9 +107,13 @@ async def draft_prompt(turns: ChatTurnReader, request: ContextRequest, prompt: P
 
 async def finish_prompt(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
     """Return the response, with `conversation` and the memory in the provider's format."""
+    build = partial(_build_response, draft, conversation)
+    return await run_packing(build, draft.recalled.inputs.request.max_tokens, len(conversation))
+
+
+def _build_response(draft: PromptDraft, conversation: list[MessageRow]) -> Context:
     sent = draft.packed._replace(window=replace(draft.packed.window, conversation=conversation))
-    build = partial(build_arguments, sent, draft.question, draft.prompt, draft.stored)
-    arguments = await run_packing(build, draft.recalled.inputs.request.max_tokens, len(conversation))
+    arguments = build_arguments(sent, draft.question, draft.prompt, draft.stored)
     context = draft.steps.build_response(draft.recalled, draft.packed.join())
     return replace(context, arguments=arguments, index=draft.log_index)
 

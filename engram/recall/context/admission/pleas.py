@@ -9,7 +9,7 @@ as `budget`.
 """
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageKey, MessageRow, message_key
@@ -50,8 +50,7 @@ class Plea(NamedTuple):
 
     hits: Sequence[SearchHit]
     """Its message, and then the exchange before it if it needs that."""
-    subject_stems: set[str]
-    keys: Collection[MessageKey]
+    subject_stems: Collection[str]
 
 
 class Pleas(NamedTuple):
@@ -64,14 +63,18 @@ class Pleas(NamedTuple):
     """When the latest was said."""
     expected: Sequence[MessageRow] = ()
     """The likely ones, which would all be standing if their share were large enough."""
+    positions: Mapping[str | MessageKey | None, Sequence[int]] = {}
+    """Of the `others`, by the stems of their subjects and by the keys of their messages."""
 
     def find_about(self, key: MessageKey | None, text: str) -> list[SearchHit]:
         """Return the messages of those `others` that may be about a line."""
         if not self.others:
             return []
-        stems = _cut_to_stems(text[:COMPARED_CHARACTERS_MAX])
-        covering = [plea for plea in self.others if key in plea.keys or not stems.isdisjoint(plea.subject_stems)]
-        return [hit for plea in covering[:PLEAS_PER_LINE_MAX] for hit in plea.hits]
+        shared = self.positions.keys() & [key, *_cut_to_stems(text[:COMPARED_CHARACTERS_MAX]).split()]
+        if not shared:
+            return []
+        covering = sorted({position for each in shared for position in self.positions[each]})
+        return [hit for position in covering[:PLEAS_PER_LINE_MAX] for hit in self.others[position].hits]
 
 
 def prepare_pleas(
@@ -91,7 +94,17 @@ def prepare_pleas(
             others.append(plea)
     latest_ms = max((each.hit.message.when_ms for each in found), default=0)
     expected = [each.hit.message for each in found if max_tokens and each.rating >= LIKELY]
-    return Pleas(standing, others, latest_ms, expected)
+    return Pleas(standing, others, latest_ms, expected, _index_pleas(others))
+
+
+def _index_pleas(pleas: Sequence[Plea]) -> dict[str | MessageKey | None, list[int]]:
+    positions: dict[str | MessageKey | None, list[int]] = {}
+    for position, plea in enumerate(pleas):
+        for stem in plea.subject_stems:
+            positions.setdefault(stem, []).append(position)
+        for hit in plea.hits:
+            positions.setdefault(message_key(hit.message), []).append(position)
+    return positions
 
 
 def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str], int]) -> Plea:
@@ -109,22 +122,24 @@ def _prepare_plea(found: PleaHit, secrets: Secrets, count_tokens: Callable[[str]
         text = sentence
     elif has_back_reference(sentence) or not POSSESSION.search(text):
         hits += [cut(hit, PREVIOUS_CHARACTERS) for hit in found.previous_exchange]
-    stems = _find_subject_stems(text, is_likely=found.rating >= LIKELY)
-    return Plea(hits, stems, {message_key(hit.message) for hit in hits})
+    return Plea(hits, _find_subject_stems(text, is_likely=found.rating >= LIKELY))
 
 
 @cache_by_text
-def _find_subject_stems(text: str, *, is_likely: bool) -> set[str]:
+def _find_subject_stems(text: str, *, is_likely: bool) -> list[str]:
     """Return the rare words, and those after "my". Of a doubtful plea, only rare words after "my" or "the" count."""
     possessions = POSSESSION.findall(text)
     words = split_words(text) if is_likely else [*possessions, *_TOPIC.findall(text)]
     subjects = [word for word in words if compute_specificity(word) >= SUBJECT_RARITY_MIN]
     if is_likely:
         subjects += possessions
-    return _cut_to_stems(" ".join(subjects))
+    return _cut_to_stems(" ".join(subjects)).split()
 
 
 @cache_by_text
-def _cut_to_stems(text: str) -> set[str]:
-    """Unlike terms, the beginnings of words do not depend on which language a short text is taken for."""
-    return {strip_contractions(word).removesuffix("s")[:STEM_CHARACTERS] for word in split_words(text)}
+def _cut_to_stems(text: str) -> str:
+    """Unlike terms, the beginnings of words do not depend on which language a short text is taken for.
+
+    Spaces separate them: as a set they take ten times the room, and a large prompt would flush the cache.
+    """
+    return " ".join({strip_contractions(word).removesuffix("s")[:STEM_CHARACTERS] for word in split_words(text)})

@@ -156,7 +156,8 @@ class Admission:
             *self._pleas_for_pieces,
             *(pleas.find_about(None, message.text) for message in self._list_before_pleas(recent)),
         ]
-        return [self._admit_companions(group, memories) for group in groups if not self._is_listed(group)]
+        distinct = {tuple([message_key(hit.message) for hit in group]): group for group in groups if group}
+        return [self._admit_companions(group, memories) for group in distinct.values() if not self._is_listed(group)]
 
     def list_companions(self, memories: Mapping[MessageKey, SearchHit]) -> dict[MessageKey, list[SearchHit]]:
         """Return, by their keys, what the `memories` need beside them. The conversation has its own messages."""
