@@ -17,9 +17,11 @@ from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
 from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
-from engram.recall.look_up.definition import LOOK_UPS_MAX
-from engram.recall.look_up.reader import LIST_TOKENS, SEARCH_TOKENS
-from engram.recall.prompt import look_ups, result_excerpts, shortening, step_lines
+from engram.recall.prompt.look_ups import prompt_reader
+from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
+from engram.recall.prompt.look_ups.reader import LIST_TOKENS, SEARCH_TOKENS
+from engram.recall.prompt.steps import excerpts, shortening
+from engram.recall.prompt.steps import lines as step_lines
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
 from engram.recall.text import instructions
 from engram.settings.catalog import SETTINGS
@@ -106,7 +108,7 @@ class TestWrittenReference:
         [
             ("attached file counts as {} tokens", PICTURE_TOKENS),
             ("A result of over {} characters", shortening.SMALL_RESULT_CHARACTERS),
-            ("its error, {} ids", result_excerpts.IDS_MAX),
+            ("its error, {} ids", excerpts.IDS_MAX),
             ("a result of up to {} characters", step_lines.WHOLE_RESULT_CHARACTERS),
             ("the profile up to {};", PROFILE_TOKENS_MAX),
             ("a query's first {} characters", QUERY_CHARS_MAX),
@@ -119,7 +121,7 @@ class TestWrittenReference:
             ("and {} characters of any other", recall_vectors.MESSAGE_CHARACTERS_MAX),
             ("handles {} requests at a time", fair_queue.ACTIVE_REQUESTS_MAX),
             ("after waiting {} seconds", fair_queue.QUEUE_TIMEOUT_S),
-            ("if {} of its tenant's are waiting", fair_queue.QUEUED_PER_TENANT_MAX),
+            ("if {} of its tenant's are ahead of it", fair_queue.QUEUED_PER_TENANT_MAX),
         ],
     )
     def test_its_limits_are_those_of_the_code(self, phrase: str, limit: float) -> None:
@@ -132,9 +134,9 @@ class TestWrittenReference:
 def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
     text = re.sub(r"(?<=\d) (?=\d)", "", (DOCS / "rules.md").read_text(encoding="utf-8"))
     phrases = [
-        f"must be at least {look_ups.MAX_TOKENS_MIN}.",
-        f"at most {look_ups.RESERVE_TOKENS_MAX} tokens",
-        f"stay for {look_ups.KEPT_TURNS} more turns",
+        f"must be at least {prompt_reader.MAX_TOKENS_MIN}.",
+        f"at most {prompt_reader.RESERVE_TOKENS_MAX} tokens",
+        f"stay for {prompt_reader.KEPT_TURNS} more turns",
         f"A search has up to {SEARCH_TOKENS} tokens, and a list {LIST_TOKENS}.",
         f"After {LOOK_UPS_MAX} look-ups",
     ]

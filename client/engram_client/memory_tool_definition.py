@@ -1,4 +1,4 @@
-# Made from engram/recall/look_up/definition.py by tools/client_wire.py: change it there.
+# Made from engram/recall/prompt/look_ups/definition.py by tools/client_wire.py: change it there.
 """The tool `search_memory`, for a framework that needs it before the first prompt."""
 
 from typing import Any, Final

@@ -12,7 +12,7 @@ from engram.recall.context.packing.chat_messages import Turn
 from engram.recall.context.packing.response import Context
 from engram.recall.context.packing.tool_calls import has_thinking
 from engram.recall.context.request import ContextRequest
-from engram.recall.prompt.chat_turns import ChatTurnReader
+from engram.recall.prompt.chat.turns import ChatTurnReader
 
 CHECKED_STEPS_MAX: Final = 4
 """A context keeps the thinking of at most so many steps, since each takes a read. The API allows dropping the oldest."""

@@ -21,11 +21,11 @@ from engram.recall.context.packing.chat_messages import build_anthropic_messages
 from engram.recall.context.packing.tool_calls import prepare_for_chat_api, render_calls_as_text
 from engram.recall.context.request import PromptRequest
 from engram.recall.prompt.arguments import build_arguments
-from engram.recall.prompt.chat import History, OpenTurn, prepare_chat
-from engram.recall.prompt.outlines import Outliner
-from engram.recall.prompt.run import Run, split_into_steps
-from engram.recall.prompt.run_layout import lay_out_run
-from engram.recall.prompt.run_window import build_run_window
+from engram.recall.prompt.chat.chat import History, OpenTurn, prepare_chat
+from engram.recall.prompt.run.layout import lay_out_run
+from engram.recall.prompt.run.run import Run, split_into_steps
+from engram.recall.prompt.run.window import build_run_window
+from engram.recall.prompt.steps.outlines import Outliner
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.prompt.chats import open_packers
 from tests.recall.rows import TOKENS, message

@@ -14,7 +14,7 @@ MUTANTS = (
     Mutant(
         "follow-up-misses-correction",
         "a follow-up carries a memory without its correction in another chat",
-        "engram/recall/prompt/follow_ups.py",
+        "engram/recall/prompt/memory/follow_ups.py",
         "if new_count != len(shown):",
         "if False:",
         ("tests/property/test_ranking_cache.py",),
@@ -46,7 +46,7 @@ MUTANTS = (
     Mutant(
         "prompt-error-flag-ignored",
         "a failed call looks fine",
-        "engram/recall/prompt/step_lines.py",
+        "engram/recall/prompt/steps/lines.py",
         'if block.get("is_error")',
         "if False",
         ("tests/recall/prompt/test_compaction.py",),
@@ -54,7 +54,7 @@ MUTANTS = (
     Mutant(
         "prompt-gap-unmarked",
         "steps are missing without a mark",
-        "engram/recall/prompt/run_layout.py",
+        "engram/recall/prompt/run/layout.py",
         "follows_gap |= form is Form.OMITTED and not",
         "follows_gap |= lacks_actions and not",
         ("tests/recall/prompt/test_compaction.py",),
@@ -70,7 +70,7 @@ MUTANTS = (
     Mutant(
         "prompt-large-results-no-run",
         "a run with a few large results is cut like a chat",
-        "engram/recall/prompt/window.py",
+        "engram/recall/prompt/window/cut.py",
         "return has_many or",
         "return has_many and",
         ("tests/recall/prompt/test_window.py",),
@@ -78,7 +78,7 @@ MUTANTS = (
     Mutant(
         "prompt-cut-follows-memory",
         "each new memory moves the cut, and nothing is cached",
-        "engram/recall/prompt/window.py",
+        "engram/recall/prompt/window/cut.py",
         "reservation.beside_cut",
         "reservation.least",
         ("tests/recall/prompt/test_window.py",),
@@ -86,7 +86,7 @@ MUTANTS = (
     Mutant(
         "prompt-stable-block-over-budget",
         "a prompt exceeds its budget",
-        "engram/recall/prompt/first_block.py",
+        "engram/recall/prompt/memory/first_block.py",
         " or needed_tokens > budget",
         "",
         ("tests/property/test_prompt_layout.py",),
@@ -94,7 +94,7 @@ MUTANTS = (
     Mutant(
         "prompt-results-read-in-a-circle",
         "an agent never sees the files that it needs together",
-        "engram/recall/prompt/working_set.py",
+        "engram/recall/prompt/run/working_set.py",
         " or max(fetches, default=0) > 1",
         "",
         ("tests/recall/prompt/test_compaction.py",),
@@ -102,7 +102,7 @@ MUTANTS = (
     Mutant(
         "prompt-altered-call",
         "a prompt has a call that was never made",
-        "engram/recall/prompt/window_packing.py",
+        "engram/recall/prompt/window/packing.py",
         "if calls and _is_altered",
         "if False and _is_altered",
         ("tests/recall/prompt/test_window.py",),
@@ -118,7 +118,7 @@ MUTANTS = (
     Mutant(
         "look-up-releases-secret",
         "the model's query releases a password",
-        "engram/recall/look_up/selection.py",
+        "engram/recall/prompt/look_ups/selection.py",
         "replace(each, fit=0.0)",
         "each",
         ("tests/contracts/test_admission.py",),
@@ -126,7 +126,7 @@ MUTANTS = (
     Mutant(
         "look-up-matches-in-mask",
         "exact words tell what a mask hides",
-        "engram/recall/look_up/message_lines.py",
+        "engram/recall/prompt/look_ups/message_lines.py",
         " if self._pattern.search(each.lead.message.text)",
         "",
         ("tests/contracts/test_admission.py",),
@@ -134,7 +134,7 @@ MUTANTS = (
     Mutant(
         "look-up-reads-present",
         "a result changes with later messages",
-        "engram/recall/prompt/look_ups.py",
+        "engram/recall/prompt/look_ups/prompt_reader.py",
         "turns.get_reader(message.log_index)",
         "turns.reader",
         ("tests/client/test_prompt_look_ups.py",),
@@ -150,7 +150,7 @@ MUTANTS = (
     Mutant(
         "look-up-stale-thinking",
         "Claude gets thinking that was made beside other results",
-        "engram/recall/prompt/look_ups.py",
+        "engram/recall/prompt/look_ups/prompt_reader.py",
         "stale_count = end\n",
         "pass\n",
         ("tests/property/test_look_ups.py",),

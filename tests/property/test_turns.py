@@ -13,7 +13,7 @@ from engram.projections.primary import turns
 from engram.projections.primary.private_exchanges import is_in_private_exchange
 from engram.projections.primary.queries import NO_LIMIT, messages_between
 from engram.projections.primary.recall_rows import recall_page
-from engram.recall.prompt.hidden_turns import HiddenTurns
+from engram.recall.prompt.chat.hidden_turns import HiddenTurns
 from engram.recall.ranking.scope_rows import NO_ROW, build_scope_frame
 from tests.client.agent_runs import write_step
 from tests.client.prompts import FORMATS

@@ -12,7 +12,7 @@ from engram.cli.ignore_rules import compile_glob
 from engram.inference.instruction_scope import SCOPE_PHRASES, compile_latin_hint, compile_limit
 from engram.learning.model_check import load_cases
 from engram.recall.files.selection import compile_name_pattern
-from engram.recall.look_up.arguments import LookUp
+from engram.recall.prompt.look_ups.arguments import LookUp
 from engram.recall.text import instructions
 from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
@@ -31,7 +31,7 @@ BUILDERS = {
     "engram.recall.files.selection.compile_name_pattern": [
         compile_name_pattern(name) for name in ("a.a", "2025/lease.pdf")
     ],
-    "engram.recall.look_up.arguments.pattern": [LookUp(exact=text).pattern for text in ("a a b", "$")],
+    "engram.recall.prompt.look_ups.arguments.pattern": [LookUp(exact=text).pattern for text in ("a a b", "$")],
     "engram.recall.text.instructions.compile_patterns": [
         instructions.compile_patterns(language) for language in instructions.ALL_PHRASES
     ],

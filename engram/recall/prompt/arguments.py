@@ -17,9 +17,9 @@ from engram.recall.context.layout.render import join_sections
 from engram.recall.context.packing.cache_markers import TEXT_TYPES, add_marker, choose_marked_positions
 from engram.recall.context.packing.prompt_turns import build_prompt_turns
 from engram.recall.context.request import PromptRequest
-from engram.recall.prompt.memory import PackedMemory
+from engram.recall.prompt.memory.packing import PackedMemory
 from engram.recall.prompt.packing import PackedPrompt
-from engram.recall.prompt.shortening import split_mark
+from engram.recall.prompt.steps.shortening import split_mark
 
 
 def build_arguments(

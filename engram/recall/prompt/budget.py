@@ -6,7 +6,7 @@ That happens before the search, so that no question moves the window.
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from engram.recall.prompt.chat import Chat
+from engram.recall.prompt.chat.chat import Chat
 
 MEMORY_SHARE_MAX: Final = 2 / 5
 """Of the room: what facts, files and messages can take from the chat, all together. A chat of half the budget must fit."""

@@ -28,11 +28,11 @@ from engram.recall.prompt.budget import (
     leave_for_replies,
     shrink_guesses,
 )
-from engram.recall.prompt.chat import OpenTurn, build_conversation, count_messages
-from engram.recall.prompt.first_block import FirstBlock
-from engram.recall.prompt.memory import MemoryPacker, PackedMemory
-from engram.recall.prompt.window import Window, cut_window
-from engram.recall.prompt.window_packing import WindowPacker
+from engram.recall.prompt.chat.chat import OpenTurn, build_conversation, count_messages
+from engram.recall.prompt.memory.first_block import FirstBlock
+from engram.recall.prompt.memory.packing import MemoryPacker, PackedMemory
+from engram.recall.prompt.window.cut import Window, cut_window
+from engram.recall.prompt.window.packing import WindowPacker
 
 
 class PackedPrompt(NamedTuple):

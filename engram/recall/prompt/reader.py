@@ -18,31 +18,31 @@ from engram.recall.context.steps import ContextSteps, Recalled
 from engram.recall.context.threads import run_packing
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation, Stock, divide_budget, is_short
-from engram.recall.prompt.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
-from engram.recall.prompt.chat_turns import ChatTurnReader
-from engram.recall.prompt.first_block import FirstBlock, build_first_block
-from engram.recall.prompt.follow_ups import carry_memories
-from engram.recall.prompt.history import mark_old_turns, read_history
-from engram.recall.prompt.memory import MemoryPacker
-from engram.recall.prompt.outlines import Outliner
+from engram.recall.prompt.chat.chat import WINDOW_COUNT_MAX, Chat, OpenTurn, prepare_chat
+from engram.recall.prompt.chat.history import mark_old_turns, read_history
+from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
+from engram.recall.prompt.chat.turns import ChatTurnReader
+from engram.recall.prompt.memory.first_block import FirstBlock, build_first_block
+from engram.recall.prompt.memory.follow_ups import carry_memories
+from engram.recall.prompt.memory.packing import MemoryPacker
+from engram.recall.prompt.memory.second_block import add_reports
+from engram.recall.prompt.memory.stock import take_stock
+from engram.recall.prompt.memory.whole import recall_whole_memory
 from engram.recall.prompt.packing import PackedPrompt, PromptPacker, TurnRoom
-from engram.recall.prompt.pins import choose_pins, read_pin_candidates
-from engram.recall.prompt.run import Run, count_task_tokens, find_valid_thinking
-from engram.recall.prompt.run_layout import lay_out_run
-from engram.recall.prompt.run_reader import read_run
-from engram.recall.prompt.run_window import build_run_window
-from engram.recall.prompt.second_block import add_reports
-from engram.recall.prompt.sensitive_turns import SensitiveMessageFinder
-from engram.recall.prompt.stock import take_stock
-from engram.recall.prompt.whole_memory import recall_whole_memory
-from engram.recall.prompt.window import (
+from engram.recall.prompt.run.layout import lay_out_run
+from engram.recall.prompt.run.reader import read_run
+from engram.recall.prompt.run.run import Run, count_task_tokens, find_valid_thinking
+from engram.recall.prompt.run.window import build_run_window
+from engram.recall.prompt.steps.outlines import Outliner
+from engram.recall.prompt.window.cut import (
     find_first_ordinal,
     find_window_start,
     fits_whole,
     needs_compaction,
     take_latest_messages,
 )
-from engram.recall.prompt.window_packing import WindowPacker
+from engram.recall.prompt.window.packing import WindowPacker
+from engram.recall.prompt.window.pins import choose_pins, read_pin_candidates
 from engram.recall.ranking.candidates import Selection
 from engram.session_ids import is_default_session
 

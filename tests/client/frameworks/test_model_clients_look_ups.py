@@ -13,7 +13,7 @@ pytest.importorskip("ollama", reason="ollama is not installed: make frameworks")
 
 from openai import OpenAI
 
-from engram.recall.look_up.definition import LOOK_UPS_MAX
+from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
 from engram_client import MEMORY_TOOL, Engram, Session
 from tests.chat_apis.rules import RefusedError, check_gemini, check_tools
 from tests.chat_apis.sdks import Sdks

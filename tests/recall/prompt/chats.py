@@ -8,14 +8,14 @@ from engram.recall.context.inputs import ContextSources
 from engram.recall.context.request import ContextRequest, PromptRequest
 from engram.recall.prompt.arguments import build_arguments
 from engram.recall.prompt.budget import Reservation
-from engram.recall.prompt.chat import History, OpenTurn, build_conversation, prepare_chat
-from engram.recall.prompt.memory import MemoryPacker
-from engram.recall.prompt.outlines import Outliner
+from engram.recall.prompt.chat.chat import History, OpenTurn, build_conversation, prepare_chat
+from engram.recall.prompt.memory.packing import MemoryPacker
 from engram.recall.prompt.packing import PromptPacker
-from engram.recall.prompt.run import Run, split_into_steps
-from engram.recall.prompt.run_layout import lay_out_run
-from engram.recall.prompt.run_window import build_run_window
-from engram.recall.prompt.window_packing import WindowPacker
+from engram.recall.prompt.run.layout import lay_out_run
+from engram.recall.prompt.run.run import Run, split_into_steps
+from engram.recall.prompt.run.window import build_run_window
+from engram.recall.prompt.steps.outlines import Outliner
+from engram.recall.prompt.window.packing import WindowPacker
 from tests.recall.rows import TOKENS, message
 
 TASK = "Check the ledger. Do not touch payroll.csv."

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.recall.context.layout.truncation import shorten_text
-from engram.recall.prompt.result_excerpts import excerpt_result
-from engram.recall.prompt.step_lines import format_line, read_line_parts
+from engram.recall.prompt.steps.excerpts import excerpt_result
+from engram.recall.prompt.steps.lines import format_line, read_line_parts
 from engram.recall.text.values import clip
 from tests.client.agent_runs import write_step
 from tests.recall.prompt.chats import to_rows

@@ -6,10 +6,10 @@ import pytest
 
 from engram.chat_formats.tool_use import list_calls
 from engram.recall.prompt.budget import Reservation
-from engram.recall.prompt.outlines import Outliner
-from engram.recall.prompt.pins import choose_pins
-from engram.recall.prompt.window import cut_window, find_window_start, needs_compaction
-from engram.recall.prompt.window_packing import WindowPacker
+from engram.recall.prompt.steps.outlines import Outliner
+from engram.recall.prompt.window.cut import cut_window, find_window_start, needs_compaction
+from engram.recall.prompt.window.packing import WindowPacker
+from engram.recall.prompt.window.pins import choose_pins
 from tests.client.agent_runs import write_reads, write_step
 from tests.recall.prompt.chats import TASK, build_chat, say
 from tests.recall.rows import TOKENS

@@ -1,4 +1,0 @@
-"""The tool `search_memory`: its `definition`, and the result of one call. `prompt/look_ups` puts results into a prompt.
-
-A web page may have written the model's query. So admission judges each line as if nothing had been asked.
-"""

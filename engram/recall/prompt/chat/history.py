@@ -1,0 +1,78 @@
+"""Reads as much of a chat as a prompt can show."""
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+from engram.projections.primary.rows import MessageRow, SessionRow
+from engram.projections.primary.turns import list_exchange_starts
+from engram.recall.context.conversation_reader import (
+    PAGE_MESSAGES_MAX,
+    PREFIX_TOKENS_MIN,
+    READ_CHARACTERS_MAX,
+    MessageReads,
+    estimate_least_structure,
+)
+from engram.recall.context.inputs import ContextSources
+from engram.recall.context.request import PrivateMode
+from engram.recall.context.steps import ContextSteps
+from engram.recall.context.threads import run_packing
+from engram.recall.prompt.chat.chat import History
+from engram.recall.prompt.chat.hidden_turns import HiddenTurns
+from engram.recall.prompt.chat.sensitive_turns import SensitiveMessageFinder
+from engram.session_ids import is_default_session
+
+COUNTED_SHARE: Final = 1 / 4
+"""A message counts as this share of the budget at most: a longer one may be shortened, so that older ones fit."""
+
+RUNNING_MESSAGES: Final = 40
+"""A default session never ends, so only its last so many messages are shown without admission."""
+
+
+async def mark_old_turns(
+    history: History, steps: ContextSteps, session: SessionRow | None, private: PrivateMode
+) -> History:
+    """Return the history with the marks of the turns that leave the window of a default session."""
+    latest = history.messages[-RUNNING_MESSAGES:]
+    if not latest or session is None or not is_default_session(session.session_id):
+        return history
+    end = latest[0].ordinal - (RUNNING_MESSAGES - len(latest))
+    if end <= 0:
+        return history
+    marks = () if private == "always" else await steps.loader.reads.private_ordinals(session.session_key, end)
+    old = history.messages[:-RUNNING_MESSAGES]
+    find_sensitive = partial(SensitiveMessageFinder(steps.mask_codes), old)
+    sensitive = await run_packing(find_sensitive, sum(message.tokens for message in old), len(old))
+    starts = await steps.loader.reads.find_ordinals(session, latest[-1].ordinal + 1, list_exchange_starts)
+    return history._replace(hidden=HiddenTurns(marks, starts, end).add_exchanges(sensitive))
+
+
+async def read_history(
+    reads: MessageReads, sources: ContextSources, question: MessageRow | None, max_tokens: int, messages_max: int
+) -> History:
+    """Return the latest messages up to the question: all of them, or enough to exceed one of the limits."""
+    page: Sequence[MessageRow] = sources.latest
+    if question is not None:
+        page = [*(message for message in page if message.ordinal < question.ordinal), question]
+    page = page[::-1]
+    newest_first: list[MessageRow] = []
+    counted_max = int(max_tokens * COUNTED_SHARE)
+    tokens = characters = 0
+    while page:
+        newest_first += page
+        oldest = page[-1]
+        if oldest.ordinal == 0:
+            break
+        tokens += sum(min(message.tokens, counted_max) + PREFIX_TOKENS_MIN for message in page)
+        tokens += sum(map(estimate_least_structure, page))
+        characters += sum(message.characters for message in page)
+        is_enough = tokens > max_tokens or characters > READ_CHARACTERS_MAX or len(newest_first) > messages_max
+        limit = 1 if is_enough else min(len(newest_first), PAGE_MESSAGES_MAX)
+        if limit == PAGE_MESSAGES_MAX:
+            await asyncio.sleep(0)  # a page is read on the event loop
+        page = await reads.messages(oldest.session_key, after=oldest.ordinal, limit=limit, descending=True)
+        if page and is_enough:
+            earlier_tokens = await reads.tokens_before(oldest.session_key, oldest.ordinal)
+            return History(newest_first[::-1], earlier_tokens, is_complete=False)
+    return History(newest_first[::-1])

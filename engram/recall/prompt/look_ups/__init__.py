@@ -1,0 +1,4 @@
+"""The tool `search_memory`: its `definition`, and the result of one call. `prompt_reader` puts results into a prompt.
+
+A web page may have written the model's query. So admission judges each line as if nothing had been asked.
+"""

@@ -1,0 +1,1 @@
+"""Compacts the calls and results of an agent that outgrow the budget."""
