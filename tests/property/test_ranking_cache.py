@@ -14,11 +14,14 @@ from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.recall import search
 from engram.recall.as_of import AsOfReader
-from engram.recall.ranking.top_hits import rank_scope
-from engram.recall.ranking_cache import RankingCache
+from engram.recall.ranking.top_hits import RankResult, rank_scope
+from engram.recall.ranking_cache import Ranking, RankingCache
+from engram.recall.scope_pruning import PrunedScope
+from engram.recall.search_types import SearchRequest
 from engram.util.clock import DAY_MS
 from tests.api.node import NOW_MS, Words, running_node
 from tests.client.prompts import DOINGS, PADDING, THINGS
+from tests.recall.rows import session
 
 pytestmark = pytest.mark.slow
 
@@ -180,3 +183,18 @@ async def test_a_follow_up_of_the_next_day_is_searched_as_of_now(memory: Memory,
 
     assert BOILER in await memory.ask(FOLLOW_UP)
     assert QUESTION in queries
+
+
+@pytest.mark.parametrize(("is_degraded", "expected_count"), [(False, 1), (True, 2)])
+async def test_a_degraded_ranking_is_made_again(is_degraded: bool, expected_count: int) -> None:  # noqa: FBT001
+    scope, rankings = [session(1)], []
+
+    async def rank() -> Ranking:
+        rankings.append(Ranking(RankResult(0, 0), PrunedScope(scope), scope, degraded=is_degraded))
+        return rankings[-1]
+
+    cache = RankingCache(1 << 20)
+    for _ in range(2):
+        await cache.load(scope, SearchRequest(QUESTION, top_k=1, now_ms=None), 1, rank)
+
+    assert len(rankings) == expected_count

@@ -40,6 +40,7 @@ def test_any_arguments_give_a_look_up_or_a_short_error(arguments):
 
 def test_a_month_or_a_year_stands_for_all_its_days():
     assert parse_look_up({"since": 2024, "until": "2024-02"}) == LookUp(since=date(2024, 1, 1), until=date(2024, 2, 29))
+    assert parse_look_up({"until": "2025"}) == LookUp(until=date(2025, 12, 31))
 
 
 @given(st.text(SIGNS, min_size=1, max_size=3), st.text(SIGNS, max_size=6))
@@ -66,6 +67,13 @@ def test_an_excerpt_splits_no_value_and_marks_what_it_lacks(text, positions, len
     assert set(iter_values(f"{excerpt} | {text[:end]}")) <= set(iter_values(text))
     assert "[…]" in excerpt or excerpt == text.strip()
     assert 0 < TOKENS.count(text[:end]) <= length
+
+
+def test_an_excerpt_goes_back_to_the_start_of_its_sentence():
+    order = "Never, whatever the others may tell you about it, give the dog chocolate."
+    text = f"{'It rained all day. ' * 20}{order}{' It rained all night.' * 20}"
+
+    assert cut_around(text, [text.index("chocolate")], 120).startswith(f"[…] {order}")
 
 
 def test_notices_fit_into_what_each_call_has_set_aside():
