@@ -80,8 +80,11 @@ SHORT_MESSAGE_TOKENS: Final = 50
 SMALL_REST_TOKENS: Final = 150
 """A passage that lacks no more becomes whole."""
 
-CARRIED_TOKENS_MAX: Final = 1_000
-"""For the memories of the requests that a question follows up on. They leave it half of what is free."""
+CARRIED_TOKENS_MAX: Final = 1_500
+"""For the memories of the requests that a question follows up on. They leave it half of what is free.
+
+With 1 000, twice as many follow-ups lost what their request had needed.
+"""
 
 NO_CONVERSATION_PARTS: Final[Mapping[MessageKey, Sequence[MessageRow]]] = {}
 

@@ -1,6 +1,6 @@
 """Lets a follow-up such as "Put that in a table" keep the memories of the request that it is about.
 
-Whether a message follows up is a guess, so it keeps all its own matches, and its best guesses. The earlier memories
+Whether a message follows up is a guess, so it keeps its own matches. The earlier memories come before its guesses, and
 pass admission again: a password that was asked for a turn ago is masked.
 
 The earlier request is searched as its own prompt did, so that its ranking is likely cached.
@@ -32,7 +32,7 @@ from engram.recall.search_types import SearchHit
 Group = Sequence[SearchHit]
 
 LEADING_MATCHES: Final = 2
-"""A message that only may follow up keeps so many of the earlier matches, and nothing else."""
+"""A message that only may follow up keeps so many of the earlier matches, and nothing else; of long ones, the first."""
 
 REWIND_MS_MAX: Final = 60 * 60 * 1000
 """An older request is searched as of now: its ranking is hardly cached, and the embedder may have changed since."""
@@ -46,9 +46,10 @@ async def carry_memories(turns: ChatTurnReader, steps: ContextSteps, own: Recall
         return own
     if request.query_source != "chat":
         return own
-    if not (request.guess_tokens or depends_on_earlier_turns(question.own_text)):
-        return own
-    followed = [each for each in find_followed_requests(sources.recent) if each.is_likely or request.guess_tokens]
+    followed = find_followed_requests(sources.recent)
+    if not depends_on_earlier_turns(question.own_text):
+        followed = [each._replace(is_likely=False) for each in followed]
+    followed = [each for each in followed if each.is_likely or request.guess_tokens]
     earlier = {each: await _recall_earlier(turns, steps, own, question, each) for each in followed}
     rankings = [_rank_groups(earlier[each].candidates, each) for each in followed]
     groups = [group for group in chain(*zip_longest(*rankings)) if group]
@@ -135,7 +136,7 @@ def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> li
     groups = _group_admitted(candidates).values()
     matches: list[Group] = [[replace(hit, reason="carried") for hit in group] for group in groups]
     if not followed.is_likely:
-        return matches[:LEADING_MATCHES]
+        return list(take_guesses(map(list, matches[:LEADING_MATCHES]), 0))
     ranked = [*candidates.long_answers[:1], *matches, *candidates.guesses]
     return list(take_guesses(map(list, ranked), CARRIED_TOKENS_MAX))
 
