@@ -1,6 +1,6 @@
 """What do a note, a search and a whole chat turn cost, beside other stores of memories?
 
-    make peers                        about five minutes; writes results/peers.json and peer_turns.json; needs `make data`
+    make peers                        about ten minutes; writes results/peers.json and peer_turns.json; needs `make data`
     make peers ARGS='--only notes'    a thousand notes, which need no data; or `--only turns`
     make peers ARGS=--quick           a few notes and turns; writes nothing
 
@@ -16,6 +16,7 @@ import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from rich.console import Console
@@ -35,10 +36,23 @@ PYTHON = PROJECT / ".venv" / "peers" / "bin" / "python"
 NOTES, QUERIES = 1_000, 500
 QUICK_NOTES, QUICK_QUERIES = 50, 25
 
-HISTORY_MESSAGES = {"assistant": 600, "short": 1_000}
-QUICK_MESSAGES = 100
-"""Enough for a node to use the recall model."""
 CHATS = 12
+
+
+class History(NamedTuple):
+    """What a user has said before the turns that are measured."""
+
+    kind: str
+    message_count: int
+    user_count: int = 1
+    """So many share the chats, which each add to a history."""
+
+
+HISTORIES = History("assistant", 600), History("short", 1_000), History("short", 150, user_count=CHATS)
+"""The last fits into a prompt, and would outgrow that in two chats."""
+
+QUICK_HISTORIES = History("assistant", 100), History("short", 120)
+"""Enough for a node to use the recall model."""
 
 
 class StoreResult(msgspec.Struct, kw_only=True):
@@ -104,10 +118,10 @@ def _compare_notes(note_count: int | None, *, is_quick: bool) -> None:
 def _compare_turns(*, is_quick: bool) -> None:
     machine = describe_machine()
     results = []
-    for kind, full_count in HISTORY_MESSAGES.items():
-        message_count, chat_count = (QUICK_MESSAGES, 1) if is_quick else (full_count, CHATS)
+    chat_count = 1 if is_quick else CHATS
+    for kind, message_count, user_count in QUICK_HISTORIES if is_quick else HISTORIES:
         with tempfile.TemporaryDirectory() as name:
-            output = _run_with_peers("peer_turns", Path(name), [name, kind, message_count, chat_count])
+            output = _run_with_peers("peer_turns", Path(name), [name, kind, message_count, chat_count, user_count])
         memories = msgspec.json.decode(output, type=list[TurnResult])
         title = f"a turn after {message_count} {kind} messages"
         Console().print(_build_turn_table(title, memories))

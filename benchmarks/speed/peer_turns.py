@@ -29,7 +29,6 @@ from tests.server_process import ServerProcess, find_free_port
 from tools.public_data import CONVERSATIONS_DIR
 
 CHAT_TURNS = 10
-USER = "ann"
 
 FACT = Exchange("My sailing boat is called Otter.", "That is a fine name.")
 PROBE = Exchange("What is my sailing boat called?", "You have told me before.")
@@ -93,19 +92,19 @@ class EngramMemory:
 
     name = "engram"
 
-    def __init__(self, client: Engram, port: int) -> None:
-        self._client = client
+    def __init__(self, client: Engram, port: int, user_id: str) -> None:
+        self._user = client.user(user_id)
         self._port = port
 
     def add(self, chat: str, exchange: Exchange) -> None:
         """Add both messages."""
-        session = self._client.session(chat, user_id=USER)
+        session = self._user.session(f"{self._user.user_id}-{chat}")
         session.add(exchange.request)
         session.add(exchange.answer, role="assistant")
 
     def play_turn(self, chat: str, exchange: Exchange) -> object:
         """Add, read the prompt, and add."""
-        session = self._client.session(chat, user_id=USER)
+        session = self._user.session(f"{self._user.user_id}-{chat}")
         session.add(exchange.request)
         prompt = session.prompt()
         session.add(exchange.answer, role="assistant")
@@ -117,63 +116,73 @@ class EngramMemory:
 
     def is_ranked_by_model(self) -> bool:
         """Return whether MiniLM ranks the user's memories."""
-        return MINILM_NAME in str(self._client.user(USER).context(PROBE.request, explain=True).explain)
+        return MINILM_NAME in str(self._user.context(PROBE.request, explain=True).explain)
 
 
-def main(folder: Path, kind: str, message_count: int, chat_count: int) -> None:
-    """Measure, and write the results to standard output as JSON."""
+def main(folder: Path, kind: str, message_count: int, chat_count: int, user_count: int) -> None:
+    """Measure, and write the results to standard output as JSON. The users have the same history, and share the chats."""
     exchanges = iter(load_exchanges(kind, CONVERSATIONS_DIR))
-    history = [FACT, *(next(exchanges) for _ in range(message_count // 2 - 1))]
-    warm_up, *chats = ([next(exchanges) for _ in range(CHAT_TURNS)] for _ in range(1 + chat_count))
+    history = [FACT, *(next(exchanges) for _ in range(message_count // 2 - 2))]
+    chats = [[next(exchanges) for _ in range(CHAT_TURNS)] for _ in range(chat_count)]
     embedder = ExchangeEmbedder()
+    with ServerProcess(folder / "node", find_free_port(), DEFAULTS) as node, Engram(node.url) as client:
+        users = [
+            _prepare_memories(EngramMemory(client, node.port, name), folder / name, embedder, history)
+            for name in (f"user-{number}" for number in range(user_count))
+        ]
+        results = _measure(node, users, chats)
+        assert not asyncio.run(read_metric(node.port, DEGRADED)), "some prompts were degraded"
+    sys.stdout.buffer.write(msgspec.json.encode(results))
+
+
+def _prepare_memories(
+    engram: EngramMemory, folder: Path, embedder: ExchangeEmbedder, history: Sequence[Exchange]
+) -> list[ChatMemory]:
+    """Return engram and the peers, each with a user's history. Its last chat warms them up."""
+    folder.mkdir()
     stores: list[NoteStore] = [
         PlainHybridStore(folder, embedder.embed, embedder.dimension, TOP_K),
         LangGraphSqliteStore(folder, embedder),
         Mem0LocalStore(folder, embedder),
     ]
     assert all(store.is_durable() for store in stores)
-    with ServerProcess(folder / "node", find_free_port(), DEFAULTS) as node, Engram(node.url) as client:
-        engram = EngramMemory(client, node.port)
-        for number, exchange in enumerate(history):
-            engram.add(f"earlier-{number // CHAT_TURNS}", exchange)
-            embedder.read(exchange)
-            for store in stores:
-                store.add(exchange.request)
-                store.add(exchange.answer)
-        engram.finish_work()
-        memories: list[ChatMemory] = [engram, *(PeerMemory(store, embedder) for store in stores)]
-        for memory in memories:
-            assert FACT.request in str(memory.play_turn("probe", PROBE)), f"{memory.name} misses the fact"
-            _play_chat(memory, "warm-up", warm_up)
-        assert engram.is_ranked_by_model()
-        results = _measure(node, memories, chats)
-        assert not asyncio.run(read_metric(node.port, DEGRADED)), "some prompts were degraded"
-    sys.stdout.buffer.write(msgspec.json.encode(results))
+    for number, exchange in enumerate(history[:-CHAT_TURNS]):
+        engram.add(f"earlier-{number // CHAT_TURNS}", exchange)
+        embedder.read(exchange)
+        for store in stores:
+            store.add(exchange.request)
+            store.add(exchange.answer)
+    engram.finish_work()
+    memories: list[ChatMemory] = [engram, *(PeerMemory(store, embedder) for store in stores)]
+    for memory in memories:
+        assert FACT.request in str(memory.play_turn("probe", PROBE)), f"{memory.name} misses the fact"
+        _play_chat(memory, "warm-up", history[-CHAT_TURNS:])
+    assert engram.is_ranked_by_model()
+    return memories
 
 
 def _measure(
-    node: ServerProcess, memories: Sequence[ChatMemory], chats: Sequence[Sequence[Exchange]]
+    node: ServerProcess, users: Sequence[Sequence[ChatMemory]], chats: Sequence[Sequence[Exchange]]
 ) -> list[TurnResult]:
     """Let the memories take turns, a chat at a time. The first is charged with all that the node does meanwhile."""
-    latencies_s: dict[ChatMemory, list[float]] = {memory: [] for memory in memories}
-    processor_s = dict.fromkeys(memories, 0.0)
+    latencies_s: dict[str, list[float]] = {memory.name: [] for memory in users[0]}
+    processor_s = dict.fromkeys(latencies_s, 0.0)
     wait_idle(node)
     node_began_s = tree_cpu_time_s(node.pid)
     for number, exchanges in enumerate(chats):
+        memories = users[number % len(users)]
         first = number % len(memories)
         for memory in (*memories[first:], *memories[:first]):
             began_s = time.process_time()
-            latencies_s[memory] += _play_chat(memory, f"chat-{number}", exchanges)
-            processor_s[memory] += time.process_time() - began_s
+            latencies_s[memory.name] += _play_chat(memory, f"chat-{number}", exchanges)
+            processor_s[memory.name] += time.process_time() - began_s
     wait_idle(node)
-    processor_s[memories[0]] += tree_cpu_time_s(node.pid) - node_began_s
+    processor_s[EngramMemory.name] += tree_cpu_time_s(node.pid) - node_began_s
     return [
         TurnResult(
-            name=memory.name,
-            processor_ms=1000 * processor_s[memory] / len(turns_s),
-            timing=Timing(turns_s, sum(turns_s)),
+            name=name, processor_ms=1000 * processor_s[name] / len(turns_s), timing=Timing(turns_s, sum(turns_s))
         )
-        for memory, turns_s in latencies_s.items()
+        for name, turns_s in latencies_s.items()
     ]
 
 
@@ -189,4 +198,4 @@ def _play_chat(memory: ChatMemory, chat: str, exchanges: Sequence[Exchange]) -> 
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), int(sys.argv[4]))
+    main(Path(sys.argv[1]), sys.argv[2], *map(int, sys.argv[3:]))
