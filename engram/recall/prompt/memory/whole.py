@@ -70,9 +70,9 @@ def _drop_question(inputs: ContextInputs) -> ContextInputs:
 def _list_all(
     timeline: Timeline, conversation: Collection[int], own_sessions: Collection[int], room: int
 ) -> Selection[SelectedRow]:
-    """Return all rows that may be guessed, uncut; none if their terms alone exceed the room."""
+    """Return all rows that may be guessed, uncut; none if they surely exceed the room."""
     is_eligible = mark_guessable_rows(timeline, conversation, own_sessions)
-    if (timeline.term_counts[is_eligible] + SPEAKER_TOKENS).sum() > room:
+    if timeline.count_least_tokens(is_eligible) + SPEAKER_TOKENS * is_eligible.sum() > room:
         return Selection()
     leads = [SelectedRow(row, "guess", None, UNLIMITED) for row in np.flatnonzero(is_eligible).tolist()]
     guesses = add_neighbours(leads, timeline, is_eligible)
