@@ -104,6 +104,41 @@ def test_a_small_memory_opens_the_chat_and_stays_the_same_whatever_is_said(user:
     assert all(is_extension(*pair) for pair in pairwise(prompts))
 
 
+@pytest.mark.parametrize(
+    ("count", "options", "is_whole"),
+    [
+        (400, {}, True),
+        (350, {"memory_tool": True}, True),
+        (400, {"max_tokens": 4_000}, False),
+        (560, {"max_tokens": 32_000}, False),
+        (1_000, {"max_tokens": 32_000, "recall": "full"}, True),
+    ],
+)
+def test_a_memory_that_fits_is_whole_and_cached_and_a_larger_one_stays_short(
+    user: User, count: int, options: dict, *, is_whole: bool
+) -> None:
+    entries = [f"The {THINGS[n % len(THINGS)]} took {200 + n} by card." for n in range(count)]
+    user.session(f"{user.user_id}-log").add_all([("user", each) for each in entries])
+
+    prompts = [ask(user, text, **options) for text in ("How do I descale a kettle?", "What have I taken altogether?")]
+
+    assert all(each in prompts[0]["messages"][0]["content"] for each in entries) == is_whole
+    assert is_extension(*prompts) == is_whole
+    assert is_whole or prompts[0].context.tokens < 2_400
+
+
+@pytest.mark.parametrize("explain", [False, True])
+def test_only_an_explanation_tells_the_matches_of_a_whole_memory(user: User, *, explain: bool) -> None:
+    add_history(user, THINGS[:3])
+    tell(user, BOILER)
+
+    prompt = ask(user, "Who serviced the boiler?", explain=explain)
+
+    [memories] = [part for part in prompt.context.sections if part.name == "memories"]
+    assert len(memories.items) == 37
+    assert (BOILER in [item.excerpt for item in memories.items if not item.guess]) == explain
+
+
 def test_a_small_memory_loses_what_is_erased_at_once_and_has_no_other_users_words(engram: Engram, user: User) -> None:
     add_history(user, THINGS[:3])
     tell(engram.user(f"{user.user_id}-other"), BOILER)

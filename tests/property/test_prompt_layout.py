@@ -23,6 +23,7 @@ RELATED = (
     "What did I say today?",
     "What is my wifi password?",
     "Put that in a table.",
+    "Thanks!",
 )
 
 
@@ -51,7 +52,8 @@ def read_beginning(prompt) -> str:
 def test_in_a_chat_that_only_grows_a_beginning_never_returns(user: User, seed: int) -> None:
     random = Random(seed)
     add_history(user, THINGS if seed % 4 == 0 else THINGS[: random.randint(2, 9)])
-    user.session(f"{user.user_id}-wifi").add("My wifi password is Tr0ub4dor&3x.")
+    if seed % 8 < 5:
+        user.session(f"{user.user_id}-wifi").add("My wifi password is Tr0ub4dor&3x.")
     for number in range(random.choice([0, 3, 30])):
         user.pin(f"Cupboard {number} holds the spare parts for machine {7 * number}.")
     if seed % 2:
@@ -66,6 +68,7 @@ def test_in_a_chat_that_only_grows_a_beginning_never_returns(user: User, seed: i
         chat.add(random.choice(RELATED if turn % 2 else UNRELATED))
         prompt = chat.prompt(**options)
         assert count_text_tokens(prompt) <= prompt.context.tokens <= options["max_tokens"]
+        assert turn % 5 or dict(chat.prompt(**options, explain=True)) == dict(prompt)
         beginnings.append(read_beginning(prompt))
         chat.add(f"Answer {turn}. {write_prose(random, random.randint(4, 16))}", role="assistant")
 

@@ -1,6 +1,7 @@
 """Where a chat is cut, and what stays before the cut. Texts are model-written."""
 
 from datetime import UTC
+from random import Random
 
 import pytest
 
@@ -33,6 +34,19 @@ def test_a_memory_that_grows_does_not_move_the_cut():
     [start] = {find_window_start(chat, Reservation(least, 3_000)) for least in range(0, 3_001, 250)}
 
     assert 0 < chat.tokens_from[start] <= chat.room - 3_000
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_long_turns_never_move_the_cut_back(seed):
+    random = Random(seed)
+    messages, starts = [], []
+    for _ in range(30):
+        messages.append(say("word " * random.choice([8, 20, 300])))
+        starts.append(find_window_start(build_chat(messages, 4_000), Reservation(800, 1_600)))
+        messages.append({"role": "assistant", "content": "word " * random.choice([20, 200, 700, 1_800])})
+
+    assert starts == sorted(starts)
+    assert starts[-1] > 0
 
 
 @pytest.mark.parametrize(("rows", "is_run"), [(2, False), (200, True)])

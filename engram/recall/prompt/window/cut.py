@@ -80,7 +80,7 @@ def find_window_start(chat: Chat, reservation: Reservation) -> int:
         if chat.tokens_from[start] - chat.tokens_from[starts[-1]] > max(limit, 0) * WINDOW_SHARE_MIN:
             return start
         step //= 2
-    return _include_long_turn(chat, starts, room - reservation.least)
+    return _include_long_turn(chat, starts, limit, room - reservation.least)
 
 
 def cut_window(chat: Chat, start: int, later: Sequence[MessageRow]) -> Window:
@@ -155,11 +155,14 @@ def _apply_message_limit(chat: Chat, starts: Sequence[int]) -> int:
     return len(chat.messages) - len(select_recent_messages(chat.messages, count, 0))
 
 
-def _include_long_turn(chat: Chat, starts: Sequence[int], limit: int) -> int:
+def _include_long_turn(chat: Chat, starts: Sequence[int], cut_limit: int, limit: int) -> int:
     """Return the start where a long turn allows no steady cut: after it, the window would be nearly empty."""
-    fitting = next((start for start in starts if chat.tokens_from[start] <= limit), starts[-1])
-    if fitting < starts[-1] and chat.tokens_from[fitting] > limit // 2:
-        return fitting
-    long_turn = max((start for start in starts if start < fitting), default=fitting)
-    tokens_max = chat.tokens_from[long_turn] + max(limit, 0) * EARLIER_SHARE
-    return next(start for start in starts if chat.tokens_from[start] <= tokens_max)
+    tokens_from = chat.tokens_from
+    long_turn = max((start for start in starts if tokens_from[start] > cut_limit), default=starts[0])
+    next_turn = next((start for start in starts if start > long_turn), None)
+    if next_turn is not None and tokens_from[long_turn] - tokens_from[next_turn] < chat.room:
+        return long_turn  # the turns before it may have been cut already, and must not come back
+    tokens_max = limit
+    if tokens_from[long_turn] > limit:  # it is shortened
+        tokens_max = tokens_from[long_turn] + int(max(limit, 0) * EARLIER_SHARE)
+    return next(start for start in starts if tokens_from[start] <= tokens_max)
