@@ -15,11 +15,12 @@ from engram.api.memory.knowledge import STATEMENTS_MAX
 from engram.file_formats.extractor import PARSER_LIMITS
 from engram.files.passages import PASSAGE_BYTES
 from engram.observability.metrics import Metrics
-from engram.recall.context.packing.budget_fill import PROFILE_TOKENS_MAX
+from engram.recall.context.packing.budget_fill import CARRIED_TOKENS_MAX, PROFILE_TOKENS_MAX
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
 from engram.recall.prompt.look_ups import prompt_reader
 from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
 from engram.recall.prompt.look_ups.reader import LIST_TOKENS, SEARCH_TOKENS
+from engram.recall.prompt.memory.first_block import BLOCK_TOKENS_MIN
 from engram.recall.prompt.steps import excerpts, shortening
 from engram.recall.prompt.steps import lines as step_lines
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
@@ -107,6 +108,8 @@ class TestWrittenReference:
         ("phrase", "limit"),
         [
             ("attached file counts as {} tokens", PICTURE_TOKENS),
+            ("and have at least {} tokens", BLOCK_TOKENS_MIN),
+            ("keeps up to {} tokens of the previous request's", CARRIED_TOKENS_MAX),
             ("A result of over {} characters", shortening.SMALL_RESULT_CHARACTERS),
             ("its error, {} ids", excerpts.IDS_MAX),
             ("a result of up to {} characters", step_lines.WHOLE_RESULT_CHARACTERS),

@@ -6,13 +6,13 @@ The chats are LongMemEval's. No model is called: the bill is that of the input, 
 """
 
 import os
-import statistics
 import sys
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, pairwise, product
 from pathlib import Path
+from statistics import fmean
 from typing import Any, NamedTuple
 
 from rich.console import Console
@@ -30,7 +30,8 @@ from tools.public_data import CONVERSATIONS_DIR
 READ_PRICE, WRITE_PRICE = 0.1, 1.25
 CACHED_TOKENS_MIN = 1_024
 TURNS, EARLIER_SESSIONS, HISTORIES = 40, 20, 5
-SMALL_MEMORY_MESSAGES = 20
+SHORT_MESSAGES, SHORT_CHARACTERS = 150, 120
+"""A memory that fits into a prompt."""
 TURN_LENGTHS = {"long": None, "short": 230}
 """The characters that each message is cut to."""
 
@@ -53,7 +54,7 @@ def main() -> int:
     """Measure and show a table."""
     histories = load_conversations("LongMemEval", CONVERSATIONS_DIR)[:HISTORIES]
     bills: dict[tuple[str, str], list[Mapping[str, float]]] = defaultdict(list)
-    runs = list(product(("20 sessions", "small", "none"), TURN_LENGTHS, histories))
+    runs = list(product(("20 sessions", "150 short messages", "none"), TURN_LENGTHS, histories))
     with (
         tempfile.TemporaryDirectory() as name,
         ServerProcess(Path(name), find_free_port(), {}) as server,
@@ -67,8 +68,8 @@ def main() -> int:
     columns = list(next(iter(bills.values()))[0])
     table = Table("earlier memory", "turns", *columns, caption=f"tokens for each turn; the mean of {HISTORIES} chats")
     for row, results in bills.items():
-        table.add_row(*row, *(f"{statistics.mean(each[name] for each in results) / TURNS:.0f}" for name in columns))
-    Console(width=150).print(table)
+        table.add_row(*row, *(f"{fmean(each[name] for each in results):.0f}" for name in columns))
+    Console(width=180).print(table)
     return 0
 
 
@@ -79,8 +80,9 @@ def _prepare(user: User, history: Conversation, memory: str, characters: int | N
         for _, messages in groupby(history.messages, lambda message: message.session)
     ]
     earlier = sessions[:EARLIER_SESSIONS] if memory == "20 sessions" else []
-    if memory == "small":
-        earlier = [[(role, text[:200]) for role, text in session[:1]] for session in sessions[:SMALL_MEMORY_MESSAGES]]
+    if memory == "150 short messages":
+        messages = [message for session in sessions[:EARLIER_SESSIONS] for message in session]
+        earlier = [[(role, text[:SHORT_CHARACTERS]) for role, text in messages[:SHORT_MESSAGES]]]
     for number, messages in enumerate(earlier):
         user.session(f"{user.user_id}-{number}").add_all(messages)
     pairs = [pair for session in sessions[EARLIER_SESSIONS:] for pair in pairwise(session)]
@@ -88,7 +90,7 @@ def _prepare(user: User, history: Conversation, memory: str, characters: int | N
 
 
 def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
-    """Return the tokens and the bills of a chat."""
+    """Return the tokens and the bills of a turn."""
     requests: dict[str, list[Request]] = defaultdict(list)
     whole: list[Message] = [{"role": "system", "content": SYSTEM}]
     user.add(SYSTEM, role="system")
@@ -106,9 +108,10 @@ def _play(user: User, exchanges: Sequence[Exchange]) -> Mapping[str, float]:
         user.add(answer, role="assistant")
         whole.append({"role": "assistant", "content": answer})
     return {
-        **{f"{name}, sent": sum(len(each.tokens) for each in requests[name]) for name in ("chat_context", "prompt")},
-        **{name: sum(bill_by_prefix(requests[name])) for name in ("whole chat", "chat_context", "prompt")},
-        **{f"prompt, {name}'s markers": sum(bill_by_markers(requests[name])) for name in ("OpenAI", "Anthropic")},
+        **{f"{name}, sent": fmean(len(each.tokens) for each in requests[name]) for name in ("chat_context", "prompt")},
+        **{name: fmean(bill_by_prefix(requests[name])) for name in ("whole chat", "chat_context", "prompt")},
+        **{f"prompt, {name}'s markers": fmean(bill_by_markers(requests[name])) for name in ("OpenAI", "Anthropic")},
+        "first turn, sent": len(requests["prompt"][0].tokens),
     }
 
 

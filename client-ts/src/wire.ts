@@ -1023,9 +1023,10 @@ export interface SessionContextBody {
   files?: "always" | "off" | "relevant" | null;
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-   * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-   * `strict`, unless they are those of a trace that the node still has.
+   * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
+   * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
+   * the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1110,9 +1111,10 @@ export interface PromptBody {
   files?: "always" | "off" | "relevant" | null;
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-   * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-   * `strict`, unless they are those of a trace that the node still has.
+   * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
+   * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
+   * the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */
@@ -1186,9 +1188,10 @@ export interface ContextBody {
   files?: "always" | "off" | "relevant" | null;
   /**
    * `strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-   * 2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-   * `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-   * `strict`, unless they are those of a trace that the node still has.
+   * 2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`,
+   * up to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+   * `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that
+   * the node still has.
    */
   recall?: "broad" | "full" | "strict" | null;
   /** Like `long_term_top_k`, but guesses are still added. It takes one or the other. */

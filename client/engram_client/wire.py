@@ -1036,9 +1036,10 @@ class SessionContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     ones, or never (`off`)."""
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-    `strict`, unless they are those of a trace that the node still has."""
+    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
+    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
+    node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None
@@ -1101,9 +1102,10 @@ class PromptBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     ones, or never (`off`)."""
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-    `strict`, unless they are those of a trace that the node still has."""
+    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
+    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
+    node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     system: str | None = None
@@ -1158,9 +1160,10 @@ class ContextBody(Result, frozen=True, kw_only=True, omit_defaults=True):
     ones, or never (`off`)."""
     recall: str | None = None
     """`strict`: only memories that are clearly related. `broad` adds the next best as guesses, until the memories have
-    2 000 tokens, and `full` until the budget is spent. There are no guesses with `long_term_top_k`,
-    `similarity_threshold` or `turns`. Default: `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`,
-    `strict`, unless they are those of a trace that the node still has."""
+    2 000 tokens, and `full` until the budget is spent. A prompt has all earlier messages if they fit: with `broad`, up
+    to 6 000 tokens. There are no guesses with `long_term_top_k`, `similarity_threshold` or `turns`. Default:
+    `ENGRAM_RECALL_MODE`; for a context with both `as_of` and `now`, `strict`, unless they are those of a trace that the
+    node still has."""
     max_matches: int | None = None
     """Like `long_term_top_k`, but guesses are still added. It takes one or the other."""
     prompt: str | None = None

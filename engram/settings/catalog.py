@@ -355,7 +355,7 @@ RECALL_MODE = Setting[RecallModeChoice](
     group=Group.MEMORY,
     description="How much of a context's unused budget goes to [guesses](recall.md#guesses), unless the request has `recall`.\n\n"
     "* `strict`: none. Use it where tokens cost more than a missing memory.\n"
-    "* `broad`: until the memories have 2 000 tokens.\n"
+    "* `broad`: until the memories have 2 000 tokens. A prompt has a memory of up to 6 000 tokens whole.\n"
     "* `full`: all of it. Use it for long histories.",
 )
 MASK_CODES = Setting(

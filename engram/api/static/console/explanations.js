@@ -57,7 +57,7 @@ const LIFT_MIN = .15;
 
 const GUESS_REASON = {
   short: "a guess",
-  full: "It may be unrelated to the question. It is among the next best, and the budget had room for it.",
+  full: "It may be unrelated to the question. The budget had room for it: for all of a small memory, or for the next best of a large one.",
 };
 
 /** @type {Record<string, { short: string, full?: string }>} */
