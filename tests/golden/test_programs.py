@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 import pytest
 
+from engram.recall.context.layout.render import BLOCK_GUESSES_NOTICE, GUESSES_NOTICE
 from tests.docs.pages import code_blocks, mask_variable_parts
 from tests.docs.test_http_walk import walk
 from tests.fake_note_taker import FakeNoteTaker
@@ -256,6 +257,7 @@ def test_a_whole_program_prints_what_its_page_shows(
     output = mask_variable_parts(output)
     if commit not in list_releases_since("045f52c4"):  # their prompts had no time of day
         output = output.replace("[Time now: … UTC]\n\n", "")
+    output = output.replace(BLOCK_GUESSES_NOTICE, GUESSES_NOTICE)  # the words for the model have changed since
     assert split_off_blocks(output) == split_off_blocks(mask_variable_parts(shown))
 
 
