@@ -57,7 +57,8 @@ const LIFT_MIN = .15;
 
 const GUESS_REASON = {
   short: "a guess",
-  full: "It may be unrelated to the question. The budget had room for it: for all of a small memory, or for the next best of a large one.",
+  full:
+    "It may be unrelated to the question. The budget had room for it: for all of a small memory, or for the next best of a large one.",
 };
 
 /** @type {Record<string, { short: string, full?: string }>} */
