@@ -57,8 +57,7 @@ const LIFT_MIN = .15;
 
 const GUESS_REASON = {
   short: "a guess",
-  full:
-    "It may be unrelated to the question. The budget had room for it: for all of a small memory, or for the next best of a large one.",
+  full: "It may be unrelated to the question. It is shown because the budget had room for it.",
 };
 
 /** @type {Record<string, { short: string, full?: string }>} */
