@@ -11,7 +11,7 @@ from engram.projections.primary.rows import MessageKey, message_key
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import NO_PROFILE, Profile
-from engram.recall.context.layout.folding import count_repeats, describe_repeats
+from engram.recall.context.layout.folding import describe_repeat_count, describe_repeats
 from engram.recall.context.layout.passage_extraction import PassageFinder
 from engram.recall.context.layout.render import find_hours_start
 from engram.recall.context.layout.sections import ListSection, build_today_section, sort_for_display
@@ -137,7 +137,7 @@ def _add_repeats(
         admitted = admission.admit_repeats(lead, (proposed[key] for key in keys if key in proposed and key != lead_key))
         hits = [hit for each in admitted for hit in cut_guess(each, finder, inputs.count_tokens)]
         if lead.reason == "guess":
-            note = count_repeats(len(whens_ms))
+            note = describe_repeat_count(len(whens_ms))
         else:
             texts = {message_key(hit.message): hit.message.text for hit in hits}
             first = texts.get(keys[0], "")

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, TypeVar
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS
+from engram.recall.context.packing.budget_fill import estimate_lines
 
 T = TypeVar("T")
 
@@ -25,4 +25,4 @@ async def run_packing(pack: Callable[[], T], tokens: int, message_count: int) ->
 
 async def run_on_messages(read: Callable[[], T], messages: Iterable[MessageRow]) -> T:
     """Call a function that reads the texts of these messages; in a thread, if that takes long."""
-    return await run_packing(read, sum([message.tokens + LINE_OVERHEAD_TOKENS for message in messages]), 0)
+    return await run_packing(read, estimate_lines(messages), 0)

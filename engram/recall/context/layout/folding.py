@@ -15,7 +15,7 @@ QUOTE_CHARACTERS_MAX: Final = 200
 """A longer text is not quoted, since a cut might take its value."""
 
 
-def count_repeats(count: int) -> str:
+def describe_repeat_count(count: int) -> str:
     """Return the note for a guess. The dates of a routine would take the room of other guesses."""
     return f" (one of {count} similar messages)"
 

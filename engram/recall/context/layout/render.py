@@ -46,7 +46,7 @@ BLOCK_GUESSES_NOTICE = (
     "    (Most may be unrelated. Use one only if the request is about it or follows from it, or if your answer would be "
     "wrong or unsafe without it. Do not bring up other parts of the user's life, or use them as examples.)"
 )
-"""The same for the memories of a block. The last sentence halves how often a model drags them into an answer."""
+"""The same for the memories of a block. In a trial, these words halved how often a model brought up unrelated ones."""
 
 GAP_MARKER = "[… messages left out …]"
 """Marks messages left out between two messages of the conversation."""

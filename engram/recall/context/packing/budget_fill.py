@@ -92,6 +92,11 @@ LINE_OVERHEAD_TOKENS: Final = 20
 """Estimated cost of a memory in addition to its text, for weighing rank against cost."""
 
 
+def estimate_lines(messages: Iterable[MessageRow]) -> int:
+    """Return about how many tokens these messages take as memories."""
+    return sum([message.tokens + LINE_OVERHEAD_TOKENS for message in messages])
+
+
 def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int, costs: TokenCosts) -> BudgetAllocation:
     """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
     allocation = BudgetAllocation(budget=budget, costs=costs, candidates=candidates)

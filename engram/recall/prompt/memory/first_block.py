@@ -10,6 +10,7 @@ from engram.recall.context.layout.memory_block import MemoryBlock, build_memory_
 from engram.recall.context.layout.render import has_hour
 from engram.recall.context.layout.sections import ListSection
 from engram.recall.context.layout.token_costs import TokenCosts
+from engram.recall.context.packing.budget_fill import estimate_lines
 from engram.recall.context.packing.candidates import ContextCandidates
 from engram.recall.context.packing.packing import (
     PLACEHOLDER_TOKENS,
@@ -21,7 +22,7 @@ from engram.recall.context.steps import Recalled
 from engram.recall.prompt.budget import Stock, divide_budget
 from engram.recall.prompt.chat.chat import Chat
 from engram.recall.prompt.memory.ranked_block import pack_lists
-from engram.recall.prompt.memory.stock import add_frame, estimate_lines
+from engram.recall.prompt.memory.stock import add_frame
 from engram.recall.prompt.memory.time_note import format_start_notice
 from engram.recall.ranking.scope_rows import IS_ACTION
 from engram.recall.search_types import SearchHit

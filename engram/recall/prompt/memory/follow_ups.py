@@ -136,6 +136,7 @@ def _rank_groups(candidates: ContextCandidates, followed: FollowedRequest) -> li
     groups = _group_admitted(candidates).values()
     matches: list[Group] = [[replace(hit, reason="carried") for hit in group] for group in groups]
     if not followed.is_likely:
+        # With no room but the spare tokens, the second match comes only after a short first one.
         return list(take_guesses(map(list, matches[:LEADING_MATCHES]), 0))
     ranked = [*candidates.long_answers[:1], *matches, *candidates.guesses]
     return list(take_guesses(map(list, ranked), CARRIED_TOKENS_MAX))

@@ -1,14 +1,12 @@
 """Estimates how much a memory holds, from the rows of its sessions. It needs neither the question nor a search. Pure."""
 
-from collections.abc import Iterable
 from itertools import chain
 from typing import Final
 
-from engram.projections.primary.rows import MessageRow
 from engram.recall.context.inputs import ContextSources
 from engram.recall.context.kinds.files import FILES_TOKENS_MAX
 from engram.recall.context.kinds.knowledge import KNOWLEDGE_TOKENS_MAX
-from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS, PROFILE_TOKENS_MAX
+from engram.recall.context.packing.budget_fill import LINE_OVERHEAD_TOKENS, PROFILE_TOKENS_MAX, estimate_lines
 from engram.recall.prompt.budget import Stock, divide_budget
 from engram.recall.prompt.chat.chat import Chat
 from engram.recall.prompt.window.cut import fits_whole
@@ -36,11 +34,6 @@ def take_stock(sources: ContextSources, chat: Chat, *, has_date: bool) -> Stock:
         earlier_tokens = estimate_lines(chat.messages[:-1]) if chat.is_complete else chat.room
         stock = stock._replace(messages=stock.messages + earlier_tokens)
     return add_frame(stock, has_date=has_date)
-
-
-def estimate_lines(messages: Iterable[MessageRow]) -> int:
-    """Return what these count in `Stock.messages`."""
-    return sum([message.tokens + LINE_OVERHEAD_TOKENS for message in messages])
 
 
 def add_frame(stock: Stock, *, has_date: bool = False) -> Stock:
