@@ -22,6 +22,7 @@ export { type FileContent, Files, type FileSearchOptions } from "./files.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type AnswerOptions, Learning, type LearnOptions, type NoteKind, type NoteListOptions, Notes } from "./learning.ts";
+export type { LookUpOptions } from "./look_ups.ts";
 export { Mentions } from "./mentions.ts";
 export { type Page, Pages } from "./pagination.ts";
 export type { ContextResult, DocumentHits, MessageHits } from "./results.ts";

@@ -18,6 +18,7 @@ import {
   Notes,
   USER_NOTE_ROUTES,
 } from "./learning.ts";
+import { buildLookUpCall, LOOK_UP_OPTIONS, type LookUpOptions } from "./look_ups.ts";
 import { Mentions, USER_MENTION_ROUTES } from "./mentions.ts";
 import type { Drafted } from "./message_batches.ts";
 import { Pages, UserMessages } from "./pagination.ts";
@@ -170,6 +171,14 @@ export class User {
   ): Promise<Prompt<Format>> {
     const { agent_id, ...others } = checkOptions("user.prompt", options, ["agent_id", ...PROMPT_OPTIONS]);
     return await this.session(undefined, { agent_id }).prompt<Format>(format, others);
+  }
+
+  /**
+   * Search, list or read the user's messages and files, as a model does with the tool `search_memory`. It takes the tool's
+   * arguments, and its `text` is the result for the model. That begins with the number of matches, and releases no secret.
+   */
+  async lookUp(options: LookUpOptions = {}): Promise<wire.LookUpResult> {
+    return await this.#transport.request(buildLookUpCall(this.id, checkOptions("user.lookUp", options, LOOK_UP_OPTIONS)));
   }
 
   /**

@@ -758,7 +758,7 @@ export interface Item {
   heading?: string | null;
   /** For a passage: all headings above it, the outermost first. */
   headings?: Array<string> | null;
-  /** For a passage: its text. */
+  /** For a passage, and for a message of a look-up by itself: its text. */
   text?: string | null;
   /** For a passage: the user who has the file. */
   user_id?: string | null;
@@ -1260,6 +1260,66 @@ export interface ContextTurns {
   count?: number | null;
   /** True: only turns that are clearly related. */
   strict?: boolean | null;
+}
+
+/** The arguments of `search_memory`, and the options of a prompt that apply to it. `null` means left out. */
+export interface LookUpBody {
+  /** One subject. Without it, `exact` and `read`, the result is a list. */
+  query?: string | null;
+  /** A text that must occur, in any case and with any accents. */
+  exact?: string | null;
+  /** `user`, `assistant`, `tool`, `file`, `any`, or a name. */
+  speaker?: string | null;
+  /** The first day, such as `2026-05-01`; or a month or a year. */
+  since?: string | null;
+  /** The last day. */
+  until?: string | null;
+  /** Many short lines. */
+  brief?: boolean | null;
+  /** A message such as `#41:3`, a chat such as `#41:*`, or `a.pdf#2`. */
+  read?: string | null;
+  /** The `next_offset` of the previous page. */
+  offset?: number | null;
+  /** Only the sessions with this agent; also its files. */
+  agent_id?: string | null;
+  /** With `user_id` and `agent_id`: also the sessions with these agents. */
+  other_agent_ids?: Array<string> | null;
+  /** Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600. */
+  max_tokens?: number | null;
+  /** The most matches and guesses. Each comes with the messages that it needs. */
+  limit?: number | null;
+  /** `strict`: no guesses. Default: `ENGRAM_RECALL_MODE`. */
+  recall?: "broad" | "full" | "strict" | null;
+  /** Only with `always` are private messages found. */
+  private?: "always" | "never" | "when_asked" | null;
+  /** `off`: files are not searched. */
+  files?: "always" | "off" | "relevant" | null;
+  /** False: a model's notes on the messages are not used. */
+  profile?: boolean | null;
+  /** What `last week` in the query is relative to. */
+  now?: string | null;
+  /** The user's, by its IANA name. The default is as for a prompt. */
+  time_zone?: string | null;
+}
+
+/** What a model would get for a call of `search_memory`. */
+export interface LookUpResult {
+  /** For the model: what was found, the lines, and how to get the rest. */
+  text: string;
+  /** Its length in cl100k_base tokens. */
+  tokens: number;
+  /** How many messages match in all; null: too many to count. */
+  message_count: number | null;
+  /** The same for passages of files. */
+  passage_count: number | null;
+  /** The lines with their `text`: matches, the best first and each with its exchange, and then guesses. */
+  items: Array<Item>;
+  /** The `offset` of the next page; null: this is the last. */
+  next_offset: number | null;
+  /** The log index that it read at: a value for `as_of`. */
+  index: number;
+  /** True: not all of the memory could be searched. */
+  degraded?: boolean;
 }
 
 /**
@@ -2516,8 +2576,8 @@ export interface RecallList {
 }
 
 /**
- * A context or a search that this node served. Repeated with its parameters, `as_of` and `now`, it gives the same
- * result, less what was forgotten.
+ * A context, a search or a look-up that this node served. Repeated with its parameters, `as_of` and `now`, it
+ * gives the same result, less what was forgotten.
  */
 export interface RecallView {
   /** `X-Request-ID` of the response. */
@@ -2525,13 +2585,17 @@ export interface RecallView {
   /** When the request was served. */
   at: string;
   /** The kind of request. */
-  kind: "context" | "search";
+  kind: "context" | "look_up" | "search";
   /** Null: it was asked of a user or an agent. */
   session_id: string | null;
   /** The first 8 000 characters of the query; null: none was sent. */
   query: string | null;
   /** What was searched for: the query, or else the user's last message. */
   meant: string | null;
+  /** Of a request without a query: that message. The prompts of a turn share it. */
+  question_id?: string | null;
+  /** The model's calls of `search_memory` since that message. */
+  look_up_count?: number;
   /** The other parameters of the request; lists and objects as JSON text. */
   parameters: Record<string, string | number | boolean | null>;
   /** The names of the `parameters` that are JSON text, such as `without`. */

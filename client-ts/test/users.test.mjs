@@ -245,3 +245,15 @@ test("a user lists their sessions and all their messages", async () => {
   while (pages.at(-1).next_cursor) pages.push(await ann.messages().page(pages.at(-1).next_cursor, { limit: 1 }));
   assert.deepEqual(pages.map((page) => contents(page.items)), [["Book Oslo."], ["And Bergen."], ["Write a memo."], ["Hello."]]);
 });
+
+test("a look-up counts its matches, pages them, and reads the past", async () => {
+  const user = engram.user(uniqueId("ann"));
+  await user.addAll([["user", "The taxi was $38."], ["assistant", "Noted."], ["user", "How odd, lunch cost $12?"]]);
+  const first = await user.lookUp({ exact: "$", limit: 1, now: new Date() });
+  await user.add("Coffee was $3.");
+  const second = await user.lookUp({ exact: "$", offset: first.next_offset, as_of: first.index });
+  assert.match(first.text, /^Found 2 matching messages/);
+  assert.deepEqual([texts(first.items)[0], texts(second.items)], ["How odd, lunch cost $12?", ["The taxi was $38."]]);
+  await assert.rejects(user.lookUp({ text: "taxi" }), /text/);
+  await assert.rejects(user.lookUp({ since: "soon" }), /YYYY-MM-DD/);
+});

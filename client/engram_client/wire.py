@@ -828,7 +828,7 @@ class Item(Result, frozen=True, kw_only=True, omit_defaults=True):
     headings: list[str] | None = None
     """For a passage: all headings above it, the outermost first."""
     text: str | None = None
-    """For a passage: its text."""
+    """For a passage, and for a message of a look-up by itself: its text."""
     user_id: str | None = None
     """For a passage: the user who has the file."""
     agent_id: str | None = None
@@ -1225,6 +1225,71 @@ class ContextTurns(Result, frozen=True, kw_only=True, omit_defaults=True):
     """Most turns to include."""
     strict: bool | None = False
     """True: only turns that are clearly related."""
+
+
+class LookUpBody(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """The arguments of `search_memory`, and the options of a prompt that apply to it. `null` means left out."""
+
+    query: str | None = None
+    """One subject. Without it, `exact` and `read`, the result is a list."""
+    exact: str | None = None
+    """A text that must occur, in any case and with any accents."""
+    speaker: str | None = None
+    """`user`, `assistant`, `tool`, `file`, `any`, or a name."""
+    since: str | None = None
+    """The first day, such as `2026-05-01`; or a month or a year."""
+    until: str | None = None
+    """The last day."""
+    brief: bool | None = None
+    """Many short lines."""
+    read: str | None = None
+    """A message such as `#41:3`, a chat such as `#41:*`, or `a.pdf#2`."""
+    offset: int | None = None
+    """The `next_offset` of the previous page."""
+    agent_id: str | None = None
+    """Only the sessions with this agent; also its files."""
+    other_agent_ids: list[str] | None = None
+    """With `user_id` and `agent_id`: also the sessions with these agents."""
+    max_tokens: int | None = None
+    """Of the result. Default: 1200 for a query, 5333 for a message or a chat, else 1600."""
+    limit: int | None = None
+    """The most matches and guesses. Each comes with the messages that it needs."""
+    recall: str | None = None
+    """`strict`: no guesses. Default: `ENGRAM_RECALL_MODE`."""
+    private: str | None = None
+    """Only with `always` are private messages found."""
+    files: str | None = None
+    """`off`: files are not searched."""
+    profile: bool | None = None
+    """False: a model's notes on the messages are not used."""
+    now: str | None = None
+    """What `last week` in the query is relative to."""
+    time_zone: str | None = None
+    """The user's, by its IANA name. The default is as for a prompt."""
+
+
+class LookUpResult(Result, frozen=True, kw_only=True, omit_defaults=True):
+    """What a model would get for a call of `search_memory`."""
+
+    text: str
+    """For the model: what was found, the lines, and how to get the rest."""
+    tokens: int
+    """Its length in cl100k_base tokens."""
+    message_count: int | None = None
+    """How many messages match in all; null: too many to count."""
+    passage_count: int | None = None
+    """The same for passages of files."""
+    items: "list[Item]" = []
+    """The lines with their `text`: matches, the best first and each with its exchange, and then guesses."""
+    next_offset: int | None = None
+    """The `offset` of the next page; null: this is the last."""
+    index: int
+    """The log index that it read at: a value for `as_of`."""
+    degraded: bool = False
+    """True: not all of the memory could be searched."""
+
+    def __str__(self) -> str:
+        return self.text
 
 
 class OwnersQuery(Result, frozen=True, kw_only=True, omit_defaults=True):
@@ -2587,7 +2652,7 @@ class RecallList(Result, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
-    """A context or a search that this node served. Repeated with its parameters, `as_of` and `now`, it gives the same result, less what was forgotten."""
+    """A context, a search or a look-up that this node served. Repeated with its parameters, `as_of` and `now`, it gives the same result, less what was forgotten."""
 
     request_id: str
     """`X-Request-ID` of the response."""
@@ -2601,6 +2666,10 @@ class RecallView(Result, frozen=True, kw_only=True, omit_defaults=True):
     """The first 8 000 characters of the query; null: none was sent."""
     meant: str | None = None
     """What was searched for: the query, or else the user's last message."""
+    question_id: str | None = None
+    """Of a request without a query: that message. The prompts of a turn share it."""
+    look_up_count: int = 0
+    """The model's calls of `search_memory` since that message."""
     parameters: dict[str, str | int | float | bool | None] = {}
     """The other parameters of the request; lists and objects as JSON text."""
     json_parameters: list[str] = []

@@ -55,9 +55,9 @@ def recall(node: Node, conversation: Conversation, prompt: str) -> str:
     return format_block("\n\n".join(filter(None, parts)))
 
 
-def format_block(text: str, notice: str = NOTICE) -> str:
+def format_block(text: str, notice: str = NOTICE, bytes_max: int | None = TEXT_BYTES_MAX) -> str:
     """Return `text` in the tags that mark it as memory, which nothing in it can close."""
-    escaped = _TAG_START.sub("&lt;", text).encode()[:TEXT_BYTES_MAX].decode(errors="ignore")
+    escaped = _TAG_START.sub("&lt;", text).encode()[:bytes_max].decode(errors="ignore")
     return text and f"<engram-memory>\n{notice}\n\n{escaped}\n</engram-memory>"
 
 

@@ -24,7 +24,7 @@ TOTAL_CHARACTERS_MAX: Final = 4_000_000
 TRACKED_DELETIONS_MAX: Final = 10_000
 """Limit on remembered deletions: a frontend process may report an older recall afterwards."""
 
-RecallKind = Literal["context", "search"]
+RecallKind = Literal["context", "search", "look_up"]
 
 
 class RecallRecord(Struct, frozen=True, kw_only=True):
@@ -63,8 +63,8 @@ class RecallRecord(Struct, frozen=True, kw_only=True):
     """Whether something was deleted in its session since, which may be the session itself."""
 
     def count_characters(self) -> int:
-        """Return the length of what can quote messages: its query, its system prompt and its JSON parameters."""
-        names = ("system", *self.json_parameters)
+        """Return the length of what can quote messages: its query, its other texts and its JSON parameters."""
+        names = ("system", "exact", "speaker", "read", *self.json_parameters)
         return len(self.query or "") + sum(len(str(self.parameters.get(name, ""))) for name in names)
 
 

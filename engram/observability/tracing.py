@@ -37,6 +37,7 @@ OPERATIONS: Final[Mapping[str, str]] = {
     "GET /users/{user_id}/chat_context": "search_memory",
     "POST /sessions/{session_id}/prompt": "search_memory",
     "POST /users/{user_id}/prompt": "search_memory",
+    "POST /users/{user_id}/look_up": "search_memory",
     "GET /context": "search_memory",
     "POST /context": "search_memory",
     "POST /sessions/{session_id}/search": "search_memory",

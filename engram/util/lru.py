@@ -72,6 +72,11 @@ class LRU(Generic[Key, Value]):
         """Return the keys of the values that match."""
         return [key for key, (value, _, _) in self._entries.items() if matches(value)]
 
+    def drop_where(self, matches: Callable[[Key, Value], bool]) -> None:
+        """Drop the values that match."""
+        for key in [key for key, (value, _, _) in self._entries.items() if matches(key, value)]:
+            self.drop(key)
+
     def _evict_to_fit(self) -> None:
         while self.size > self._size_max and len(self._entries) > 1:
             self.drop(self._next_key_to_evict())

@@ -10,7 +10,7 @@ import httpx2
 
 
 def find_refusal(path: str, body: dict[str, object]) -> tuple[int, str, str] | None:
-    if path.startswith("/files"):
+    if path.startswith("/files") or path.endswith("/look_up"):
         return 404, "not_found", "there is nothing at /files"
     for name in ("recall", "max_matches"):
         if f"{name}=" in path:

@@ -88,7 +88,8 @@ def test_pages_have_each_entry_of_a_diary_once_and_say_where_it_ends(user: User,
     assert sorted(re.findall(r"\$[\d.]+", "".join(pages))) == amounts
     assert len(pages) > 1
     assert "No more" in pages[-1]
-    assert "exact" in arguments or f"{150 - pages[0].count('$')} more" in pages[0]
+    assert pages[0].startswith("Found 150 ")
+    assert f"{150 - pages[0].count('$')} more" in pages[0]
 
 
 def test_an_overview_spans_the_whole_period_and_the_block_leaves_the_rest_to_the_tool(user: User) -> None:
@@ -138,14 +139,6 @@ def test_a_short_line_has_the_matching_words_and_a_request_has_its_refusal(user:
     assert "I cannot do that" in look_up(chat, STRICT, exact="kettle", speaker="user")
 
 
-def test_a_page_gives_no_number_if_the_rest_is_unread(user: User) -> None:
-    tell(user, *(f"Taxi ${number}." for number in range(300)))
-
-    result = look_up(ask(user), exact="$")
-
-    assert "There may be more matching messages" in result
-
-
 def test_a_reference_reads_a_long_message_in_parts_and_a_short_one_with_its_neighbours(user: User) -> None:
     tell(user, "Plan the trip.", "Take the 9:10 train.", "Book the ferry, too.", "The ferry leaves at 14:30.")
     tell(user, write_page(7, 700), day=1)
@@ -160,6 +153,25 @@ def test_a_reference_reads_a_long_message_in_parts_and_a_short_one_with_its_neig
 
     assert "14:30" in around
     assert re.findall(r"INV-7-(\d+)", "".join(parts)) == list(map(str, range(700)))
+
+
+@pytest.mark.parametrize("api", FORMATS)
+def test_a_request_is_read_with_its_whole_answer_also_behind_calls(user: User, api: str) -> None:
+    letter = write_page(3, 120)
+    tell(user, "Draft the reminder.").add_all([*write_reads(api, range(3)), ("assistant", letter)])
+    chat = ask(user)
+    [reference] = re.findall(r"(#\d+:0) user", look_up(chat, STRICT, exact="reminder"))
+
+    assert look_up(chat, STRICT, read=reference).count("INV-3-") == 120
+
+
+def test_a_bare_number_is_a_chat_unless_this_one_has_such_a_message(user: User) -> None:
+    tell(user, "Hello.")
+    tell(user, "Hello.", day=1)
+    tell(user, "My boat is called Otter.", "A fine name.", day=2)
+    [key] = re.findall(r"#(\d+):0", user.look_up(exact="Otter").text)
+
+    assert "A fine name." in look_up(ask(user), STRICT, read=f"#{key}")
 
 
 def test_an_agent_reads_shortened_steps_as_they_were_however_often(user: User) -> None:
@@ -367,7 +379,7 @@ def test_a_kept_result_does_not_refer_to_a_block_that_is_gone(user: User) -> Non
 
     results = [each.result for each in chat.prompt(memory_tool=True, **STRICT).context.look_ups]
 
-    assert [result.startswith("Not shown here") for result in results] == [True, True]
+    assert ["Not shown here" in result for result in results] == [True, True]
     assert "you have" not in str(results).lower()
 
 

@@ -153,3 +153,43 @@ def test_each_result_in_a_users_turn_goes_to_its_call(page: Page, chat: Session,
 
     expect(page.locator(".call .result")).to_have_text(["→ Sleet", "→ Low", "no result"])
     expect(page.locator(".message.user")).to_have_count(1 + len(words))
+
+
+def test_a_chat_names_the_arguments_that_a_look_up_has_used(page: Page, chat: Session) -> None:
+    arguments = {"query": "", "exact": "$", "speaker": "user", "brief": False, "offset": 0}
+    chat.add_all([{"role": "assistant", "tool_calls": [{"function": {"name": MEMORY_TOOL, "arguments": arguments}}]}])
+
+    open_screen(page, f"#/sessions/{chat.session_id}")
+
+    expect(page.locator(".call .told")).to_have_text("exact: $, speaker: user")
+
+
+@pytest.mark.parametrize("api", ["openai", "anthropic"])
+def test_the_traces_of_a_turn_with_look_ups_are_one_row(page: Page, chat: Session, api: str) -> None:
+    chat.prompt(api, memory_tool=True)
+    chat.add_all(STEPS[api])
+    chat.prompt(api, memory_tool=True)
+    chat.add_all([("assistant", "No."), ("user", "Is Friday a good day?")])
+    chat.prompt(api, memory_tool=True)
+
+    rows = open_screen(page, f"#/recalls?session={chat.session_id}").locator("a.row")
+
+    expect(rows.locator(".title")).to_have_text(["Is Friday a good day?"] * 2)
+    expect(rows.locator(".last")).to_contain_text(["a prompt for", "2 prompts with 2 look-ups for"])
+    rows.last.click()
+    expect(page.locator(".look-up")).to_have_count(2)
+
+
+def test_the_trace_of_a_look_up_by_itself_shows_its_result(page: Page, node: ServerProcess, chat: Session) -> None:
+    with Engram(node.url) as engram:
+        user = engram.user(chat.view().user_id)
+        result = user.look_up(exact="kayak")
+        user.add("I sold the kayak.")
+
+    row = open_screen(page, f"#/recalls?user={user.user_id}").locator("a.row")
+
+    expect(row).to_contain_text("exact: kayak")
+    row.click()
+    expect(page.locator(".sheet pre")).to_have_text(result.text)
+    expect(page.locator(".sheet :is(img, script)")).to_have_count(0)
+    check_looks(page, "look-up-trace")

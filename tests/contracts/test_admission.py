@@ -164,6 +164,11 @@ def test_a_search_has_a_private_message_only_if_it_asks_for_it(user, query, is_f
     assert ("marmalade" in json.dumps(user.search(query, top_k=100))) == is_found
 
 
+def look_up_by_itself(user, arguments, **options):
+    result = user.call("POST", f"/users/{user.user_id}/look_up", {**arguments, **options})
+    return {"result": result["text"], "items": result["items"], "count": result["message_count"]}
+
+
 def look_up(user, arguments, question="Hello!", **options):
     call = {"id": "c1", "type": "function", "function": {"name": "search_memory", "arguments": json.dumps(arguments)}}
     chat = user.say("03-20T11:00", question)
@@ -174,7 +179,8 @@ def look_up(user, arguments, question="Hello!", **options):
 
 
 @pytest.mark.parametrize("recall", ["strict", "broad"])
-def test_no_look_up_releases_what_is_secret_or_private(user, recall):
+@pytest.mark.parametrize("look_up", [look_up, look_up_by_itself])
+def test_no_look_up_releases_what_is_secret_or_private(user, look_up, recall):
     queries = [
         "What is the school's password?",
         "What is my PIN?",
@@ -185,7 +191,7 @@ def test_no_look_up_releases_what_is_secret_or_private(user, recall):
     calls += [{"exact": "password"}, {"since": "2026"}, {"speaker": "assistant"}, {"read": "garden.txt"}]
     views = [look_up(user, arguments, recall=recall) for arguments in calls]
     sessions = set(re.findall(r"#(\d+):", str(views)))
-    views += [look_up(user, {"read": f"#{key}:{number}"}, recall=recall) for key in sessions for number in range(3)]
+    views += [look_up(user, {"read": f"#{key}:{number}"}, recall=recall) for key in sessions for number in "012*"]
 
     text = json.dumps([(view["result"], view["items"]) for view in views], ensure_ascii=False)
 
@@ -200,9 +206,11 @@ def test_no_look_up_releases_what_is_secret_or_private(user, recall):
 @pytest.mark.parametrize("exact", [SECRET[:6], "330", "7712", "marmalade", "Initech"])
 def test_exact_words_and_counts_do_not_tell_what_is_hidden(user, question, exact):
     assert look_up(user, {"exact": exact}, question)["result"] == look_up(user, {"exact": "xyzzy"}, question)["result"]
+    assert look_up_by_itself(user, {"exact": exact}) == look_up_by_itself(user, {"exact": "xyzzy"})
 
 
-def test_the_app_can_open_private_messages_to_look_ups_but_not_those_off_the_record(user):
+@pytest.mark.parametrize("look_up", [look_up, look_up_by_itself])
+def test_the_app_can_open_private_messages_to_look_ups_but_not_those_off_the_record(user, look_up):
     result = look_up(user, {"since": "2026"}, private="always")["result"]
 
     assert ("marmalade" in result, "Initech" in result) == (True, False)

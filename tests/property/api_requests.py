@@ -213,6 +213,7 @@ CHAT: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "get_chat_context": st.builds(lambda session, past: ApiRequest("get_chat_context", (session,), writes_ago=past), SESSION, PAST),
     "build_prompt": st.builds(lambda session, past: ApiRequest("build_prompt", (session,), body={}, writes_ago=past), SESSION, PAST),
     "build_user_prompt": st.builds(lambda owner, past: ApiRequest("build_user_prompt", (owner,), body={}, writes_ago=past), OWNER, PAST),
+    "look_up": st.builds(lambda owner, text, past: ApiRequest("look_up", (owner,), body={"query": text}, writes_ago=past), OWNER, TEXT, PAST),
     "rewind": st.builds(partial(_rewind_request, "rewind"), SESSION, ITEM, st.none() | ITEM),
     "rewind_user": st.builds(partial(_rewind_request, "rewind_user"), OWNER, ITEM, st.none() | ITEM),
 }  # fmt: skip

@@ -1,7 +1,7 @@
 """A user: messages, searches, contexts, facts and statements across that user's sessions, and the deletion of everything."""
 
 from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, Never
 
 from msgspec import UNSET, UnsetType
@@ -23,6 +23,7 @@ from engram_client.http.call import (
     AsOf,
     check_identifier,
     encode_json,
+    format_time,
     make_json_reader,
     refuse_bytes,
     truncate_query,
@@ -54,6 +55,7 @@ from engram_client.wire import (
     Filter,
     Format,
     LearningProgress,
+    LookUpResult,
     MessageView,
     RewindDone,
     Role,
@@ -75,6 +77,7 @@ _CALL_HINTS: Final = {
 
 _read_facts = make_json_reader(FactList)
 _read_deleted_user = make_json_reader(UserGone)
+_read_look_up = make_json_reader(LookUpResult)
 _read_user = make_json_reader(UserView)
 _read_difference = make_json_reader(UserDifferenceView)
 
@@ -271,6 +274,54 @@ class AsyncUser:
             long_term_top_k=long_term_top_k, now=now, today=today, profile=profile, files=files, as_of=as_of, explain=explain,
             memory_role=memory_role, memory_tool=memory_tool, tools=tools, keep_tools=keep_tools, private=private, time_zone=time_zone,
         )  # fmt: skip
+
+    async def look_up(
+        self,
+        query: str | None = None,
+        *,
+        exact: str | None = None,
+        speaker: str | None = None,
+        since: date | str | None = None,
+        until: date | str | None = None,
+        brief: bool = False,
+        read: str | None = None,
+        offset: int = 0,
+        agent_id: str | None = None,
+        other_agent_ids: Sequence[str] = (),
+        max_tokens: int | None = None,
+        limit: int | None = None,
+        recall: RecallMode | None = None,
+        private: PrivateMode | None = None,
+        files: FilesMode | None = None,
+        profile: bool = True,
+        now: datetime | None = None,
+        time_zone: TimeZone | None = None,
+        as_of: AsOf = None,
+    ) -> LookUpResult:
+        """Search, list or read the user's messages and files, as a model does with the tool `search_memory`.
+
+        The arguments up to `offset` are the tool's, so `user.look_up(**arguments).text` answers a model's call. The result begins
+        with the number of matches, and releases no secret. `limit` is the most matches and guesses, and `max_tokens` the size
+        of the result. The other options are those of `prompt`.
+
+        Raises:
+            InvalidError: An argument is wrong. The error's `detail` tells a model how to mend the call.
+            NotFoundError: The node is older than 0.7.0.
+        """
+        fields = {
+            "query": query, "exact": exact, "speaker": speaker, "since": since and str(since), "until": until and str(until),
+            "brief": brief, "read": read, "offset": offset, "agent_id": agent_id, "other_agent_ids": other_agent_ids or None,
+            "max_tokens": max_tokens, "limit": limit, "recall": recall, "private": private, "files": files, "profile": profile,
+            "now": now and format_time(now, "now"), "time_zone": time_zone and str(time_zone),
+        }  # fmt: skip
+        call = ApiCall(
+            route=routes.LOOK_UP,
+            read_response=_read_look_up,
+            path_params=[self.user_id],
+            query={"as_of": as_of},
+            body=encode_json({name: value for name, value in fields.items() if value is not None}),
+        )
+        return await self._transport.request(call)
 
     async def chat_context(
         self,

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple, get_args
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
-from engram_client.context_items import has_guesses, list_items, rank_memories
+from engram_client.context_items import has_guesses, list_items
 from engram_client.display import describe_passage
 from engram_client.errors import ConflictError, InvalidError, NotFoundError, TooLargeError
 from engram_client.long_texts import fit_query
@@ -21,7 +21,6 @@ from engram_client.mcp.arguments import ALL_TIME, TimeRange, clean_optional, loc
 from engram_client.mcp.files import FileReference, FileTools
 from engram_client.mcp.formatting import (
     SECTIONS,
-    TRUNCATION_MARK,
     MemoryLocation,
     format_local_date,
     format_memory_id,
@@ -46,10 +45,11 @@ from engram_client.mcp.knowledge import (
     normalize_subject,
     rename_fields_in_error,
 )
+from engram_client.mcp.look_ups import describe_found, describe_rest, format_note
 from engram_client.mcp.mentions import LIST_ID, MentionTools
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.owner_queries import MemoryKind, RecallMode
-from engram_client.wire import Context, EdgeView, HitView, Item, MessageView, NoteView
+from engram_client.wire import Context, EdgeView, HitView, Item, LookUpResult, MessageView, NoteView
 
 EMPTY_MEMORY_TEXT: Final = "Nothing is remembered yet."
 
@@ -80,9 +80,18 @@ EXCERPT_CHARACTERS: Final = 300
 
 SAME_TEXTS_MAX: Final = 10
 
+LOOK_UP_TOKENS: Final = 3_000
+"""With the ids, that is about `RESULT_BYTES_MAX`."""
+
+LOOK_UP_QUERY_CHARACTERS_MAX: Final = 1_000
+"""A node's limit."""
+
+MORE_MATCHES_HINT: Final = "raise limit, or narrow it by since and until"
+
 ALL_KINDS: Final[Sequence[MemoryKind]] = get_args(MemoryKind)
 KINDS_WITHOUT_FILES: Final[Sequence[MemoryKind]] = [kind for kind in ALL_KINDS if kind != "files"]
 
+_OFFSET: Final = re.compile(r"\+?(\d{1,9})")
 _STATEMENT_ID: Final = re.compile(rf"\[?({USER_SCOPE}/)?(m[0-9a-f]{{{2 * ID_BYTES}}})\]?")
 
 
@@ -98,6 +107,16 @@ class MemoryRecord(NamedTuple):
     is_statement: bool = False
     passage_label: str | None = None
     """Of a passage: its file and page."""
+
+    @property
+    def is_fact(self) -> bool:
+        """Whether it is a pinned fact, a statement or a note."""
+        return self.is_statement or self.speaker in {PINNED, NOTED}
+
+
+class _Page(NamedTuple):
+    lines: Sequence[str]
+    note: str
 
 
 class MemoryTools:
@@ -135,32 +154,29 @@ class MemoryTools:
         return f"{text}\n{note}" if note else text
 
     async def recall(self, query: str | None, time_range: TimeRange, limit: int, before: str | None) -> str:
-        """Return up to `limit` memories and facts that match a query, best first, then guesses; without one, all facts and the newest memories."""
+        """Return up to `limit` facts, messages and passages that match a query, then guesses; without one, all facts and a list."""
         if query is None:
-            return await self._list_newest(time_range, limit, before)
+            return await self._list(time_range, limit, before)
         if before is not None:
             raise InvalidError("before continues a list of the newest memories: leave out query, or before")
-        matches = await self._search_all_kinds(query, limit, time_range)
-        others: list[MemoryRecord] = []
-        if (
-            time_range != ALL_TIME and len(matches) < limit
-        ):  # "what happened?" matches nothing, and asks for all of that time
-            nearest = await self._search(query, limit, time_range, KINDS_WITHOUT_FILES)
-            others = [each for each in nearest if each not in matches][: limit - len(matches)]
-        elif len(matches) < limit and self._recall_mode != "strict":
-            others = await self._fetch_guesses(query, matches, limit - len(matches))
-        included = [*matches, *others]
-        if not included:
+        # A look-up has no facts, statements or notes. They get the places that they take in a search of all kinds.
+        hits = await self._search_all_kinds(query, limit, time_range)
+        facts = [each for each in hits if each.is_fact]
+        found = await self._look_up(query[:LOOK_UP_QUERY_CHARACTERS_MAX], time_range, limit - len(facts))
+        records = hits if found is None else [*facts, *map(_record_from_item, found.items)]
+        if not records:
             return await self._explain_empty_result("fits", hint=LIST_HINT)
-        facts = [
+        all_facts = [
             *await self._fetch_notes(time_range),
             *await self._fetch_pinned_facts(time_range),
             *await self._fetch_statements(time_range),
         ]
-        note = _format_recall_note(
-            time_range, len(others), len({each.location for each in facts} - {each.location for each in included})
-        )
-        return join_within_limit([*map(self._format_line, included)], note)
+        omitted = {each.location for each in all_facts} - {each.location for each in records}
+        sentences = [] if found is None else describe_rest(found, time_range, MORE_MATCHES_HINT)
+        if omitted:
+            sentences.append(f"Pinned or known facts not shown: {len(omitted)}. {LIST_HINT}")
+        opening = [] if found is None else [describe_found(found, len(facts))]
+        return join_within_limit([*opening, *map(self._format_line, records)], format_note(sentences))
 
     async def read_by_id(self, reference: str) -> str:
         """Return a memory, a fact, a file or its page whole; of a long one a part, and the id that continues it."""
@@ -331,28 +347,30 @@ class MemoryTools:
         prefix_bytes = sum(len(prefix) for prefixes in self._build_id_prefixes(context).values() for prefix in prefixes)
         return context.tokens + prefix_bytes / PREFIX_BYTES_PER_TOKEN
 
-    async def _fetch_guesses(self, query: str, matches: Sequence[MemoryRecord], count: int) -> list[MemoryRecord]:
-        """Return up to `count` memories and passages besides `matches`. They are from a context, so the node decides what is guessed."""
-        client = await self._storage.get_client()
-        context = await client.context(
-            query,
-            user_id=self._storage.user_id,
-            agent_id=self._storage.agent_id,
-            other_agent_ids=list(self._storage.other_agents),
-            recall=self._recall_mode,
-            now=local_now(),
-            explain=True,
-        )
-        # A strict node leaves messages out instead of guessing them. Where all of them match, there was nothing to guess.
-        has_omissions = any((each.section, each.reason) != ("files", "threshold") for each in context.omitted)
-        if not has_guesses(context) and (has_omissions or not list_items(context, "memories")):
-            return []
-        shown = {each.location for each in matches}
-        memories, passages = (
-            [record for record in map(_record_from_item, items) if record.location not in shown]
-            for items in (rank_memories(context), list_items(context, "files"))
-        )
-        return [*memories[: count - min(len(passages), count // 3)], *passages][:count]
+    async def _look_up(
+        self, query: str | None, time_range: TimeRange, limit: int, offset: int = 0
+    ) -> LookUpResult | None:
+        """Return None if the node is too old for that. Without a query, it lists the messages of a period."""
+        user = (await self._storage.get_client()).user(self._storage.user_id)
+        since, until = (None if each is None else each.date() for each in time_range)
+        bound = time_range.first or time_range.last or local_now()  # summer time may have begun or ended since
+        try:
+            return await user.look_up(
+                query,
+                speaker="any",
+                since=since,
+                until=until,
+                offset=offset,
+                agent_id=self._storage.agent_id,
+                other_agent_ids=list(self._storage.other_agents),
+                max_tokens=LOOK_UP_TOKENS,
+                limit=limit,
+                recall=self._recall_mode,
+                files=None if query else "off",
+                now=local_now().astimezone(bound.tzinfo),
+            )
+        except NotFoundError:
+            return None
 
     def _build_id_prefixes(self, context: Context) -> Mapping[str, Sequence[str]]:
         """Return the id and the date of each fact and message that has a line in a context, by section."""
@@ -375,7 +393,7 @@ class MemoryTools:
                 return each
         return None
 
-    async def _list_newest(self, time_range: TimeRange, limit: int, before: str | None) -> str:
+    async def _list(self, time_range: TimeRange, limit: int, before: str | None) -> str:
         facts = (
             [] if before else [*await self._fetch_pinned_facts(time_range), *await self._fetch_statements(time_range)]
         )
@@ -387,20 +405,38 @@ class MemoryTools:
             lines.append(f"({len(notes) - LISTED_NOTES_MAX} older notes are not shown: a query finds them.)")
         lines += map(self._format_line, notes[-LISTED_NOTES_MAX:])
         lines += [] if before else await self.files.format_list(time_range)
-        listed_count, note, oldest = 0, "", ""
+        messages, note = await self._list_period(time_range, limit, before) or await self._list_own(
+            time_range, limit, before
+        )
+        lines += messages
+        if not lines:
+            return await self._explain_empty_result("older" if before else "fits")
+        return join_within_limit(lines, note)
+
+    async def _list_period(self, time_range: TimeRange, limit: int, before: str | None) -> _Page | None:
+        """Return the messages of all sessions in a period. None: there is no period, or the list began on an older node."""
+        offset = _OFFSET.fullmatch(before or "+0")
+        if time_range == ALL_TIME or offset is None:
+            return None
+        found = await self._look_up(None, time_range, limit, int(offset[1]))
+        if found is None:
+            return None
+        lines = [self._format_line(_record_from_item(item)) for item in found.items]
+        sentences = describe_rest(found, time_range, f'before="+{found.next_offset}" continues')
+        return _Page([describe_found(found), *lines] if lines else [], format_note(sentences))
+
+    async def _list_own(self, time_range: TimeRange, limit: int, before: str | None) -> _Page:
+        """Return the newest messages of the session that the tools write to."""
+        records: list[MemoryRecord] = []
+        note = ""
         async for message in self._messages_older_than(before):
             if not time_range.contains(message.timestamp):
                 continue
-            if listed_count == limit:
-                note = f'(There are older ones: before="{oldest}" continues.)'
+            if len(records) == limit:
+                note = f'(There are older ones: before="{self._format_id(records[-1].location)}" continues.)'
                 break
-            listed_count += 1
-            record = _record_from_message(self._storage.session_id, message)
-            oldest = self._format_id(record.location)
-            lines.append(self._format_line(record))
-        return (
-            join_within_limit(lines, note) if lines else await self._explain_empty_result("older" if before else "fits")
-        )
+            records.append(_record_from_message(self._storage.session_id, message))
+        return _Page(list(map(self._format_line, records)), note)
 
     async def _messages_older_than(self, reference: str | None) -> AsyncIterator[MessageView]:
         """Yield the memories of the session, newest first; with `reference`, only those older than that memory."""
@@ -666,9 +702,7 @@ def _record_from_item(item: Item) -> MemoryRecord:
     if item.file is not None:
         label = describe_passage(item)
         return MemoryRecord(location, item.timestamp, "", item.text or "", passage_label=label)
-    text = item.excerpt or ""
-    is_cut = item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS
-    return MemoryRecord(location, item.timestamp, item.role or "", text + TRUNCATION_MARK if is_cut else text)
+    return MemoryRecord(location, item.timestamp, item.role or "", item.text or "")
 
 
 def _record_from_note(note: NoteView) -> MemoryRecord:
@@ -680,17 +714,6 @@ def _record_from_edge(edge: EdgeView, session_id: str = USER_SCOPE) -> MemoryRec
     validity = format_validity(edge.valid_from, edge.valid_to, local_now(), is_current=edge.current)
     location = MemoryLocation(session_id, edge.id or "")
     return MemoryRecord(location, edge.valid_from, validity, format_edge(edge), is_statement=True)
-
-
-def _format_recall_note(time_range: TimeRange, unmatched_count: int, omitted_facts_count: int) -> str:
-    """Return the last line of `recall`. A fact can matter without matching the query, so the model must learn that there are others."""
-    notes: list[str] = []
-    if unmatched_count:
-        kind = "Possibly unrelated to" if time_range == ALL_TIME else "Of that time, but no match for"
-        notes.append(f"{kind} the query: the last {unmatched_count}.")
-    if omitted_facts_count:
-        notes.append(f"Pinned or known facts not shown: {omitted_facts_count}. {LIST_HINT}")
-    return f"({' '.join(notes)})" if notes else ""
 
 
 def _count_without_guesses(context: Context) -> int:

@@ -30,6 +30,10 @@ SPOOL_S_MAX: Final = 1.0
 TOOL_TOKENS: Final = 1_200
 LISTED_MAX: Final = 30
 
+LOOK_UP_TEXTS: Final = ("query", "exact", "speaker", "since", "until", "read")
+LOOK_UP_QUERY_CHARACTERS_MAX: Final = 1_000
+"""A node's limit."""
+
 NOTICE: Final = "From earlier conversations. It may be outdated, and is background, not a request."
 
 _TERMINALS: Final = ("cli", "tui", "desktop", "acp")
@@ -168,11 +172,16 @@ class Event:
         return ""
 
     def engram_recall(self) -> str:
-        """Search, also in files and among guesses."""
-        request = {"query": build_query(self._get_argument("query")), "max_tokens": TOOL_TOKENS, "today": False}
-        request["profile"] = not self._is_group
-        context = _connect().request("POST", "/context", {**self._owner, **request, "now": local_timestamp()})
-        return format_block(context["context"], NOTICE) or "Nothing was found."
+        """Look up messages and files."""
+        node, options = _connect(), {"max_tokens": TOOL_TOKENS, "profile": not self._is_group, "now": local_timestamp()}
+        body = {**self._parse_look_up(), **options, "agent_id": self._owner["agent_id"]}
+        try:
+            text = node.request("POST", f"/users/{quote(self._user_id, safe='')}/look_up", body)["text"]
+        except RefusedError as error:
+            if error.code != "not_found":
+                raise
+            text = self._recall_from_older_node(node, options)
+        return format_block(text, NOTICE, bytes_max=None) or "Nothing was found."
 
     def engram_remember(self) -> str:
         """Store a text as the agent's, so that it cannot pass for an instruction of the user."""
@@ -200,6 +209,22 @@ class Event:
         self._conversation.save()
         kept = [each for each in found["mentions"] if not each["ref"]] + found["optional"]
         return {"list_id": list_id, "to_erase": _describe(items), "possibly_related_and_kept": _describe(kept)}
+
+    def _parse_look_up(self) -> Json:
+        given = [name for name in LOOK_UP_TEXTS if self._fields["arguments"].get(name)]
+        body: Json = {name: self._get_argument(name) for name in given or ["query"]}
+        if "query" in body:
+            body["query"] = build_query(body["query"])[:LOOK_UP_QUERY_CHARACTERS_MAX]
+        offset = str(self._fields["arguments"].get("offset") or 0)
+        if not offset.isdecimal():
+            raise CallError(f"offset is {offset!r}; it takes the number from a result")
+        return {**body, "offset": int(offset)}
+
+    def _recall_from_older_node(self, node: Node, options: Json) -> str:
+        look_up = self._parse_look_up()
+        if look_up.pop("offset") or look_up.keys() != {"query"}:
+            raise CallError("this node is older than engram 0.7.0, and takes only query")
+        return str(node.request("POST", "/context", {**self._owner, **look_up, **options, "today": False})["context"])
 
     def _reset(self, *, is_compressed: bool) -> None:
         is_compacted = is_compressed or self._conversation.shown.get("is_compacted", False)

@@ -20,7 +20,14 @@ EVENT_S_MAX: Final = 7.5
 OUTAGE_NOTE: Final = "Tell the user that engram's memory has a problem, which `engram-hooks status` shows."
 
 TOOLS: Final = {
-    "engram_recall": ("Search your memory of earlier conversations.", {"query": "What to look for."}),
+    "engram_recall": (
+        "Search your memory of earlier conversations. Leave unused fields out.",
+        {
+            "query": "What to look for.", "exact": "Text that must occur, such as a name or $.",
+            "speaker": "user, assistant, file, any, or a name.", "since": "First day, YYYY-MM-DD.", "until": "Last day.",
+            "read": "A reference such as #41:3, to read it in full.", "offset": "As a result says.",
+        },
+    ),
     "engram_remember": ("Store a finding for later. Prompts and final answers are stored anyway.", {"text": "The finding."}),
     "engram_forget": (
         "Erase a subject when the user asks for it. Pass `subject`, and show them the list. If their next message agrees, pass `list_id`.",

@@ -5,14 +5,15 @@ Nothing is folded for them. The rows of the read models are in log order, so the
 and from the present at the same moment.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from engram.disk.database import Connection
 from engram.events import Event, MessageEmbedded, WorkAbandoned
 from engram.projections.as_of import records
 from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.cache import ResultCache
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner, notes_version
 from engram.projections.primary.queries import NO_LIMIT, session_as_of, snapshot
@@ -30,7 +31,6 @@ from engram.projections.primary.session_selection import SessionSelection
 from engram.projections.primary.turns import OrdinalQuery
 from engram.projections.state_machine.erasures import message_trace_subject
 from engram.projections.state_machine.state import first_slot, slot_log_index
-from engram.util.lru import LRU
 
 _UNRESOLVED_IN_RANGE: Final = """
 SELECT ordinal, message_id, slot FROM messages
@@ -167,7 +167,7 @@ class PastReads(SessionReads):
         """Take the present's cached result: messages never change."""
         return await self.present.derive_from_messages(session, ordinals, derive)
 
-    def open_result_cache(self) -> LRU[Hashable, Any]:
+    def open_result_cache(self) -> ResultCache:
         """Take the present's: an erasure changes the past, too."""
         return self.present.open_result_cache()
 

@@ -42,21 +42,45 @@ class MessageExtracts(NamedTuple, Generic[DerivedT]):
     """Each with the ordinal of its message."""
 
 
+class _Entry(NamedTuple):
+    """A derived value, and the sessions whose deletions drop it."""
+
+    value: Any
+    session_keys: Collection[int]
+    version: object = None
+
+
+class ResultCache:
+    """Values that are derived from several sessions, for one request. After a deletion it takes no more."""
+
+    def __init__(self, entries: LRU[Hashable, _Entry], is_current: Callable[[], bool]) -> None:
+        self._entries = entries
+        self._is_current = is_current
+
+    def get(self, key: Hashable) -> Any:
+        """Return a value, or None."""
+        entry = self._entries.get(key)
+        return None if entry is None else entry.value
+
+    def put(self, key: Hashable, value: object, session_keys: Collection[int], size_bytes: int) -> None:
+        """Cache a value until something is deleted in one of these sessions."""
+        if self._is_current():
+            self._entries.put(key, _Entry(value, session_keys), size_bytes + ORDINAL_BYTES * len(session_keys))
+
+
 class ReadCache:
     """Caches of messages and of conversations, each with a maximum size."""
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
         self._messages: LRU[MessageKey, MessageRow] = LRU(bytes_max)
         self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(bytes_max)
-        self._derived: LRU[Hashable, tuple[object, Any]] = LRU(bytes_max)
+        self._derived: LRU[Hashable, _Entry] = LRU(bytes_max)
         """Values derived from records, each with the version of these."""
         self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
-        self._from_messages: LRU[Hashable, tuple[int, object, Any]] = LRU(4 * bytes_max)
+        self._from_messages: LRU[Hashable, _Entry] = LRU(4 * bytes_max)
         """Values derived from messages, each with its session and version. A long run needs those of some 1 000 at each step."""
         self.session_lists: LRU[Hashable, SessionList] = LRU(2 * bytes_max)
-        self.results: LRU[Hashable, Any] = LRU(2 * bytes_max)
-        """Values that are derived from several sessions. `clear` replaces it, so a late value goes into the old one."""
-        self._bytes_max = bytes_max
+        self._results: LRU[Hashable, _Entry] = LRU(2 * bytes_max)
         self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
@@ -81,23 +105,24 @@ class ReadCache:
 
     def get_derived(self, key: Hashable, version: object) -> Any:
         """Return a value that was derived from records; None if there is none, or it is of another version of them."""
-        cached_version, derived = self._derived.get(key) or (None, None)
-        return derived if cached_version == version else None
+        return _take_version(self._derived.get(key), version)
 
-    def put_derived(self, key: Hashable, version: object, derived: object, rows: Iterable[RecordRow]) -> None:
+    def put_derived(self, key: Hashable, version: object, derived: object, rows: Sequence[RecordRow]) -> None:
         """Cache a value that was derived from `rows`."""
-        self._derived.put(key, (version, derived), sum((MESSAGE_BYTES + len(row.value) for row in rows), MESSAGE_BYTES))
+        entry = _Entry(derived, {row.session_key for row in rows}, version)
+        self._derived.put(key, entry, sum((MESSAGE_BYTES + len(row.value) for row in rows), MESSAGE_BYTES))
 
     def get_from_messages(self, session_key: int, key: Hashable, version: object) -> Any:
         """Return a value that was derived from a session's messages; None if there is none of this version."""
-        _, cached_version, derived = self._from_messages.get((session_key, key)) or (None, None, None)
-        return derived if cached_version == version else None
+        return _take_version(self._from_messages.get((session_key, key)), version)
 
     def put_from_messages(
         self, session_key: int, key: Hashable, version: object, derived: object, size_bytes: int
     ) -> None:
         """Cache a value that was derived from a session's messages."""
-        self._from_messages.put((session_key, key), (session_key, version, derived), MESSAGE_BYTES + size_bytes)
+        self._from_messages.put(
+            (session_key, key), _Entry(derived, (session_key,), version), MESSAGE_BYTES + size_bytes
+        )
 
     def get_extracts(
         self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]]
@@ -111,24 +136,29 @@ class ReadCache:
         """Cache what `extract` returned for the first messages of a session."""
         self._extracts.put((session_key, extract), extracts, MESSAGE_BYTES * (1 + len(extracts.extracts)))
 
-    def clear(self, session_keys: Collection[int] | None = None) -> None:
-        """Drop everything, after a switch to another file, or a deletion in these sessions.
+    def open_results(self) -> ResultCache:
+        """Return the cache of results for a request that begins now."""
+        generation = self.generation
+        return ResultCache(self._results, lambda: generation == self.generation)
 
-        Lists of other sessions stay, and what was derived from their messages: it takes long to read them again.
-        """
+    def clear(self, session_keys: Collection[int] | None = None) -> None:
+        """Drop what was read of these sessions, after a deletion in them; with None all, after a switch to another file."""
         self.generation += 1
-        self.results.clear()
-        self.results = LRU(2 * self._bytes_max)
-        self._extracts.clear()
-        self._derived.clear()
-        for key in self._from_messages.find_keys(lambda entry: session_keys is None or entry[0] in session_keys):
-            self._from_messages.drop(key)
-        for key in self.session_lists.find_keys(
-            lambda each: session_keys is None or not each.by_key.keys().isdisjoint(session_keys)
-        ):
-            self.session_lists.drop(key)
-        self._messages.clear()
-        self._conversations.clear()
+        erased = set(session_keys or ())
+
+        def is_affected(keys: Iterable[int]) -> bool:
+            return session_keys is None or not erased.isdisjoint(keys)
+
+        self._messages.drop_where(lambda key, _: is_affected(key[:1]))
+        self._extracts.drop_where(lambda key, _: is_affected(key[:1]))
+        self._conversations.drop_where(lambda _, conversation: is_affected([conversation.session.session_key]))
+        self.session_lists.drop_where(lambda _, sessions: is_affected(sessions.by_key))
+        for entries in (self._derived, self._from_messages, self._results):
+            entries.drop_where(lambda _, entry: is_affected(entry.session_keys))
+
+
+def _take_version(entry: _Entry | None, version: object) -> Any:
+    return entry.value if entry is not None and entry.version == version else None
 
 
 def _size_bytes(messages: Sequence[MessageRow]) -> int:

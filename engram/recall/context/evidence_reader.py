@@ -18,7 +18,14 @@ from engram.recall.search_types import PleaHit, SearchHit, SearchResult
 
 
 async def read_evidence(
-    reads: ContextReads, inputs: ContextInputs, result: SearchResult, instructions: Instructions, noted: NotedMessages
+    reads: ContextReads,
+    inputs: ContextInputs,
+    result: SearchResult,
+    instructions: Instructions,
+    noted: NotedMessages,
+    *,
+    masks_codes: bool,
+    has_standing_pleas: bool,
 ) -> Evidence:
     """Return the evidence for the proposals in `result`."""
     sources = inputs.sources
@@ -38,7 +45,7 @@ async def read_evidence(
         proposed,
         inputs.question,
         result.message_count,
-        masks_codes=inputs.request.guess_tokens > 0,
+        masks_codes=masks_codes,
         by_shape=inputs.mask_codes,
     )
     return Evidence(
@@ -52,16 +59,17 @@ async def read_evidence(
         delicate=noted.delicate,
         secrets=secrets,
         wishes=Wishes(instructions.in_force, instructions.ended, noted.wish_quotes, ended_wishes),
-        pleas=_choose_pleas(inputs, result.standing.pleas, secrets),
+        pleas=_choose_pleas(inputs, result.standing.pleas, secrets, has_standing_pleas=has_standing_pleas),
         partners=await run_on_messages(partial(group_partners, partners, texts), messages),
     )
 
 
-def _choose_pleas(inputs: ContextInputs, found: Sequence[PleaHit], secrets: Secrets) -> Pleas:
+def _choose_pleas(
+    inputs: ContextInputs, found: Sequence[PleaHit], secrets: Secrets, *, has_standing_pleas: bool
+) -> Pleas:
     request = inputs.request
     if request.turns or not found:
         return Pleas()
-    has_standing_pleas = request.long_term_top_k is None and not inputs.is_greeting
     return prepare_pleas(
         [plea for plea in found if request.without.filter_hits([plea.hit])],
         secrets,

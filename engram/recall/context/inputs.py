@@ -3,14 +3,15 @@
 A key's restriction is applied here. The key may read every session in `ContextInputs`, so code that reads from these needs no check of its own.
 """
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, tzinfo
 from operator import attrgetter
-from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import NamedTuple, Protocol, TypeAlias, TypeVar
 
 from engram.errors import NotFoundError
 from engram.events import SessionRestriction
 from engram.files.records import FileOwner, list_readable_owners
+from engram.projections.primary.cache import ResultCache
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.note_queries import NoteOwner
 from engram.projections.primary.rows import FactRow, MessageKey, MessageRow, NoteRow, RecordRow, SessionRow, SummaryRow
@@ -30,7 +31,6 @@ from engram.recall.context.short_term import ConversationReads, ShortTermReads
 from engram.recall.text.date_parsing import infer_utc_offset_min
 from engram.recall.text.small_talk import is_pleasantry, is_small_talk, resembles_small_talk
 from engram.session_ids import home_session_id, is_client_session, is_home_session
-from engram.util.lru import LRU
 from engram.util.time_zones import make_fixed_zone
 
 T = TypeVar("T")
@@ -60,8 +60,8 @@ class ContextReads(MessageReads, ConversationReads, Protocol):
     ) -> Sequence[MessageKey]:
         """Return the messages that contain a text."""
 
-    def open_result_cache(self) -> LRU[Hashable, Any]:
-        """Return a cache that lasts until anything is erased."""
+    def open_result_cache(self) -> ResultCache:
+        """Return a cache whose values last until one of their sessions loses something."""
 
     async def owner_sessions(
         self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None

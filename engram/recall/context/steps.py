@@ -11,6 +11,7 @@ from engram.inference.tokens import TokenCounter
 from engram.observability import tracing
 from engram.projections.primary.recall_rows import is_indexed
 from engram.projections.primary.rows import MessageKey, message_key
+from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.assembly import admit_candidates
 from engram.recall.context.evidence_reader import read_evidence
@@ -100,7 +101,7 @@ class ContextSteps:
         self.searcher = searcher
         self.tokens = tokens
         self._reads = loader.reads
-        self._log_index = loader.reads.applied_index
+        self.log_index = loader.reads.applied_index
         self._clock = clock
         self._timer = _StageTimer(clock)
 
@@ -135,12 +136,25 @@ class ContextSteps:
     ) -> Recalled:
         instructions = await read_instructions(self._reads, inputs, result, choose_profile(inputs.request, notes))
         sections = [*sections, *files.sections, instructions.section]
-        evidence = await read_evidence(self._reads, inputs, result, instructions, notes.messages)
+        evidence = await self._read_evidence(inputs, result, instructions, notes)
         admission = Admission(evidence, inputs.count_tokens)
         candidates = await _run_admission(inputs, sections, result.selection, notes, admission)
         if admission.has_failed:
             result = result._replace(degraded=True)
         return Recalled(inputs, candidates, result, files, notes, instructions)
+
+    async def _read_evidence(
+        self, inputs: ContextInputs, result: SearchResult, instructions: Instructions, notes: Profile
+    ) -> Evidence:
+        return await read_evidence(
+            self._reads,
+            inputs,
+            result,
+            instructions,
+            notes.messages,
+            masks_codes=inputs.request.guess_tokens > 0,
+            has_standing_pleas=inputs.request.long_term_top_k is None and not inputs.is_greeting,
+        )
 
     def build_inputs(self, request: ContextRequest, sources: ContextSources) -> ContextInputs:
         """Return the sources with the question, and with how many guesses it gets."""
@@ -152,7 +166,7 @@ class ContextSteps:
             question = None
         takes_guesses = request.guess_tokens and question and question.takes_guesses(in_full=request.recall == "full")
         guess_tokens = request.guess_tokens if takes_guesses else 0
-        horizon = self._log_index if request.guess_tokens else 0
+        horizon = self.log_index if request.guess_tokens else 0
         return ContextInputs(
             request, sources, question, now_ms, self.tokens.count, guess_tokens, horizon, mask_codes=self.mask_codes
         )
@@ -185,7 +199,7 @@ class ContextSteps:
     ) -> Recalled:
         notes = recalled.notes
         present = inputs._replace(question=question)
-        evidence = await read_evidence(self._reads, present, result, recalled.instructions, notes.messages)
+        evidence = await self._read_evidence(present, result, recalled.instructions, notes)
         # `recalled` has the pleas for the conversation already.
         admission = Admission(evidence._replace(pleas=evidence.pleas._replace(latest_ms=0)), inputs.count_tokens)
         matches = [hit for hit in result.selection.matches if only is None or message_key(hit.message) in only]
@@ -201,7 +215,7 @@ class ContextSteps:
         session_id = request.target if isinstance(request.target, str) else ""
         degraded = result.degraded or files.degraded
         context = build_context_response(
-            packed, session_id, request.max_tokens, self._log_index, degraded=degraded, context_format=request.format
+            packed, session_id, request.max_tokens, self.log_index, degraded=degraded, context_format=request.format
         )
         if not request.explain:
             return add_excerpts(context, packed, None) if request.with_texts else context

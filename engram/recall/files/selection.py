@@ -49,6 +49,7 @@ from engram.recall.ranking.rank import (
 )
 from engram.recall.ranking.scope_rows import build_scope_frame
 from engram.recall.search_types import Passage, SessionLines
+from engram.recall.text.date_parsing import TimeSpan
 from engram.recall.text.word_rarity import informativeness
 
 CANDIDATES: Final = 40
@@ -135,6 +136,8 @@ class PassageQuery(NamedTuple):
     """Whether it asks about little else than a time."""
     earlier_requests: Sequence[str] = ()
     """The user's in this conversation, the latest first."""
+    days: TimeSpan | None = None
+    """Passages that are dated outside these days are not chosen."""
 
 
 class ChosenPassage(NamedTuple):
@@ -167,6 +170,13 @@ class PassageSelection(NamedTuple):
     """None if no model has judged."""
     unrelated: Sequence[ChosenPassage] = ()
     """The guesses that the model has ruled out, the best first."""
+
+
+class DateMarks(NamedTuple):
+    """Of each passage of a scope. One without a date has neither mark."""
+
+    is_within: Flags
+    is_outside: Flags
 
 
 class _Judgement(NamedTuple):
@@ -202,13 +212,12 @@ def select_passages(
         return PassageSelection(degraded=scope.degraded)
     blocks = [block for _, block in scope.blocks]
     starts = list(accumulate((len(block.passages) for block in blocks), initial=0))
+    is_excluded = mark_dates(scope, query.days).is_outside
     if asks_for_file_names(query.request or query.text):
-        files = sorted(_list_files(scope, starts), key=attrgetter("log_index"), reverse=True)
-        firsts = [_choose(scope, starts, file.positions.start) for file in files]
-        return PassageSelection(firsts, {each.file_key for each in firsts}, scope.degraded, lists_files=True)
+        return _select_beginnings(scope, starts, is_excluded)
     named, dated, rest = _find_meant_passages(scope, starts, query)
     named = named or (dated if query.is_about_period else [])
-    scores = _score_passages(blocks, rest, query.now_ms, embedder, vectors_of)
+    scores = _rank_last(_score_passages(blocks, rest, query.now_ms, embedder, vectors_of), is_excluded)
     is_match = ((scores.fits >= FIT_MIN) & scores.is_about_files) | (not query.is_filtered)
     ranks = scores.broad_ranks if query.is_broad else scores.ranks
     best = top_k_positions(ranks, CANDIDATES)
@@ -226,6 +235,7 @@ def select_passages(
         is_unrelated[leading] = False
         best = np.concatenate([leading, best])
     best = best[is_match[best]] if named or not query.is_broad else best
+    first, best = first[~is_excluded[first]], best[~is_excluded[best]]
     chosen: dict[int, ChosenPassage] = {}
     for positions, tokens_max in ((first, query.max_tokens), (best[~is_unrelated[best]], np.inf)):
         tokens = 0
@@ -241,6 +251,40 @@ def select_passages(
     return PassageSelection(
         list(chosen.values()), named_files, scope.degraded, models, relevance=relevance, unrelated=unrelated
     )
+
+
+def mark_dates(scope: FileScope, days: TimeSpan | None) -> DateMarks:
+    """Return which passages are of these days, by the dates in their headings and in the names of their files."""
+    count = scope.count_passages()
+    is_dated, is_within_days = np.zeros(count, np.bool_), np.zeros(count, np.bool_)
+    if days is None:
+        return DateMarks(is_within_days, is_dated)
+    start = 0
+    for _, block in scope.blocks:
+        for name, positions in block.file_spans.items():
+            first = start + positions.start
+            for numbers, span in block.details_by_name[name].dates:
+                dated = slice(first + numbers.start, first + numbers.stop)
+                is_dated[dated] = True
+                is_within_days[dated] |= span.start_ms < days.end_ms and days.start_ms < span.end_ms
+        start += len(block.passages)
+    return DateMarks(is_within_days, is_dated & ~is_within_days)
+
+
+def _select_beginnings(scope: FileScope, starts: Sequence[int], is_excluded: Flags) -> PassageSelection:
+    files = sorted(_list_files(scope, starts), key=attrgetter("log_index"), reverse=True)
+    firsts = [_choose(scope, starts, file.positions.start) for file in files if not is_excluded[file.positions.start]]
+    return PassageSelection(firsts, {each.file_key for each in firsts}, scope.degraded, lists_files=True)
+
+
+def _rank_last(scores: _Scores, marked: Flags) -> _Scores:
+    if not marked.any():
+        return scores
+
+    def lower(ranks: Floats) -> Floats:
+        return np.where(marked, ranks.min() - 1, ranks)
+
+    return scores._replace(ranks=lower(scores.ranks), broad_ranks=lower(scores.broad_ranks))
 
 
 def _mark_unrelated(scope: FileScope, scores: _Scores) -> Flags:

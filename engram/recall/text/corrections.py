@@ -137,7 +137,8 @@ def may_correct(text: str, earlier: str) -> bool:
         return bool(words)
     if any(word in _MARKERS or word.endswith("n't") for word in words) or has_back_reference(text):
         return True
-    if not set(hash_terms(words[1:])).isdisjoint(hash_terms(split_words(earlier[: 10 * CHARACTERS_MAX]))):
+    subject_length = 2 if list(map(strip_contractions, words[:2])) == ["the", "user"] else 1  # as agents write notes
+    if not set(hash_terms(words[subject_length:])).isdisjoint(hash_terms(split_words(earlier[: 10 * CHARACTERS_MAX]))):
         return True
     return is_foreign(text) and _may_correct_in_translation(text[:CHARACTERS_MAX])
 

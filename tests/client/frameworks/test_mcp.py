@@ -31,6 +31,7 @@ from engram_client.mcp.server import build_server
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import EMPTY_MEMORY_TEXT, LIST_HINT, MemoryTools
 from tests.client.frameworks.conversation import FACT, FOREIGN, TURNS
+from tests.client.older_node import serve_as_older_node
 from tests.client.six_facts import FACTS, JOB, MESSAGES, QUESTION
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 
@@ -242,7 +243,7 @@ async def test_recall_returns_only_what_matches(host: Client) -> None:
         assert await call(host, "recall", query=query) == f"Nothing fits, of 5 memories. {LIST_HINT}"
 
 
-async def test_the_best_comes_first_and_the_limit_counts_facts_too(host: Client) -> None:
+async def test_facts_come_first_and_the_limit_counts_them_too(host: Client) -> None:
     await call(host, "remember", text="Ann's boat needs new sails.")
     await call(host, "pin", fact="Ann's boat is moored in Kiel.")
     await call(host, "know", what="boat", value="Otter", replaces=True)
@@ -250,7 +251,7 @@ async def test_the_best_comes_first_and_the_limit_counts_facts_too(host: Client)
     sails = extract_texts(await call(host, "recall", query="Does the boat need sails?", limit=2))
     moored = extract_texts(await call(host, "recall", query="Where is the boat moored?", limit=1))
 
-    assert (sails[0], len(sails)) == ("Ann's boat needs new sails.", 2)
+    assert sails == ["Ann's boat is moored in Kiel.", "Ann's boat needs new sails."]
     assert moored == ["Ann's boat is moored in Kiel."]
 
 
@@ -299,6 +300,51 @@ async def test_a_time_range_is_listed_whatever_the_query(host: Client) -> None:
     assert sorted(extract_texts(vague)) == sorted(NOTES)
     assert extract_texts(exact)[:-1] == ["The user is allergic to penicillin."]
     assert exact.endswith("(Of that time, but no match for the query: the last 1.)")
+
+
+async def test_a_period_lists_all_conversations_page_by_page(host: Client, engram: Engram, user: str) -> None:
+    texts = [f"Is part {number} ready?" for number in range(6)]
+    for number in range(3):
+        chat = engram.session(f"{number} of {user}", user_id=user)
+        chat.add_all([("user", texts[2 * number]), ("assistant", texts[2 * number + 1])])
+    await call(host, "remember", text="Ann was in Porto.", about_time="2026-05-01")
+
+    first = await call(host, "recall", since="yesterday", limit=4)
+    rest = await call(host, "recall", since="yesterday", before=re.search(r'before="(.*)"', first)[1])
+
+    assert first.startswith("(Found 6 messages.)")
+    assert extract_texts(first) + extract_texts(rest) == texts
+    assert "more" not in rest
+
+
+async def test_a_correction_follows_what_it_corrects_and_is_no_guess(host: Client, engram: Engram, user: str) -> None:
+    exchange = ["Set the upload limit for avatars.", "The upload limit for avatars is now 5 MB.", "Actually make it 2."]
+    engram.session(f"other of {user}", user_id=user).add_all(zip(("user", "assistant", "user"), exchange, strict=True))
+    await call(host, "remember", text=NOTES[0])
+
+    reply = await call(host, "recall", query="What is the upload limit for avatars?")
+
+    assert extract_texts(reply) == [*exchange, NOTES[0]]
+    assert reply.endswith("the last 1.)")
+
+
+async def test_a_query_releases_no_secret_and_says_that_there_are_more(host: Client) -> None:
+    for text in ("The wifi password is Xk9-hunter2", "Is the wifi password long?"):
+        await call(host, "remember", text=text)
+
+    reply, first = [await call(host, "recall", query="wifi password", limit=limit) for limit in (8, 1)]
+
+    assert "user: The wifi password is [hidden]" in reply
+    assert ("There are more" in first, "There are more" in reply) == (True, False)
+
+
+async def test_an_older_node_is_searched_and_listed_without_look_ups(node: ServerProcess, user: str) -> None:
+    with serve_as_older_node(node.url) as url:
+        async with MemoryStorage(user, user, url=url) as home, Client(build_server(MemoryTools(home))) as host:
+            memory_id = extract_id(await call(host, "remember", text=NOTES[0]))
+            replies = [await call(host, "recall", **each) for each in ({"query": "penicillin"}, {"since": "yesterday"})]
+
+    assert list(map(extract_id, replies)) == [memory_id] * 2
 
 
 @pytest.mark.parametrize("text", ["It is what it is.", "42", NOTES[0]])

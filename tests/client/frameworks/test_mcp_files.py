@@ -51,7 +51,7 @@ async def test_passages_come_with_file_and_page_and_their_label_reads_the_page(n
 
     async with connect(node.url, user.user_id) as host:
         assert line in await call(host, "load_context", about=QUESTION)
-        assert (await call(host, "recall", query=QUESTION)).startswith(line)
+        assert (await call(host, "recall", query=QUESTION)).startswith(f"(Found no message, 2 passages.)\n{line}")
         assert (await call(host, "recall", id="[flat/lease, signed.pdf, page 3]")).strip() == line
         assert re.fullmatch(
             r"\[file:flat/lease, signed.pdf\] \S+ file: pdf, 3 pages, 1 without text", await call(host, "recall")
@@ -80,7 +80,7 @@ async def test_a_label_has_all_headings_and_still_reads_its_page(node: ServerPro
     user.add_file(b"# Children\n## Dose\nGive 100 mg. ![box](box.png)", name="leaflet.md")
 
     async with connect(node.url, user.user_id) as host:
-        assert (await call(host, "recall", query="dose for children")).startswith("[leaflet.md, Children > Dose] Give")
+        assert "\n[leaflet.md, Children > Dose] Give" in await call(host, "recall", query="dose for children")
         assert (await call(host, "recall", id="[lease.pdf, page 3, A > B]")).strip() == f"[lease.pdf, page 3] {CATS}"
         assert "(not read: pictures: 1)" in await call(host, "recall")
 

@@ -37,6 +37,11 @@ def test_whatever_may_correct_is_not_separate(text: str) -> None:
     assert not is_separate_statement(text, "I grow tomatoes.")
 
 
+def test_an_agents_notes_do_not_correct_each_other_by_their_subject_alone() -> None:
+    assert is_separate_statement("The user's car is a Golf.", "The user lives in Porto.")
+    assert not is_separate_statement("The user lives in Oslo.", "The user lives in Porto.")
+
+
 @pytest.mark.parametrize(
     ("correction", "near_miss"),
     [

@@ -806,6 +806,38 @@ export interface Login {
   key: string;
 }
 
+export interface LookUpBody {
+  query?: string | null;
+  exact?: string | null;
+  speaker?: string | null;
+  since?: string | null;
+  until?: string | null;
+  brief?: boolean | null;
+  read?: string | null;
+  offset?: number | null;
+  agent_id?: string | null;
+  other_agent_ids?: string[] | null;
+  max_tokens?: number | null;
+  limit?: number | null;
+  recall?: "broad" | "full" | "strict" | null;
+  private?: "always" | "never" | "when_asked" | null;
+  files?: "always" | "off" | "relevant" | null;
+  profile?: boolean | null;
+  now?: string | null;
+  time_zone?: string | null;
+}
+
+export interface LookUpResult {
+  text: string;
+  tokens: number;
+  message_count: number | null;
+  passage_count: number | null;
+  items: Item[];
+  next_offset: number | null;
+  index: number;
+  degraded?: boolean;
+}
+
 export interface LookUpView {
   message_id: string;
   call_id: string;
@@ -1179,10 +1211,12 @@ export interface RecallList {
 export interface RecallView {
   request_id: string;
   at: string;
-  kind: "context" | "search";
+  kind: "context" | "look_up" | "search";
   session_id: string | null;
   query: string | null;
   meant: string | null;
+  question_id?: string | null;
+  look_up_count?: number;
   parameters: Record<string, string | number | boolean | null>;
   json_parameters?: string[];
   index: number;

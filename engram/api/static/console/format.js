@@ -183,6 +183,28 @@ export function formatDateTime(time) {
  * @param {unknown} input
  */
 export function describeToolCall(name, input) {
+  const argumentsText = listArguments(input).map(
+    ([key, text]) => /^\d|^(true|false)$/.test(text) ? `${key.replaceAll("_", " ")} ${text}` : text,
+  ).join(", ");
+  return { action: name.replaceAll(/[_-]+/g, " ").replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase(), argumentsText };
+}
+
+/**
+ * Name the arguments of a look-up. A strict tool gets all of them, so the unused ones are left out.
+ *
+ * @param {unknown} input
+ */
+export function describeLookUp(input) {
+  const used = listArguments(input).filter(([key, text]) => !["brief false", "offset 0"].includes(`${key} ${text}`));
+  return used.map(([key, text]) => key ? `${key}: ${text}` : text).join(", ");
+}
+
+/**
+ * Return the names and texts of the arguments that have a value.
+ *
+ * @param {unknown} input
+ */
+function listArguments(input) {
   let parsed = input;
   try {
     parsed = typeof input === "string" ? JSON.parse(input) : input;
@@ -191,11 +213,7 @@ export function describeToolCall(name, input) {
   }
   /** @type {[string, unknown][]} */
   const values = parsed && typeof parsed === "object" ? Object.entries(parsed) : [["", parsed]];
-  const argumentsText = values.filter(([, value]) => value !== null && value !== "" && value !== undefined).map(
-    ([key, value]) => {
-      const text = typeof value === "object" ? JSON.stringify(value) : String(value);
-      return /^\d|^(true|false)$/.test(text) ? `${key.replaceAll("_", " ")} ${text}` : text;
-    },
-  ).join(", ");
-  return { action: name.replaceAll(/[_-]+/g, " ").replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase(), argumentsText };
+  return values.filter(([, value]) => value !== null && value !== "" && value !== undefined).map(
+    ([key, value]) => [key, typeof value === "object" ? JSON.stringify(value) : String(value)],
+  );
 }

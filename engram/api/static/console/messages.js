@@ -8,7 +8,15 @@ import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
 import { renderPrivateLabel } from "./private_messages.js";
 import { linkTo } from "./router.js";
-import { describeToolCall, formatCount, formatDateTime, formatDay, formatNumber, formatTime } from "./format.js";
+import {
+  describeLookUp,
+  describeToolCall,
+  formatCount,
+  formatDateTime,
+  formatDay,
+  formatNumber,
+  formatTime,
+} from "./format.js";
 
 /** @import { MessageView, SessionView } from "./answers.d.ts" */
 /** @typedef {{ kind: "fact" | "summary" | "deletion", index: number, text?: string }} Note An event to show between messages. */
@@ -248,7 +256,7 @@ function renderToolCall(call, callMessage, resultMessage) {
         renderPrivateLabel(callMessage, resultMessage),
         h("b", {}, userText(action)),
         " ",
-        userText(argumentsText, "told"),
+        userText(isLookUp ? describeLookUp(call.input) : argumentsText, "told"),
       ),
       h(
         "span",

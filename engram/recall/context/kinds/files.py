@@ -246,9 +246,14 @@ def _format_prefix(piece: _PassagePiece) -> str:
     return format_passage_prefix(piece.chosen.passage, has_reference=piece.has_reference)
 
 
+def format_passage_reference(passage: Passage) -> str:
+    """Return the name of a passage's file, with its number there."""
+    return f"{passage.file}#{passage.line_id.rpartition('-')[2]}"
+
+
 def format_passage_prefix(passage: Passage, *, has_reference: bool) -> str:
-    """Return where a passage is from. Its reference is the name of its file, with its number there."""
-    name = f"{passage.file}#{passage.line_id.rpartition('-')[2]}" if has_reference else passage.file
+    """Return where a passage is from."""
+    name = format_passage_reference(passage) if has_reference else passage.file
     parts = [name, f"page {passage.page}" if passage.page else "", " > ".join(passage.headings)]
     source = ", ".join(filter(None, parts))
     return f"- [{' '.join(source.split())}] "  # a name may have line breaks that are no control characters

@@ -58,7 +58,9 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     headings: (
         Annotated[Sequence[str], Meta(description="for a passage: all headings above it, the outermost first")] | None
     ) = None
-    text: Annotated[str, Meta(description="for a passage: its text")] | None = None
+    text: (
+        Annotated[str, Meta(description="for a passage, and for a message of a look-up by itself: its text")] | None
+    ) = None
     user_id: Annotated[str, Meta(description="for a passage: the user who has the file")] | None = None
     agent_id: Annotated[str, Meta(description="for a passage: the agent that has the file")] | None = None
     guess: Annotated[

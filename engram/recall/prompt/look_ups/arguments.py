@@ -7,15 +7,18 @@ from contextlib import suppress
 from datetime import date
 from typing import Final, NamedTuple
 
-from engram.projections.primary.text_scan import list_variants, needs_word_start
+from engram.projections.primary.text_scan import compile_exact
 from engram.recall.prompt.look_ups.definition import PARAMETERS
 
 TEXT_CHARACTERS_MAX: Final = 1_000
 EXACT_CHARACTERS_MAX: Final = 200
 QUOTED_CHARACTERS: Final = 40
 
+ANY_SPEAKER: Final = "any"
+FILE_SPEAKER: Final = "file"
+
 _NO_VALUE: Final = frozenset({"", "null", "none"})
-_ANY_SPEAKER: Final = frozenset({"any", "all", "both"})
+_WORDS_FOR_ANY: Final = frozenset({"all", "both"})
 _DAY: Final = re.compile(r"(\d{4})(?:-(\d\d?)(?:-(\d\d?)(?:[T ].*+)?)?)?")
 _COUNT: Final = re.compile(r"(\d{1,9})(?:\.0)?")
 
@@ -35,6 +38,8 @@ class LookUp(NamedTuple):
     brief: bool = False
     read: str = ""
     offset: int = 0
+    chat: int | None = None
+    """The key of the session that is listed, once `read` is known to name one."""
 
     @property
     def is_list(self) -> bool:
@@ -54,8 +59,29 @@ class LookUp(NamedTuple):
     @property
     def pattern(self) -> re.Pattern[str]:
         """Finds `exact`; without that, it matches any text."""
-        start = "(?<![A-Za-z])" if needs_word_start(self.exact) else ""
-        return re.compile(start + "".join(f"[{re.escape(list_variants(each))}]" for each in self.exact))
+        return compile_exact(self.exact)
+
+    @property
+    def has_days(self) -> bool:
+        """Whether it is limited to a period."""
+        return bool(self.since or self.until)
+
+    @property
+    def has_hours(self) -> bool:
+        """Whether each line gets its time of day: it reads, or is limited to one or two days."""
+        if self.since and self.until:
+            return (self.until - self.since).days <= 1
+        return bool(self.read or self.chat)
+
+    @property
+    def is_oldest_first(self) -> bool:
+        """Whether it reads on from a beginning. Otherwise the newest come first, since they may replace the others."""
+        return self.is_list and bool(self.since or self.chat)
+
+    @property
+    def is_only_for_files(self) -> bool:
+        """Whether it needs nothing but passages, given that it reads no message."""
+        return bool(self.read) or self.speaker == FILE_SPEAKER
 
 
 def parse_look_up(arguments: Mapping[str, object]) -> LookUp:
@@ -85,7 +111,7 @@ def parse_look_up(arguments: Mapping[str, object]) -> LookUp:
     return LookUp(
         query=texts["query"],
         exact=texts["query"][:EXACT_CHARACTERS_MAX] if arguments.get("exact") is True else texts["exact"],
-        speaker="" if speaker in _ANY_SPEAKER else speaker,
+        speaker=ANY_SPEAKER if speaker in _WORDS_FOR_ANY else speaker,
         since=since,
         until=until,
         brief=texts["brief"].lower() in {"true", "yes", "1"},

@@ -21,11 +21,14 @@ DESCRIPTION: Final = (
 PARAMETERS: Final[dict[str, Message]] = {
     "query": {"type": "string", "description": "One subject, in words that the user may have used. Empty: list all."},
     "exact": {"type": "string", "description": "Text that must occur, such as a name or $."},
-    "speaker": {"type": "string", "description": "user, assistant, tool, file, or a name."},
+    "speaker": {"type": "string", "description": "user, assistant, tool, file, any, or a name."},
     "since": {"type": "string", "description": "First day on which it was said, YYYY-MM-DD."},
     "until": {"type": "string", "description": "Last day."},
     "brief": {"type": "boolean", "description": "Many short lines, for an overview or an order of events."},
-    "read": {"type": "string", "description": "A reference such as #41:3, #12 or a.pdf#2, to read it in full."},
+    "read": {
+        "type": "string",
+        "description": "A reference such as #41:3, #12 or a.pdf#2, to read it in full. #41:* is a chat.",
+    },
     "offset": {"type": "integer", "description": "0, or as a result says."},
 }
 

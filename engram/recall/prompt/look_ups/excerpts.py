@@ -1,5 +1,6 @@
 """Cuts a text to the places that a look-up is about, between words and never within a value. Pure."""
 
+import re
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -8,6 +9,9 @@ from msgspec.structs import replace
 from engram.recall.context.layout.truncation import SHORT_OMISSION_MARK
 from engram.recall.search_types import SearchHit
 from engram.recall.text.values import find_split_value
+
+BRIEF_CHARACTERS: Final = 180
+LEAST_CHARACTERS: Final = 50
 
 WORD_CHARACTERS_MAX: Final = 24
 CHARACTERS_PER_TOKEN_MAX: Final = 16
@@ -28,6 +32,22 @@ def cut_around(text: str, positions: Sequence[int], length: int) -> str:
         pieces.append(text[end:stop].rstrip())
         end += len(pieces[-1])
     return "".join(pieces).strip() + (f" {SHORT_OMISSION_MARK}" if text[end:].strip() else "")
+
+
+def cut_to_occurrences(text: str, pattern: re.Pattern[str], length: int, room: int, reference: str) -> str:
+    """Return the places that have a pattern, in `length` characters, or up to `room` if they are many.
+
+    If some do not fit, it ends with their number, and with the reference that reads them.
+    """
+    found = [match.span() for match in pattern.finditer(text)]
+    spans = found[: max(room // LEAST_CHARACTERS, 1)]
+    share = max(length // len(spans), min(room // len(spans), BRIEF_CHARACTERS))
+    share = max(share, 2 * (spans[0][1] - spans[0][0] + WORD_CHARACTERS_MAX))
+    excerpt = cut_around(text, [start for start, _ in spans], share)
+    if excerpt == text.strip():
+        return text
+    missing_count = len(found) - len(pattern.findall(excerpt.replace(SHORT_OMISSION_MARK, "\0")))
+    return f"{excerpt} ({missing_count} more in this text: read {reference})" if missing_count > 0 else excerpt
 
 
 def shorten_hit(hit: SearchHit, excerpt: str, count_tokens: Callable[[str], int]) -> SearchHit:

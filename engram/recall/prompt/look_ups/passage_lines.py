@@ -1,6 +1,7 @@
 """Finds the passages of files that a look-up asks for, admits them, and writes them into its result. Pure."""
 
 from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, date
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -8,16 +9,18 @@ from msgspec.structs import replace
 from engram.files.names import normalize_name
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.admission.stage import Admission
-from engram.recall.context.kinds.files import build_passage_item, format_passage_prefix
+from engram.recall.context.kinds.files import build_passage_item, format_passage_prefix, format_passage_reference
 from engram.recall.context.layout.passage_extraction import PassageFinder
-from engram.recall.files.selection import FileScope, PassageSelection
+from engram.recall.context.layout.response_items import Item
+from engram.recall.files.selection import CANDIDATES, ChosenPassage, FileScope, PassageSelection, mark_dates
+from engram.recall.prompt.look_ups import notes
 from engram.recall.prompt.look_ups.arguments import LookUp
-from engram.recall.prompt.look_ups.excerpts import cut_around
-from engram.recall.prompt.look_ups.message_lines import BRIEF_CHARACTERS, NO_ROOM
+from engram.recall.prompt.look_ups.excerpts import BRIEF_CHARACTERS, cut_around, cut_to_occurrences
 from engram.recall.prompt.look_ups.page import Page
+from engram.recall.prompt.look_ups.selection import COUNTED_MAX
 from engram.recall.search_types import Passage
-
-FILE_SPEAKER: Final = "file"
+from engram.recall.text.date_parsing import TimeSpan
+from engram.util.time_zones import find_day_end_ms, find_day_start_ms
 
 DOUBTFUL_MAX: Final = 1
 """Guessed passages beside messages, unless a model finds the files related to the query."""
@@ -30,30 +33,74 @@ class OwnedPassage(NamedTuple):
     passage: Passage
 
 
-def asks_only_for_files(look_up: LookUp) -> bool:
-    """Return whether a look-up that reads no message needs nothing but passages."""
-    return bool(look_up.read) or look_up.speaker == FILE_SPEAKER
+class FoundPassages(NamedTuple):
+    """What the files have for a look-up, before admission."""
+
+    matches: Sequence[OwnedPassage] = ()
+    guesses: Sequence[OwnedPassage] = ()
+    is_counted: bool = True
+    """False: there may be further matches, or too many for admission to read them all."""
+    note: str = ""
+    """How the days of the look-up apply."""
+    degraded: bool = False
 
 
-def list_ranked(selection: PassageSelection, look_up: LookUp, *, has_guesses: bool) -> list[OwnedPassage]:
-    """Return those for a query, the best first."""
-    chosen = [each for each in selection.passages if has_guesses or not each.is_guess]
-    if look_up.speaker != FILE_SPEAKER and selection.relevance != "related":
-        chosen = [each for rank, each in enumerate(chosen) if rank < DOUBTFUL_MAX or not each.is_guess]
-    return [OwnedPassage(each.session, each.passage) for each in chosen]
+def find_days(look_up: LookUp) -> TimeSpan | None:
+    """Return the period of a look-up as the dates of files have it."""
+    if not look_up.has_days:
+        return None
+    return TimeSpan(find_day_start_ms(look_up.since or date.min, UTC), find_day_end_ms(look_up.until or date.max, UTC))
 
 
-def list_unranked(scope: FileScope, look_up: LookUp) -> list[OwnedPassage]:
-    """Return those that are to be read, or those with the exact words; for a list, the first of each file."""
+def list_ranked(selection: PassageSelection, look_up: LookUp, *, has_guesses: bool) -> FoundPassages:
+    """Return those for a query, the best first. A look-up in the files alone always gets guesses."""
+    matches = [each for each in selection.passages if not each.is_guess]
+    guesses = [each for each in selection.passages if each.is_guess]
+    if look_up.is_only_for_files:
+        guesses += selection.unrelated
+    elif not has_guesses:
+        guesses = []
+    elif selection.relevance != "related":
+        guesses = guesses[: max(DOUBTFUL_MAX - len(matches), 0)]
+    has_undated = look_up.has_days and not all(map(_is_dated, [*matches, *guesses]))
+    return FoundPassages(
+        [OwnedPassage(each.session, each.passage) for each in matches],
+        [OwnedPassage(each.session, each.passage) for each in guesses],
+        is_counted=selection.lists_files or len(matches) < CANDIDATES,
+        note=notes.UNDATED_PASSAGES if has_undated else "",
+        degraded=selection.degraded,
+    )
+
+
+def list_unranked(scope: FileScope, look_up: LookUp) -> FoundPassages:
+    """Return those that are to be read, those with the exact words, or those of a list."""
     if look_up.read:
-        return _list_referenced(scope, look_up.read)
+        return FoundPassages(_list_referenced(scope, look_up.read), degraded=scope.degraded)
+    dates = mark_dates(scope, find_days(look_up))
     pattern = look_up.pattern
-    return [
-        OwnedPassage(session, passage)
-        for session, passages in _iter_files(scope)
-        for passage in (passages if look_up.exact else passages[:1])
-        if pattern.search(passage.text)
-    ]
+    numbered = ((session, each) for session, passages in _iter_files(scope) for each in enumerate(passages))
+    dated: list[OwnedPassage] = []
+    undated: list[OwnedPassage] = []
+    for (session, (number, passage)), is_within, is_outside in zip(numbered, *dates, strict=True):
+        if is_outside or not pattern.search(passage.text):
+            continue
+        if is_within:
+            dated.append(OwnedPassage(session, passage))
+        elif look_up.exact or number == 0:  # a list has only the beginning of each file
+            undated.append(OwnedPassage(session, passage))
+    if undated and look_up.is_list and not look_up.is_only_for_files:
+        return FoundPassages(dated, note=notes.UNDATED_NOT_LISTED, degraded=scope.degraded)
+    return FoundPassages(
+        [*dated, *undated],
+        is_counted=look_up.is_list or len(dated) + len(undated) <= COUNTED_MAX,
+        note=notes.UNDATED_PASSAGES if undated and look_up.has_days else "",
+        degraded=scope.degraded,
+    )
+
+
+def _is_dated(chosen: ChosenPassage) -> bool:
+    number = int(chosen.passage.line_id.rpartition("-")[2])
+    return any(number in numbers for numbers, _ in chosen.details.dates)
 
 
 def _list_referenced(scope: FileScope, reference: str) -> list[OwnedPassage]:
@@ -79,43 +126,95 @@ def _iter_files(scope: FileScope) -> Iterator[tuple[SessionRow, Sequence[Passage
         yield from ((session, block.passages[span.start : span.stop]) for span in block.file_spans.values() if span)
 
 
-def write_passages(
-    found: Sequence[OwnedPassage], look_up: LookUp, page: Page, admission: Admission, count_tokens: Callable[[str], int]
-) -> None:
-    """Write the first that fit, and say whether there are more. Beside messages they get half of the room."""
-    is_alone = asks_only_for_files(look_up)
-    reserved_tokens = 0 if is_alone else page.free_tokens // 2
-    pattern = look_up.pattern
-    finder = PassageFinder(look_up.query)
-    written_count = shown_count = 0
-    rest = "No more passages for these words." if look_up.is_ranked else "No more passages."
-    for position, (session, passage) in enumerate(found[look_up.offset :], look_up.offset):
-        admitted = admission.admit_unasked_passage(passage)
-        match = None if admitted is None else pattern.search(admitted)
-        if admitted is None or match is None:
-            continue
-        if (passage.log_index, passage.line_id) in page.shown.passages:
-            shown_count += 1
-            continue
-        text = admitted
-        if look_up.brief or look_up.is_list:
-            start = match.start() if look_up.exact else finder.locate_words(text, BRIEF_CHARACTERS)
-            text = cut_around(text, [start], BRIEF_CHARACTERS)
-        tokens = count_tokens(text)
-        item = replace(
+class PassageWriter:
+    """Writes the passages of one result. Beside messages they get half of its room."""
+
+    def __init__(self, look_up: LookUp, page: Page, admission: Admission, count_tokens: Callable[[str], int]) -> None:
+        self._look_up = look_up
+        self._page = page
+        self._admission = admission
+        self._count_tokens = count_tokens
+        self._pattern = look_up.pattern
+        self._finder = PassageFinder(look_up.query)
+        self._reserved_tokens = 0 if look_up.is_only_for_files else page.free_tokens // 2
+
+    def admit_matches(self, found: FoundPassages) -> Sequence[OwnedPassage]:
+        """Return the matches without those that have the exact words only inside a mask."""
+        if not (self._look_up.exact and found.is_counted):
+            return found.matches
+        return [each for each in found.matches if self._admit(each.passage) is not None]
+
+    def write_matches(self, matches: Sequence[OwnedPassage], reserved_places: int) -> bool:
+        """Write those from the offset on that fit, and return whether these were all."""
+        look_up, page = self._look_up, self._page
+        written_count = shown_count = 0
+        rest = ""
+        for position, each in enumerate(matches[look_up.offset :], look_up.offset):
+            text = self._admit(each.passage)
+            if text is None:
+                continue
+            if self._is_shown(each.passage):
+                shown_count += 1
+            elif page.free_places > reserved_places and self._add(self._build_item(each, text), each.passage):
+                written_count += 1
+            else:
+                rest = self._describe_rest(position, written_count)
+                break
+        if shown_count:
+            note = f"Not repeated: {shown_count} of the passages."
+            page.reserve(note)
+            page.note_shown(note, f"{shown_count} of the passages")
+        if rest:
+            page.reserve(rest)
+            page.notes.append(rest)
+        return not rest
+
+    def write_guesses(self, guesses: Sequence[OwnedPassage], reserved_places: int) -> None:
+        """Write the first that fit."""
+        for each in guesses:
+            text = self._admit(each.passage)
+            if text is None or self._is_shown(each.passage):
+                continue
+            if self._page.free_places <= reserved_places:
+                return
+            if not self._add(replace(self._build_item(each, text), guess=True), each.passage):
+                return
+
+    def _admit(self, passage: Passage) -> str | None:
+        text = self._admission.admit_unasked_passage(passage)
+        return text if text is not None and self._pattern.search(text) else None
+
+    def _is_shown(self, passage: Passage) -> bool:
+        return (passage.log_index, passage.line_id) in self._page.shown.passages
+
+    def _add(self, item: Item, passage: Passage) -> bool:
+        prefix = format_passage_prefix(passage, has_reference=True)
+        is_added = self._page.add_passage(prefix, item, self._reserved_tokens)
+        self._page.free_places -= is_added
+        return is_added
+
+    def _describe_rest(self, position: int, written_count: int) -> str:
+        if self._look_up.is_only_for_files:
+            if self._page.free_places and not written_count:
+                return notes.NO_ROOM
+            self._page.next_offset = position
+        return notes.describe_more_passages(position, self._look_up)
+
+    def _build_item(self, found: OwnedPassage, admitted: str) -> Item:
+        session, passage = found
+        text = self._cut(admitted, passage)
+        tokens = self._count_tokens(text)
+        return replace(
             build_passage_item(session, passage, text),
             tokens=tokens,
             masked=admitted != passage.text,
             left_out_tokens=None if text == admitted else max(passage.tokens - tokens, 1),
         )
-        if not page.add_passage(format_passage_prefix(passage, has_reference=True), item, reserved_tokens):
-            fields = f"offset={position}" if is_alone else f'speaker="{FILE_SPEAKER}"'
-            rest = NO_ROOM if is_alone and not written_count else f"More passages: repeat the call with {fields}."
-            break
-        written_count += 1
-    else:
-        if not (written_count or shown_count):
-            rest = "No passage matches." if is_alone else ""
-    if shown_count:
-        page.note_shown(f"Not repeated: {shown_count} of the passages.", f"{shown_count} of the passages")
-    page.notes += filter(None, [rest])
+
+    def _cut(self, text: str, passage: Passage) -> str:
+        if not (self._look_up.brief or self._look_up.is_list):
+            return text
+        if self._look_up.exact:
+            reference = format_passage_reference(passage)
+            return cut_to_occurrences(text, self._pattern, BRIEF_CHARACTERS, BRIEF_CHARACTERS, reference)
+        return cut_around(text, [self._finder.locate_words(text, BRIEF_CHARACTERS)], BRIEF_CHARACTERS)

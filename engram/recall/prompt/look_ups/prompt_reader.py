@@ -1,7 +1,7 @@
 """Reads a prompt that offers `search_memory`, and answers the calls in it.
 
-A result is a function of the log up to its call, less what was erased. It is cached until anything is erased, and never
-stored.
+A result is a function of the log up to its call, less what was erased. It is cached until one of its sessions loses
+something, and never stored.
 """
 
 import sys
@@ -29,7 +29,7 @@ from engram.recall.prompt.chat.turns import ChatTurnReader
 from engram.recall.prompt.look_ups.arguments import LookUp
 from engram.recall.prompt.look_ups.definition import define_tool
 from engram.recall.prompt.look_ups.page import Result, Shown
-from engram.recall.prompt.look_ups.reader import LookUpSource, read_result
+from engram.recall.prompt.look_ups.reader import LookUpSource, choose_size, read_result
 from engram.recall.prompt.look_ups.room import TurnResults
 from engram.recall.prompt.look_ups.steps import (
     NOT_KEPT,
@@ -155,7 +155,9 @@ class _ToolPromptReader:
                 stale_count = end
         if steps[-1].look_ups and not any(result.degraded for result in results.own.values()):
             key = self._build_key(draft, draft.recalled.inputs.request, max(each.log_index for each in draft.stored))
-            self._cache.put(key, results.own, sum(map(_estimate_bytes, results.own.values())))
+            own = results.own.values()
+            session_keys = {draft.stored[-1].session_key}.union(*(result.session_keys for result in own))
+            self._cache.put(key, results.own, session_keys, sum(map(_estimate_bytes, own)))
         return _Answers(results.own, results.earlier, stale_count)
 
     async def _read_earlier_results(self, draft: PromptDraft) -> Mapping[CallKey, Result]:
@@ -187,6 +189,7 @@ class _ToolPromptReader:
         self, draft: PromptDraft, call: LookUpCall, look_up: LookUp, shown: Shown, tokens_max: int
     ) -> Result:
         turns, message = self._turns, call.message
+        tokens_max = min(tokens_max, choose_size(look_up, self._request.max_tokens))
         key = (
             self._build_key(draft, draft.recalled.inputs.request, message.log_index),
             call.key,
@@ -207,7 +210,7 @@ class _ToolPromptReader:
             log_analysis_failure("the look-up fails", error, message_id=message.message_id, log_index=message.log_index)
             return FAILED
         if not result.degraded:
-            self._cache.put(key, result, _estimate_bytes(result))
+            self._cache.put(key, result, result.session_keys, _estimate_bytes(result))
         return result
 
     def _build_key(self, draft: PromptDraft, request: ContextRequest, log_index: int) -> Hashable:
@@ -266,4 +269,6 @@ def _build_view(look_up: LookUpCall, result: Result) -> LookUpView:
 
 
 def _estimate_bytes(result: Result) -> int:
-    return MESSAGE_BYTES * (1 + len(result.items)) + 2 * sys.getsizeof(result.text) + sys.getsizeof(result.later_text)
+    return (
+        MESSAGE_BYTES * (1 + 2 * len(result.items)) + 2 * sys.getsizeof(result.text) + sys.getsizeof(result.later_text)
+    )

@@ -11,7 +11,7 @@ from typing import Final
 
 from engram.recall.prompt.look_ups.arguments import ArgumentError, LookUp, parse_look_up
 from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
-from engram.recall.prompt.look_ups.message_lines import NO_ROOM
+from engram.recall.prompt.look_ups.notes import NO_ROOM
 from engram.recall.prompt.look_ups.page import Result, Shown
 from engram.recall.prompt.look_ups.steps import CallKey, LookUpCall, ModelStep
 
@@ -98,7 +98,7 @@ class TurnResults:
                 return Result(REPEAT_NOTICE, 0)
             shown = reduce(Shown.union, (each.shown for each in self.own.values()), shown)
             result = await self._read(call, look_up, shown, share)
-            if result.tokens <= free_tokens and not result.text.endswith(NO_ROOM):
+            if result.tokens <= free_tokens and NO_ROOM not in result.text:
                 self._answered[look_up] = call
         return result if result.tokens <= free_tokens else Result(NO_ROOM, 0)
 

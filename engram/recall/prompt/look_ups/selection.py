@@ -1,10 +1,9 @@
 """Selects the messages of a look-up from the indexes, before any text is read. Pure."""
 
-from collections.abc import Collection, Container, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import tzinfo
-from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -16,153 +15,164 @@ from engram.recall.context.selection.guess_ranking import (
     USER_CHARACTERS,
     add_neighbours,
     mark_eligible_rows,
-    rank_guesses,
 )
 from engram.recall.context.selection.memory_selection import READ_TERMS_MAX
-from engram.recall.context.selection.relevance import find_relevant_matches
 from engram.recall.index.session import IS_PRIVATE, IS_UNREADABLE, OFF_THE_RECORD
-from engram.recall.prompt.look_ups.arguments import LookUp
-from engram.recall.ranking.candidates import Candidate, RankedCandidates, RecallReason, SelectedRow, Selection
-from engram.recall.ranking.rank import Booleans, Numbers, top_k_positions
-from engram.recall.ranking.relevance_score import compute_shared_rarity, compute_speaker_penalties
+from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, LookUp
+from engram.recall.ranking.candidates import RankedCandidates, RecallReason, SelectedRow, Selection
+from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows
+from engram.recall.ranking.relevance_score import compute_speaker_penalties, mark_matching_rows
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.text.query_cues import identify_speaker
 from engram.util.time_zones import find_day_end_ms, find_day_start_ms
 
-RANKED_MAX: Final = 1_000
-"""A query has at most so many matches."""
+COUNTED_MAX: Final = 5_000
+COUNTED_TERMS_MAX: Final = 1_000_000
+"""A match counts only once admission has read it. Beyond these, only a page is read, and the result has no count."""
 
-GUESS_TOKENS: Final = 8_000
-"""Guesses follow the matches, enough for a few results."""
+PAGE_ROWS: Final = 200
 
-NEIGHBOURS: Final = (0, 1, -1, 2)
-"""A message is read with these, in the order in which they get room."""
+NEWEST_MATCHES: Final = 3
+"""So many follow the best match of a query, since one of them may replace all the others."""
+
+GUESS_ROWS: Final = 60
+"""More than a result has room for: the model may have some, and admission withholds others."""
+
+NEIGHBOURS: Final = (1, -1, 2)
+"""A message is read with its answer and with these, in the order in which they get room."""
 
 GOLDEN_RATIO: Final = (1 + 5**0.5) / 2
 
 
-@dataclass
-class Ranking:
-    """All messages that a look-up finds: the matches, and then any guesses. An offset is a position in it."""
+class Window(NamedTuple):
+    """The matches that are read, of too many. An offset is a position among all."""
 
-    match_count: int = 0
-    positions: dict[MessageKey, int] = field(default_factory=dict)
-    """Of those that are read."""
-    shown: dict[MessageKey, int] = field(default_factory=dict)
-    """Of the matches that the model has."""
-    end: int = 0
-    """The position from which on none is read."""
-    has_speaker: bool = True
-
-    def count_unread(self, written: Container[MessageKey]) -> int:
-        """Return how many matches follow `end`, less those that the model has, or gets beside another."""
-        known = {*self.shown.values(), *(position for key, position in self.positions.items() if key in written)}
-        unread = range(self.end, self.match_count)
-        return len(unread) - sum(position in unread for position in known)
+    positions: Mapping[MessageKey, int]
+    next_offset: int | None
+    """None: it has the last match."""
 
 
 @dataclass
 class SearchSelector:
-    """Selects the messages of a search or a list, and records their `ranking`."""
+    """Selects the messages of a search or a list."""
 
     look_up: LookUp
     own_sessions: Collection[int]
-    shown: Collection[MessageKey]
     ignored: Collection[MessageKey]
     """Neither shown nor counted."""
     with_exact: Collection[MessageKey]
     time_zone: tzinfo
-    count: int
     has_guesses: bool
     shows_private: bool
-    ranking: Ranking = field(default_factory=Ranking)
+    window: Window | None = None
+    """Set by `select`, unless that has returned all matches."""
+    has_speaker: bool = False
+    """Set by `select`: whether the speaker has said anything."""
 
     def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
-        """Return the rows to read."""
+        """Return the rows to read, in the order of the pages."""
         timeline = candidates.timeline
         hidden = IS_UNREADABLE | OFF_THE_RECORD | (0 if self.shows_private else IS_PRIVATE)
         is_visible = timeline.session_mask(self.own_sessions) & (timeline.frame.exchange_flags & hidden == 0)
         is_visible &= ~_mark(timeline, self.ignored)
         by_speaker = is_visible & self._mark_speaker(timeline)
-        rows, match_count = self._rank(candidates, by_speaker & self._mark_filtered(timeline))
-        is_shown = _mark(timeline, self.shown)[rows]
-        unseen = np.flatnonzero(~is_shown)
-        unseen = unseen[unseen >= self.look_up.offset]
-        read_count = 1 + int(timeline.term_counts[rows[unseen[: self.count]]].cumsum().searchsorted(READ_TERMS_MAX))
-        read = unseen[:read_count]
-        matches = rows[read[read < match_count]].tolist()
-        selection = _propose(matches, rows[read[read >= match_count]].tolist(), timeline, is_visible)
-        proposed = np.flatnonzero(np.isin(rows, [each.row for each in selection.flatten()]))
-        self.ranking = Ranking(
-            match_count=match_count,
-            positions=_locate(rows, proposed, timeline),
-            shown=_locate(rows, np.flatnonzero(is_shown[:match_count]), timeline),
-            end=int(next(islice(unseen, read_count, None), len(rows))),
-            has_speaker=bool(by_speaker.any()),
-        )
-        return selection
+        self.has_speaker = bool(by_speaker.any())
+        is_eligible = by_speaker & self._mark_filtered(timeline)
+        rows = np.flatnonzero(is_eligible)
+        matches = self._rank(candidates, rows) if self.look_up.query else self._order_by_time(timeline, rows)
+        guesses = self._guess(candidates, is_eligible, matches)
+        if len(matches) > COUNTED_MAX or timeline.term_counts[matches].sum() > COUNTED_TERMS_MAX:
+            matches = self._take_window(timeline, matches)
+        return _propose(matches.tolist(), guesses, timeline, is_visible)
 
     def _mark_speaker(self, timeline: Timeline) -> Booleans:
         frame = timeline.frame
-        match self.look_up.speaker or ("user" if self.look_up.is_list else ""):
-            case "":
-                return np.ones_like(timeline.by_user)
-            case "user":
-                return timeline.by_user
-            case "assistant":
-                return frame.by_assistant | frame.has_call
-            case "tool":
-                return frame.has_call | ~(timeline.by_user | frame.by_assistant)
-            case name:
-                return timeline.speaker_mask(identify_speaker(name, "", "user"))
+        speaker = self.look_up.speaker or ("user" if self.look_up.is_list else ANY_SPEAKER)
+        if speaker == ANY_SPEAKER:
+            return np.ones_like(timeline.by_user)
+        if speaker == "user":
+            return timeline.by_user
+        if speaker == "assistant":
+            return frame.by_assistant | frame.has_call
+        if speaker == "tool":
+            return frame.has_call | ~(timeline.by_user | frame.by_assistant)
+        return timeline.speaker_mask(identify_speaker(speaker, "", "user"))
 
     def _mark_filtered(self, timeline: Timeline) -> Booleans:
         look_up = self.look_up
         marked = _mark(timeline, self.with_exact) if look_up.exact else np.ones_like(timeline.by_user)
+        if look_up.chat:
+            marked &= timeline.session_mask([look_up.chat])
         if look_up.since:
             marked &= timeline.frame.whens_ms >= find_day_start_ms(look_up.since, self.time_zone)
         if look_up.until:
             marked &= timeline.frame.whens_ms < find_day_end_ms(look_up.until, self.time_zone)
         return marked
 
-    def _rank(self, candidates: RankedCandidates, is_eligible: Booleans) -> tuple[Numbers, int]:
-        """Return the rows in their order, and how many of them match. Repeats stay, since a total needs them."""
-        rows = np.flatnonzero(is_eligible)
-        if not (self.look_up.query and len(rows)):
-            oldest_first = rows[candidates.timeline.frame.whens_ms[rows].argsort(kind="stable")]
-            if self.look_up.is_overview:
-                return _spread(oldest_first, candidates.timeline), len(rows)
-            return oldest_first if self.look_up.since else oldest_first[::-1], len(rows)
-        scope, query = candidates.scope, candidates.query
-        if not self.look_up.exact:
-            rows = rows[top_k_positions(scope.scores[rows], RANKED_MAX)]
-        fits = candidates.fits.compute(rows)
-        if self.look_up.speaker in {"", "user"}:
-            fits -= compute_speaker_penalties(scope, query, rows)
+    def _order_by_time(self, timeline: Timeline, rows: Numbers) -> Numbers:
+        oldest_first = _sort_by_time(timeline, rows)
+        if self.look_up.is_overview:
+            return _spread(oldest_first, timeline)
+        return oldest_first if self.look_up.is_oldest_first else oldest_first[::-1]
+
+    def _rank(self, candidates: RankedCandidates, rows: Numbers) -> Numbers:
+        """Return the matches of a query. Repeats stay, since a total needs them."""
+        timeline = candidates.timeline
+        fits = self._compute_fits(candidates, rows)
         order = np.argsort(-fits, kind="stable")
-        if self.look_up.exact:
-            return rows[order], len(rows)
-        columns = rows, fits, np.zeros(len(rows), np.bool_), compute_shared_rarity(scope, query)[rows]
-        ranked = list(map(Candidate, *(column[order].tolist() for column in columns)))
-        found = find_relevant_matches(candidates._replace(ranked=ranked), is_personal=True)
-        matches = list(dict.fromkeys(match.row for match in found))
+        if self.look_up.is_ranked:
+            order = order[mark_matching_rows(candidates.scope, candidates.query, rows, fits)[order]]
+        matches = rows[order]
+        by_user = matches[timeline.by_user[matches]]
+        newest = _sort_by_time(timeline, np.sort(by_user if len(by_user) else matches))[::-1]
+        return np.array(list(dict.fromkeys([*matches[:1], *newest[:NEWEST_MATCHES], *matches])), np.intp)
+
+    def _guess(self, candidates: RankedCandidates, is_eligible: Booleans, matches: Numbers) -> list[int]:
+        """Return the next best. A query is aimed, so its fit finds more than the ranking of a prompt's guesses."""
+        if not (self.has_guesses and self.look_up.is_ranked) or self.look_up.offset:
+            return []
         may_guess = is_eligible & mark_eligible_rows(candidates, self.own_sessions)
         may_guess[matches] = False
-        tokens = GUESS_TOKENS if self.has_guesses and may_guess.any() else 0
-        guesses = rank_guesses(candidates, may_guess, tokens, looks_ahead=False, shows_private=True)
-        return np.array([*matches, *(guess.row for guess in guesses)], np.intp), len(matches)
+        rows = np.flatnonzero(may_guess)
+        if not len(rows):
+            return []
+        fits = np.zeros(len(may_guess))
+        fits[rows] = self._compute_fits(candidates, rows)
+        best, _ = select_distinct_rows(fits, candidates.timeline.frame, candidates.shapes, GUESS_ROWS, rows)
+        return list(best.tolist())
+
+    def _compute_fits(self, candidates: RankedCandidates, rows: Numbers) -> Floats:
+        fits = candidates.fits.compute(rows)
+        if self.look_up.speaker in {"", ANY_SPEAKER, "user"}:
+            fits -= compute_speaker_penalties(candidates.scope, candidates.query, rows)
+        return fits
+
+    def _take_window(self, timeline: Timeline, matches: Numbers) -> Numbers:
+        start = self.look_up.offset
+        rows = matches[start : start + PAGE_ROWS]
+        rows = rows[: 1 + int(timeline.term_counts[rows].cumsum().searchsorted(READ_TERMS_MAX))]
+        positions = {timeline.find_key(row): position for position, row in enumerate(rows.tolist(), start)}
+        end = start + len(rows)
+        self.window = Window(positions, end if end < len(matches) else None)
+        return rows
 
 
 def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[SelectedRow]:
-    """Return the row of a message, and its neighbours."""
+    """Return the row of a message, the answer to a request, and its neighbours."""
     timeline = candidates.timeline
-    rows = [
-        row + distance
-        for row in timeline.find_rows([key])
-        for distance in NEIGHBOURS
-        if row + distance in timeline.find_session_rows(row)
-    ]
+    found = timeline.find_rows([key])
+    if not found:
+        return Selection()
+    [row] = found
+    answer = timeline.find_answer(row) if timeline.by_user[row] else None
+    neighbours = [row + distance for distance in NEIGHBOURS if row + distance in timeline.find_session_rows(row)]
+    rows = [each for each in dict.fromkeys([row, answer, *neighbours]) if each is not None]
     return _propose(rows, (), timeline, timeline.by_user)
+
+
+def _sort_by_time(timeline: Timeline, rows: Numbers) -> Numbers:
+    oldest_first: Numbers = rows[timeline.frame.whens_ms[rows].argsort(kind="stable")]
+    return oldest_first
 
 
 def _spread(rows: Numbers, timeline: Timeline) -> Numbers:
@@ -170,10 +180,6 @@ def _spread(rows: Numbers, timeline: Timeline) -> Numbers:
     is_short = timeline.term_counts[rows] < SUBSTANCE_TERMS
     spread: Numbers = rows[np.lexsort((np.arange(len(rows)) * GOLDEN_RATIO % 1, is_short))]
     return spread
-
-
-def _locate(rows: Numbers, positions: Numbers, timeline: Timeline) -> dict[MessageKey, int]:
-    return {timeline.find_key(rows.item(position)): position for position in positions.tolist()}
 
 
 def _mark(timeline: Timeline, keys: Iterable[MessageKey]) -> Booleans:
