@@ -19,7 +19,10 @@ from engram.recall.context.packing.budget_fill import CARRIED_TOKENS_MAX, PROFIL
 from engram.recall.context.packing.tool_calls import PICTURE_TOKENS
 from engram.recall.prompt.look_ups import prompt_reader
 from engram.recall.prompt.look_ups.definition import LOOK_UPS_MAX
+from engram.recall.prompt.look_ups.message_lines import GUESSES_TOKENS
 from engram.recall.prompt.look_ups.reader import LIST_TOKENS, SEARCH_TOKENS
+from engram.recall.prompt.look_ups.search_result import FEW_MATCHES
+from engram.recall.prompt.look_ups.selection import COUNTED_MAX
 from engram.recall.prompt.memory.first_block import BLOCK_TOKENS_MIN
 from engram.recall.prompt.steps import excerpts, shortening
 from engram.recall.prompt.steps import lines as step_lines
@@ -142,6 +145,8 @@ def test_the_limits_of_look_ups_are_those_of_the_code() -> None:
         f"stay for {prompt_reader.KEPT_TURNS} more turns",
         f"A search has up to {SEARCH_TOKENS} tokens, and a list {LIST_TOKENS}.",
         f"After {LOOK_UPS_MAX} look-ups",
+        f"up to {COUNTED_MAX} or",
+        f"at most {FEW_MATCHES} matches also gets {GUESSES_TOKENS} tokens",
     ]
 
     assert [phrase for phrase in phrases if phrase not in text] == []

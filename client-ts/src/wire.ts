@@ -1314,7 +1314,7 @@ export interface LookUpResult {
   passage_count: number | null;
   /** The lines with their `text`: matches, the best first and each with its exchange, and then guesses. */
   items: Array<Item>;
-  /** The `offset` of the next page; null: this is the last. */
+  /** The `offset` of the next page, or null; beside messages, it is not for passages. */
   next_offset: number | null;
   /** The log index that it read at: a value for `as_of`. */
   index: number;

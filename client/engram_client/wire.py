@@ -1282,7 +1282,7 @@ class LookUpResult(Result, frozen=True, kw_only=True, omit_defaults=True):
     items: "list[Item]" = []
     """The lines with their `text`: matches, the best first and each with its exchange, and then guesses."""
     next_offset: int | None = None
-    """The `offset` of the next page; null: this is the last."""
+    """The `offset` of the next page, or null; beside messages, it is not for passages."""
     index: int
     """The log index that it read at: a value for `as_of`."""
     degraded: bool = False

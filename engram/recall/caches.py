@@ -135,12 +135,14 @@ class RecallCaches:
     async def forget(self, session_keys: Collection[int]) -> None:
         """Return when no cache has anything that was deleted by now, from these sessions or in an earlier call."""
         if session_keys:
-            self._clear_texts()
+            TEXT_CACHES.forget(session_keys)
+            self._clear_other_texts()
         await asyncio.gather(*(cache.forget(session_keys) for cache in self.members))
 
     def clear(self) -> None:
         """Drop everything, because the read models were replaced."""
-        self._clear_texts()
+        TEXT_CACHES.clear()
+        self._clear_other_texts()
         for cache in self.members:
             cache.clear()
 
@@ -149,7 +151,3 @@ class RecallCaches:
         TEXT_CACHES.resize(cache_bytes_max)
         for cache in self.members:
             cache.resize(cache_bytes_max)
-
-    def _clear_texts(self) -> None:
-        TEXT_CACHES.clear()
-        self._clear_other_texts()

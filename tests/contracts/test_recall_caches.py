@@ -2,15 +2,20 @@
 
 import asyncio
 import tracemalloc
+from contextlib import asynccontextmanager
 from functools import partial
 
+import aiohttp
 import pytest
 
+from engram.api.server import HttpServer
 from engram.commands import put_records
 from engram.events import MessageAppended, RecallVectorsAdded, RecordPut, SessionDeleted
 from engram.files.records import FileContent, build_file_drafts
+from engram.projections.primary.cache import ReadCache
 from engram.projections.state_machine.state import PRESENT
 from engram.recall.caches import RecallCache
+from engram.recall.context.selection import exchanges
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
 from engram.recall.files import cache as file_cache
 from engram.recall.files.cache import FileIndexCache
@@ -18,6 +23,7 @@ from engram.recall.index.cache import IndexCache
 from engram.recall.index.segment_cache import SegmentCache
 from engram.recall.key_cache import KeyIndexCache
 from engram.recall.lines.index import LineIndexCache
+from engram.recall.prompt.look_ups import prompt_reader
 from engram.recall.ranking.metadata_cache import LabelCache
 from engram.recall.ranking.search_keys import MessageKeys, SearchKey
 from engram.recall.ranking.top_hits import RankResult
@@ -25,7 +31,7 @@ from engram.recall.ranking_cache import Ranking, RankingCache
 from engram.recall.recall_model import RecallModels
 from engram.recall.scope_pruning import PrunedScope
 from engram.recall.search_types import Line, SearchRequest, SessionLines
-from engram.recall.text.text_cache import TEXT_CACHES, cache_by_text
+from engram.recall.text.text_cache import TEXT_CACHES, TextScope, cache_by_text, enter_text_scope
 from tests.api.node import running_node
 from tests.deadlines import DEADLINE_S
 
@@ -155,7 +161,7 @@ async def test_it_shrinks_with_the_limit_unless_its_size_is_fixed(node, cache, m
     assert (cache.size_bytes == size) == isinstance(cache, LabelCache)
 
 
-async def test_what_is_derived_from_a_short_text_is_cached_until_any_erasure(node) -> None:
+async def test_what_is_derived_from_a_short_text_of_unknown_origin_is_cached_until_any_erasure(node) -> None:
     calls = []
     measure = cache_by_text(calls.append)
     await write_session(node, None, "s")
@@ -167,6 +173,63 @@ async def test_what_is_derived_from_a_short_text_is_cached_until_any_erasure(nod
     measure(TEXT)
 
     assert calls == [*texts, texts[1], TEXT]
+
+
+async def test_an_erasure_drops_the_texts_and_results_of_its_user_and_no_others(node, monkeypatch) -> None:
+    checked, looked_up = [], []
+    monkeypatch.setattr(exchanges, "asks_for_something", cache_by_text(checked.append))
+    monkeypatch.setattr(prompt_reader, "read_result", partial(record_call, prompt_reader.read_result, looked_up))
+    call = {"id": "c", "type": "function", "function": {"name": "search_memory", "arguments": '{"exact": "tea"}'}}
+
+    async def write(session_id: str, user_id: str, *messages: dict) -> None:
+        body = {"messages": messages, "session": {"user_id": user_id}}
+        assert (await http.post(f"/sessions/{session_id}/messages", json=body)).ok
+
+    async def count_work(erased_id: str) -> tuple[bool, int]:
+        await erase(node, erased_id)
+        checked.clear()
+        looked_up.clear()
+        assert (await http.post("/sessions/today/prompt", json={"memory_tool": True})).ok
+        return TEXT in checked, len(looked_up)
+
+    async with serve(node) as http:
+        for session_id, user_id in ("a", "ann"), ("b", "bob"), ("c", "bob"), ("kept", "ann"):
+            await write(session_id, user_id, {"role": "user", "content": TEXT}, {"role": "assistant", "content": "No."})
+        await write("today", "ann", {"role": "user", "content": "Where is the garden?"})
+        await write("today", "ann", {"role": "assistant", "tool_calls": [call]})
+
+        assert [await count_work(each) for each in "bca"] == [(True, 1), (False, 0), (True, 1)]
+
+
+@asynccontextmanager
+async def serve(node):
+    server = HttpServer(node.application(), host="127.0.0.1", port=0, stop_s=1)
+    await server.start()
+    try:
+        async with aiohttp.ClientSession(server.url) as http:
+            yield http
+    finally:
+        await server.stop()
+
+
+def record_call(function, calls: list, *arguments):
+    calls.append(arguments)
+    return function(*arguments)
+
+
+def test_a_value_that_was_read_before_an_erasure_is_not_cached_after_it() -> None:
+    calls = []
+    derive, reads = cache_by_text(calls.append), ReadCache()
+    scope, results = TextScope(frozenset([1]), TEXT_CACHES.erasure_count), reads.open_results()
+    TEXT_CACHES.forget([1])
+    reads.clear([1])
+
+    results.put("key", TEXT, [1], 1)
+    with enter_text_scope(scope):
+        derive(TEXT)
+    derive(TEXT)
+
+    assert (calls, reads.open_results().get("key")) == ([TEXT, TEXT], None)
 
 
 async def test_what_is_derived_from_texts_stays_within_its_share_of_the_limit(node) -> None:

@@ -53,6 +53,12 @@ def split_off_blocks(output: str) -> tuple[list[str], str]:
     return block.findall(output), block.sub("", output)
 
 
+LOOK_UP_RESULTS: Final = (
+    "Found 1 matching message. Not repeated: 1 of the messages, which you have above (#…:0). No more matches.",
+    "Not repeated: 1 of the matching messages, which you have above (#…:0). No more matching messages.",
+)
+"""In the tutorial: today's words for the model, and those of 0.6.0."""
+
 NUTS: Final = "My sister Ana lives in Porto and is allergic to nuts."
 
 SNIPPETS: Final = (
@@ -258,6 +264,7 @@ def test_a_whole_program_prints_what_its_page_shows(
     if commit not in list_releases_since("045f52c4"):  # their prompts had no time of day
         output = output.replace("[Time now: … UTC]\n\n", "")
     output = output.replace(BLOCK_GUESSES_NOTICE, GUESSES_NOTICE)  # the words for the model have changed since
+    output = output.replace(*LOOK_UP_RESULTS)
     assert split_off_blocks(output) == split_off_blocks(mask_variable_parts(shown))
 
 

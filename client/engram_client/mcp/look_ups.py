@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from engram_client.mcp.arguments import ALL_TIME, TimeRange
 from engram_client.wire import LookUpResult
 
 
@@ -16,12 +15,11 @@ def describe_found(found: LookUpResult, fact_count: int = 0) -> str:
     return format_note([f"Found {', '.join(amounts)}."])
 
 
-def describe_rest(found: LookUpResult, time_range: TimeRange, hint: str) -> list[str]:
+def describe_rest(found: LookUpResult, hint: str) -> list[str]:
     """Return sentences on what is guessed, cut or left out. `hint` says how to get further matches."""
     sentences = []
     if guess_count := sum(item.guess for item in found.items):
-        kind = "Possibly unrelated to" if time_range == ALL_TIME else "Of that time, but no match for"
-        sentences.append(f"{kind} the query: the last {guess_count}.")
+        sentences.append(f"Possibly unrelated: the last {guess_count}.")
     shown_passages = sum(item.file is not None and not item.guess for item in found.items)
     if found.next_offset is not None or found.passage_count != shown_passages:
         sentences.append(f"There are more: {hint}.")

@@ -45,7 +45,7 @@ LOAD_CONTEXT_DESCRIPTION: Final = (
 )
 RECALL_DESCRIPTION: Final = (
     "Call this before you answer from memory or say that you don't know: finds what was said, kept or pinned in any conversation, and passages of files. "
-    "Ask in plain words. Without a query: pinned facts and what was kept, newest first, for when the user wants to see it."
+    "Ask in plain words. Without a query: pinned facts and what was kept, newest first; with days, all that was said then."
 )
 REMEMBER_DESCRIPTION: Final = (
     "Call this as soon as something will matter later: a wish, a decision and why, what solved a problem. "

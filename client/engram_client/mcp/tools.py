@@ -91,7 +91,7 @@ MORE_MATCHES_HINT: Final = "raise limit, or narrow it by since and until"
 ALL_KINDS: Final[Sequence[MemoryKind]] = get_args(MemoryKind)
 KINDS_WITHOUT_FILES: Final[Sequence[MemoryKind]] = [kind for kind in ALL_KINDS if kind != "files"]
 
-_OFFSET: Final = re.compile(r"\+?(\d{1,9})")
+_OFFSET: Final = re.compile(r"\+(\d{1,9})")
 _STATEMENT_ID: Final = re.compile(rf"\[?({USER_SCOPE}/)?(m[0-9a-f]{{{2 * ID_BYTES}}})\]?")
 
 
@@ -172,7 +172,7 @@ class MemoryTools:
             *await self._fetch_statements(time_range),
         ]
         omitted = {each.location for each in all_facts} - {each.location for each in records}
-        sentences = [] if found is None else describe_rest(found, time_range, MORE_MATCHES_HINT)
+        sentences = [] if found is None else describe_rest(found, MORE_MATCHES_HINT)
         if omitted:
             sentences.append(f"Pinned or known facts not shown: {len(omitted)}. {LIST_HINT}")
         opening = [] if found is None else [describe_found(found, len(facts))]
@@ -405,9 +405,8 @@ class MemoryTools:
             lines.append(f"({len(notes) - LISTED_NOTES_MAX} older notes are not shown: a query finds them.)")
         lines += map(self._format_line, notes[-LISTED_NOTES_MAX:])
         lines += [] if before else await self.files.format_list(time_range)
-        messages, note = await self._list_period(time_range, limit, before) or await self._list_own(
-            time_range, limit, before
-        )
+        page = await self._list_period(time_range, limit, before)
+        messages, note = page or await self._list_own(time_range, limit, before)
         lines += messages
         if not lines:
             return await self._explain_empty_result("older" if before else "fits")
@@ -422,7 +421,7 @@ class MemoryTools:
         if found is None:
             return None
         lines = [self._format_line(_record_from_item(item)) for item in found.items]
-        sentences = describe_rest(found, time_range, f'before="+{found.next_offset}" continues')
+        sentences = describe_rest(found, f'repeat the call with before="+{found.next_offset}"')
         return _Page([describe_found(found), *lines] if lines else [], format_note(sentences))
 
     async def _list_own(self, time_range: TimeRange, limit: int, before: str | None) -> _Page:

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
+from itertools import chain
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from engram.inference.tokens import TokenCounter
 from engram.observability import tracing
 from engram.projections.primary.recall_rows import is_indexed
 from engram.projections.primary.rows import MessageKey, message_key
+from engram.projections.primary.wide_scope import WideScope
 from engram.recall.context.admission.evidence import Evidence
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.assembly import admit_candidates
@@ -40,6 +42,7 @@ from engram.recall.context.threads import run_on_messages
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit, SearchResult
 from engram.recall.text.small_talk import resembles_small_talk
+from engram.recall.text.text_cache import TEXT_CACHES, TextScope, enter_text_scope
 from engram.util.clock import Clock
 
 SECTION_READERS: Final[Sequence[Callable[[ContextReads, ContextInputs], Awaitable[ListSection]]]] = (
@@ -102,6 +105,7 @@ class ContextSteps:
         self.tokens = tokens
         self._reads = loader.reads
         self.log_index = loader.reads.applied_index
+        self._erasure_count = TEXT_CACHES.erasure_count
         self._clock = clock
         self._timer = _StageTimer(clock)
 
@@ -134,14 +138,23 @@ class ContextSteps:
         notes: Profile,
         result: SearchResult,
     ) -> Recalled:
-        instructions = await read_instructions(self._reads, inputs, result, choose_profile(inputs.request, notes))
-        sections = [*sections, *files.sections, instructions.section]
-        evidence = await self._read_evidence(inputs, result, instructions, notes)
-        admission = Admission(evidence, inputs.count_tokens)
-        candidates = await _run_admission(inputs, sections, result.selection, notes, admission)
+        with enter_text_scope(self._build_text_scope(inputs, notes)):
+            instructions = await read_instructions(self._reads, inputs, result, choose_profile(inputs.request, notes))
+            sections = [*sections, *files.sections, instructions.section]
+            evidence = await self._read_evidence(inputs, result, instructions, notes)
+            admission = Admission(evidence, inputs.count_tokens)
+            candidates = await _run_admission(inputs, sections, result.selection, notes, admission)
         if admission.has_failed:
             result = result._replace(degraded=True)
         return Recalled(inputs, candidates, result, files, notes, instructions)
+
+    def _build_text_scope(self, inputs: ContextInputs, notes: Profile) -> TextScope:
+        """A query in the request may be stored anywhere later, and a wide scope does not list its sessions."""
+        sources = inputs.sources
+        is_known = (
+            sources.session is not None and inputs.request.query is None and not isinstance(sources.scope, WideScope)
+        )
+        return TextScope(list_source_sessions(sources, notes) if is_known else None, self._erasure_count)
 
     async def _read_evidence(
         self, inputs: ContextInputs, result: SearchResult, instructions: Instructions, notes: Profile
@@ -187,7 +200,8 @@ class ContextSteps:
         only: Collection[MessageKey] | None = None,
     ) -> Recalled:
         """Return further messages, as far as they may be shown for `question`. Matches besides `only` are mere evidence."""
-        return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question, only), result)
+        with enter_text_scope(self._build_text_scope(inputs, recalled.notes)):
+            return await skip_faulty_messages(partial(self._admit_further, recalled, inputs, question, only), result)
 
     async def _admit_further(
         self,
@@ -259,6 +273,12 @@ def _build_question(request: ContextRequest, sources: ContextSources, now_ms: in
             return build_context_query(STAND_IN_QUERY, (), (), now_ms, sources.time_zone)
         case _:
             return None
+
+
+def list_source_sessions(sources: ContextSources, notes: Profile) -> frozenset[int]:
+    """Return the keys of the sessions whose texts a context may have. Of a wide scope, some are missing."""
+    rows = chain(sources.scope, sources.user_sessions, sources.file_sessions, [sources.session, sources.home])
+    return frozenset([*(row.session_key for row in rows if row is not None), *notes.session_keys])
 
 
 def choose_profile(request: ContextRequest, notes: Profile) -> Profile:

@@ -299,7 +299,7 @@ async def test_a_time_range_is_listed_whatever_the_query(host: Client) -> None:
 
     assert sorted(extract_texts(vague)) == sorted(NOTES)
     assert extract_texts(exact)[:-1] == ["The user is allergic to penicillin."]
-    assert exact.endswith("(Of that time, but no match for the query: the last 1.)")
+    assert exact.endswith("(Possibly unrelated: the last 1.)")
 
 
 async def test_a_period_lists_all_conversations_page_by_page(host: Client, engram: Engram, user: str) -> None:
@@ -887,7 +887,7 @@ async def test_recall_adds_guesses_after_its_matches_up_to_its_limit(host: Clien
 
     assert extract_texts(reply)[0] == "My dog is called Biscuit"
     assert len(set(extract_texts(reply))) == 3
-    assert reply.endswith("(Possibly unrelated to the query: the last 2.)")
+    assert reply.endswith("(Possibly unrelated: the last 2.)")
     assert JOB in await call(host, "recall", query=QUESTION)
 
 

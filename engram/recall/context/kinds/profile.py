@@ -6,7 +6,7 @@ The profile covers all the user's sessions that the API key can read, whatever t
 first. A memory whose note was replaced ends with the change.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import tzinfo
 from itertools import takewhile
 from operator import attrgetter
@@ -89,6 +89,11 @@ class Profile:
         self.instruction_session_ids = {stored.message.log_index: stored.session.session_id for stored in wishes}
         """The session of each standing instruction, by the log index of its message."""
         self._instruction_keys = {message_key(each.message) for each in notes.with_repeats if each.note.kind == "wish"}
+
+    @property
+    def session_keys(self) -> Collection[int]:
+        """Those that the notes come from."""
+        return self._sessions.keys()
 
     def restrict(self, reach: SessionRestriction) -> "Profile":
         """Return the profile from the sessions within `reach` alone."""

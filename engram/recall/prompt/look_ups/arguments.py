@@ -67,13 +67,6 @@ class LookUp(NamedTuple):
         return bool(self.since or self.until)
 
     @property
-    def has_hours(self) -> bool:
-        """Whether each line gets its time of day: it reads, or is limited to one or two days."""
-        if self.since and self.until:
-            return (self.until - self.since).days <= 1
-        return bool(self.read or self.chat)
-
-    @property
     def is_oldest_first(self) -> bool:
         """Whether it reads on from a beginning. Otherwise the newest come first, since they may replace the others."""
         return self.is_list and bool(self.since or self.chat)
@@ -82,6 +75,12 @@ class LookUp(NamedTuple):
     def is_only_for_files(self) -> bool:
         """Whether it needs nothing but passages, given that it reads no message."""
         return bool(self.read) or self.speaker == FILE_SPEAKER
+
+    def has_hours(self, today: date) -> bool:
+        """Return whether each line gets its time of day: it reads, or is limited to one or two days."""
+        if self.since:
+            return ((self.until or today) - self.since).days <= 1
+        return bool(self.read or self.chat)
 
 
 def parse_look_up(arguments: Mapping[str, object]) -> LookUp:

@@ -1,6 +1,6 @@
 """Admits the messages that a look-up has found, cuts them, and writes them into its result. Pure."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -48,7 +48,7 @@ class Matches(NamedTuple):
 
     groups: Sequence[Guess]
     doubtful: Sequence[Guess]
-    """These may owe their rank to words that admission hides, so they are shown as guesses, and not counted."""
+    """These rank as matches, but are shown as guesses, and not counted."""
 
 
 class _Size(NamedTuple):
@@ -75,15 +75,22 @@ class MessageWriter:
         self._pleas = list(chain(*admission.list_pleas({}, ())))
         self._on_earlier_pages: set[MessageKey] = set()
 
-    def admit_matches(self, hits: Sequence[SearchHit]) -> Matches:
-        """Return those that match as they would be shown."""
+    def admit_matches(self, hits: Sequence[SearchHit], with_words: Collection[MessageKey]) -> Matches:
+        """Return those that match as they would be shown.
+
+        A message that admission has changed needs all words of a query, since it may owe its rank to a hidden one.
+        And some match must share a word with the query: even a subject that never came up is near a few messages.
+        """
         groups = [each for each in self._admit(hits) if self._pattern.search(each.lead.message.text)]
         if not self._look_up.is_ranked:
             return Matches(groups, ())
         terms = _list_terms(self._look_up.query)
         doubtful = [each for each in groups if each.lead.rules and not terms <= _list_terms(each.lead.message.text)]
         doubtful_keys = set(map(_get_key, doubtful))
-        return Matches([each for each in groups if _get_key(each) not in doubtful_keys], doubtful)
+        matches = [each for each in groups if _get_key(each) not in doubtful_keys]
+        if any(_get_key(each) in with_words for each in matches):
+            return Matches(matches, doubtful)
+        return Matches((), groups)
 
     def skip_earlier_pages(self, groups: Sequence[Guess]) -> None:
         """Leave out what the matches before the offset have brought along. A prompt knows that from its results instead."""

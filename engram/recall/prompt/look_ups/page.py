@@ -78,7 +78,7 @@ class Result(NamedTuple):
     later_text: str = ""
     """For later turns, if `text` refers to lines that only its own turn is sure to have."""
     ranked_items: Sequence[Item] = ()
-    """With their texts, the best first, and each exchange together."""
+    """With their texts, the best first, and each exchange together. Pleas count as guesses, which come last."""
     counts: Counts = Counts()
     next_offset: int | None = None
     session_keys: frozenset[int] = frozenset()
@@ -148,8 +148,7 @@ class Page:
     def add_messages(self, hits: Sequence[SearchHit], *, is_guess: bool = False) -> bool:
         """Add all that are new or longer than before, and return True; or none, if they do not fit together."""
         part = self._guesses if is_guess else self._matches
-        by_length = sorted(hits, key=lambda hit: len(hit.message.text))
-        new = {message_key(hit.message): hit for hit in by_length if self._is_new(hit.message, part)}
+        new = {message_key(hit.message): hit for hit in sorted(hits, key=_rate) if self._is_new(hit, part)}
         if not new:
             return True
         headings = {each for hit in new.values() for each in self._list_headings(hit)}
@@ -210,21 +209,22 @@ class Page:
         text = self._join(lines, notes)
         whole_passages = [(item.index, item.id) for item in items if item.file and not item.left_out_tokens]
         later_notes = [self._later_notes.get(note, note) for note in notes]
+        ranked = [*self._rank_items(self._matches), *self._rank_items(self._guesses)]
         return Result(
             text,
             self._costs.count(text),
             items,
             Shown.of_hits([*self._matches.hits.values(), *self._guesses.hits.values()], whole_passages),
             later_text=self._join(lines, later_notes) if self._later_notes else "",
-            ranked_items=[*self._rank_items(self._matches), *self._rank_items(self._guesses)],
+            ranked_items=sorted(ranked, key=lambda item: item.guess),
             next_offset=self.next_offset,
         )
 
-    def _is_new(self, message: MessageRow, part: _Part) -> bool:
-        key = message_key(message)
-        if self.shown.has(message) or (key in self and key not in part.hits):
+    def _is_new(self, hit: SearchHit, part: _Part) -> bool:
+        key = message_key(hit.message)
+        if self.shown.has(hit.message) or (key in self and key not in part.hits):
             return False
-        return key not in part.hits or len(part.hits[key].message.text) < len(message.text)
+        return key not in part.hits or _rate(part.hits[key]) < _rate(hit)
 
     def _rank_together(self, hits: Sequence[SearchHit]) -> None:
         """Messages that come together rank with the best of them. A plea comes with any."""
@@ -272,6 +272,11 @@ class Page:
             return " ".join([*self._opening, *notes])
         block = f"<{MEMORY_TAG}>\n{lines}\n</{MEMORY_TAG}>"
         return "\n".join(filter(None, [" ".join(self._opening), block, " ".join(notes)]))
+
+
+def _rate(hit: SearchHit) -> tuple[int, bool]:
+    """Of two forms of a message, the longer one is shown. A plea that is found by itself is no guess."""
+    return len(hit.message.text), hit.reason != "plea"
 
 
 def _locate_passage(item: Item) -> tuple[str, int, int]:

@@ -195,6 +195,7 @@ class _ToolPromptReader:
             call.key,
             look_up,
             shown.fingerprint,
+            draft.recalled.inputs.sources.time_zone,
             tokens_max,
         )
         cached: Result | None = self._cache.get(key)
@@ -215,9 +216,9 @@ class _ToolPromptReader:
 
     def _build_key(self, draft: PromptDraft, request: ContextRequest, log_index: int) -> Hashable:
         """The cache does not count its keys, so they have only a hash of the options: `system` can be long."""
+        sources = draft.recalled.inputs.sources
         options = hash(request._replace(explain=False, max_tokens=self._max_tokens))
         # A frontend sees an erasure in the store before it is told to clear its caches.
-        sources = draft.recalled.inputs.sources
         versions = [(row.session_key, row.deletions) for row in sources.scope if row.session_key <= log_index]
         versions += [(row.session_key, row.record_count) for row in sources.file_sessions]
         return self._turns.tenant, self._turns.restriction, request.target, log_index, options, hash(tuple(versions))

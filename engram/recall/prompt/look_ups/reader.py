@@ -3,6 +3,7 @@
 import asyncio
 import re
 import sys
+from datetime import date
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -11,13 +12,13 @@ from engram.projections.primary.speaker_role import speaker_role
 from engram.recall.context.admission.stage import Admission
 from engram.recall.context.evidence_reader import read_evidence
 from engram.recall.context.fault_isolation import skip_faulty_messages
-from engram.recall.context.inputs import ContextInputs, ContextSources, SourceLoader
+from engram.recall.context.inputs import ContextInputs
 from engram.recall.context.kinds.profile import Profile
-from engram.recall.context.layout.render import find_hours_start
+from engram.recall.context.layout.render import find_hours_start, format_date
 from engram.recall.context.message_recall import CANDIDATES_MIN, build_search_request
 from engram.recall.context.packing.response import build_memory_item
 from engram.recall.context.selection.exclusions import NO_EXCLUSIONS
-from engram.recall.context.steps import ContextSteps, Recalled, choose_profile
+from engram.recall.context.steps import ContextSteps, Recalled, choose_profile, list_source_sessions
 from engram.recall.context.threads import run_packing
 from engram.recall.files.selection import PassageQuery
 from engram.recall.index.session import HAS_SECRET
@@ -80,15 +81,7 @@ async def read_result(look_up: LookUp, source: LookUpSource, shown: Shown, token
     """Return the result, without what is `shown`."""
     inputs = await _load_inputs(source, shown)
     result = await _LookUpReader(look_up, source, inputs, shown, tokens_max).read()
-    return result._replace(session_keys=await _list_sessions(source.steps.loader, inputs.sources))
-
-
-async def _list_sessions(loader: SourceLoader, sources: ContextSources) -> frozenset[int]:
-    """The user's notes and time zone may come from sessions outside the scope."""
-    sessions = list(sources.file_sessions)
-    if sources.session is not None and sources.session.user_id is not None:
-        sessions += await loader.reads.owner_sessions(loader.tenant, user_id=sources.session.user_id)
-    return frozenset([*sources.own_session_keys, *(row.session_key for row in sessions)])
+    return result._replace(session_keys=list_source_sessions(inputs.sources, source.recalled.notes))
 
 
 async def _load_inputs(source: LookUpSource, shown: Shown) -> ContextInputs:
@@ -136,7 +129,7 @@ class _LookUpReader(NamedTuple):
         else:
             selector = await self._build_selector()
             found = await self._search(selector.select)
-            findings = findings._replace(window=selector.window, has_speaker=selector.has_speaker)
+            findings = findings._replace(outline=selector.outline)
         found = found._replace(degraded=found.degraded or lacks_files)
         return await skip_faulty_messages(partial(self._write_search, findings), found)
 
@@ -267,7 +260,7 @@ class _LookUpReader(NamedTuple):
     def _open_page(self) -> Page:
         time_zone = self.inputs.sources.time_zone
         hours_from_ms = None
-        if self.look_up.has_hours:
+        if self.look_up.has_hours(date.fromisoformat(format_date(self.inputs.now_ms, time_zone))):
             hours_from_ms = _EVER_MS
         elif self.inputs.request.include_date:
             hours_from_ms = find_hours_start(self.inputs.now_ms, time_zone)

@@ -8,7 +8,7 @@ from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, FILE_SPEAKER, L
 from engram.recall.prompt.look_ups.message_lines import MessageWriter
 from engram.recall.prompt.look_ups.page import Counts, Page, Result
 from engram.recall.prompt.look_ups.passage_lines import FoundPassages, PassageWriter
-from engram.recall.prompt.look_ups.selection import Window
+from engram.recall.prompt.look_ups.selection import Outline
 from engram.recall.ranking.candidates import Selection
 from engram.recall.search_types import SearchHit
 
@@ -24,8 +24,7 @@ class Findings(NamedTuple):
     messages: Selection[SearchHit]
     passages: FoundPassages | None = None
     """None: there are no files, or they were not searched."""
-    window: Window | None = None
-    has_speaker: bool = True
+    outline: Outline = Outline()
     limits: Sequence[str] = ()
     """Sentences on what was not searched."""
     is_standalone: bool = False
@@ -36,10 +35,11 @@ def write_search(
 ) -> Result:
     """Return the result. Its counts are of what admission lets through."""
     found = findings.passages or FoundPassages()
-    matches = messages.admit_matches(findings.messages.matches)
+    window, with_words, has_speaker = findings.outline
+    matches = messages.admit_matches(findings.messages.matches, with_words)
     passage_matches = passages.admit_matches(found)
     counts = Counts(
-        messages=None if findings.window else len(matches.groups),
+        messages=None if window else len(matches.groups),
         passages=len(passage_matches) if found.is_counted else None,
     )
     for sentence in filter(None, [_describe_found(look_up, findings, counts), *findings.limits, found.note]):
@@ -48,14 +48,14 @@ def write_search(
     has_all_passages = passages.write_matches(passage_matches, min(len(matches.groups), page.free_places // 2))
     if len(passage_matches) <= FEW_MATCHES and not look_up.offset:
         passages.write_guesses(found.guesses, max(len(matches.groups), _reserve_for_guesses(findings, page)))
-    if findings.is_standalone and findings.window is None:
+    if findings.is_standalone and window is None:
         messages.skip_earlier_pages(matches.groups)
-    messages.write_matches(matches.groups, findings.window)
-    if not look_up.offset:
+    messages.write_matches(matches.groups, window)
+    if page.next_offset is None:
         is_few = len(matches.groups) <= FEW_MATCHES
         messages.write_guesses(matches.doubtful, findings.messages.guesses if is_few else ())
 
-    if not findings.has_speaker and look_up.speaker not in _ROLES:
+    if not has_speaker and look_up.speaker not in _ROLES:
         page.notes.append(notes.describe_unknown_speaker(look_up.speaker))
     elif counts == Counts(0, 0):
         page.notes.append(notes.TRY_OTHERS)

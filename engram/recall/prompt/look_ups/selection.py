@@ -1,7 +1,7 @@
 """Selects the messages of a look-up from the indexes, before any text is read. Pure."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import tzinfo
 from typing import Final, NamedTuple
 
@@ -21,7 +21,7 @@ from engram.recall.index.session import IS_PRIVATE, IS_UNREADABLE, OFF_THE_RECOR
 from engram.recall.prompt.look_ups.arguments import ANY_SPEAKER, LookUp
 from engram.recall.ranking.candidates import RankedCandidates, RecallReason, SelectedRow, Selection
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, select_distinct_rows
-from engram.recall.ranking.relevance_score import compute_speaker_penalties, mark_matching_rows
+from engram.recall.ranking.relevance_score import compute_shared_rarity, compute_speaker_penalties, mark_matching_rows
 from engram.recall.ranking.timeline import Timeline
 from engram.recall.text.query_cues import identify_speaker
 from engram.util.time_zones import find_day_end_ms, find_day_start_ms
@@ -52,6 +52,17 @@ class Window(NamedTuple):
     """None: it has the last match."""
 
 
+class Outline(NamedTuple):
+    """What the indexes tell of a look-up besides its rows."""
+
+    window: Window | None = None
+    """None: all matches are read."""
+    with_words: Collection[MessageKey] = ()
+    """The matches that share a word with the query, or whose notes match it."""
+    has_speaker: bool = True
+    """Whether the speaker has said anything."""
+
+
 @dataclass
 class SearchSelector:
     """Selects the messages of a search or a list."""
@@ -64,10 +75,8 @@ class SearchSelector:
     time_zone: tzinfo
     has_guesses: bool
     shows_private: bool
-    window: Window | None = None
-    """Set by `select`, unless that has returned all matches."""
-    has_speaker: bool = False
-    """Set by `select`: whether the speaker has said anything."""
+    outline: Outline = field(default_factory=Outline)
+    """Set by `select`."""
 
     def select(self, candidates: RankedCandidates) -> Selection[SelectedRow]:
         """Return the rows to read, in the order of the pages."""
@@ -76,13 +85,15 @@ class SearchSelector:
         is_visible = timeline.session_mask(self.own_sessions) & (timeline.frame.exchange_flags & hidden == 0)
         is_visible &= ~_mark(timeline, self.ignored)
         by_speaker = is_visible & self._mark_speaker(timeline)
-        self.has_speaker = bool(by_speaker.any())
         is_eligible = by_speaker & self._mark_filtered(timeline)
         rows = np.flatnonzero(is_eligible)
         matches = self._rank(candidates, rows) if self.look_up.query else self._order_by_time(timeline, rows)
         guesses = self._guess(candidates, is_eligible, matches)
+        window = None
         if len(matches) > COUNTED_MAX or timeline.term_counts[matches].sum() > COUNTED_TERMS_MAX:
-            matches = self._take_window(timeline, matches)
+            matches, window = self._take_window(timeline, matches)
+        with_words = _find_with_words(candidates, matches) if self.look_up.is_ranked else ()
+        self.outline = Outline(window, with_words, has_speaker=bool(by_speaker.any()))
         return _propose(matches.tolist(), guesses, timeline, is_visible)
 
     def _mark_speaker(self, timeline: Timeline) -> Booleans:
@@ -147,14 +158,13 @@ class SearchSelector:
             fits -= compute_speaker_penalties(candidates.scope, candidates.query, rows)
         return fits
 
-    def _take_window(self, timeline: Timeline, matches: Numbers) -> Numbers:
+    def _take_window(self, timeline: Timeline, matches: Numbers) -> tuple[Numbers, Window]:
         start = self.look_up.offset
         rows = matches[start : start + PAGE_ROWS]
         rows = rows[: 1 + int(timeline.term_counts[rows].cumsum().searchsorted(READ_TERMS_MAX))]
         positions = {timeline.find_key(row): position for position, row in enumerate(rows.tolist(), start)}
         end = start + len(rows)
-        self.window = Window(positions, end if end < len(matches) else None)
-        return rows
+        return rows, Window(positions, end if end < len(matches) else None)
 
 
 def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[SelectedRow]:
@@ -168,6 +178,14 @@ def select_around(candidates: RankedCandidates, key: MessageKey) -> Selection[Se
     neighbours = [row + distance for distance in NEIGHBOURS if row + distance in timeline.find_session_rows(row)]
     rows = [each for each in dict.fromkeys([row, answer, *neighbours]) if each is not None]
     return _propose(rows, (), timeline, timeline.by_user)
+
+
+def _find_with_words(candidates: RankedCandidates, rows: Numbers) -> set[MessageKey]:
+    scope = candidates.scope
+    has_word = compute_shared_rarity(scope, candidates.query) > 0
+    if scope.matched_by_key is not None:
+        has_word |= scope.matched_by_key
+    return set(map(candidates.timeline.find_key, rows[has_word[rows]].tolist()))
 
 
 def _sort_by_time(timeline: Timeline, rows: Numbers) -> Numbers:

@@ -34,7 +34,12 @@ class LookUpResult(Struct, frozen=True, kw_only=True):
             description="the lines with their `text`: matches, the best first and each with its exchange, and then guesses"
         ),
     ]
-    next_offset: Annotated[int, Meta(description="the `offset` of the next page; null: this is the last")] | None
+    next_offset: (
+        Annotated[
+            int, Meta(description="the `offset` of the next page, or null; beside messages, it is not for passages")
+        ]
+        | None
+    )
     index: Annotated[int, Meta(description="the log index that it read at: a value for `as_of`")]
     degraded: Annotated[bool, Meta(description="true: not all of the memory could be searched")] = False
 

@@ -92,6 +92,16 @@ async def test_a_query_counts_no_message_for_its_secret(memory):
     assert "quokka" not in guessed.text + asked.text
 
 
+async def test_a_masked_message_that_is_not_counted_follows_the_last_match(memory, monkeypatch):
+    monkeypatch.setattr(selection, "mark_matching_rows", lambda _scope, _query, rows, _fits: rows >= 0)
+    await memory.tell("The router's password is quokka77Zebra.")
+    await memory.tell(*(f"Is my wifi router {number} slow?" for number in range(FEW_MATCHES + 10)))
+
+    pages = await read_pages(memory, query="wifi router", tokens=600)
+
+    assert ["[hidden]" in page.text for page in pages] == [False, True]
+
+
 async def test_a_standing_instruction_is_found_like_any_message(memory):
     await memory.tell("Never use emojis.")
 
@@ -132,6 +142,28 @@ async def test_a_subject_that_was_never_mentioned_gets_only_guesses(memory):
     assert strict.text == f"Found no matching message. {notes.TRY_OTHERS}"
 
 
+async def test_messages_that_are_only_near_a_subject_are_guesses(memory, monkeypatch):
+    monkeypatch.setattr(selection, "mark_matching_rows", lambda _scope, _query, rows, _fits: rows < 2)
+    await tell_routine(memory)
+
+    absent, present = [await memory.look_up(query=query, recall="strict") for query in ("zeppelin", "winter")]
+
+    assert (absent.counts.messages, present.counts.messages) == (0, 2)
+    assert {item.guess for item in absent.items} == {True}
+
+
+async def test_a_plea_comes_after_the_matches_unless_it_is_one(memory):
+    plea = "Please stop bringing up my divorce."
+    await memory.tell("The lawyer costs $300.")
+    await memory.tell(plea, at="2026-03-01")
+    await memory.tell("The divorce costs $900.", at="2026-04-02")
+
+    beside, found = [await memory.look_up(exact=exact) for exact in ("$", "divorce")]
+
+    assert [(item.text == plea, item.guess) for item in beside.ranked_items] == [(False, False)] * 2 + [(True, True)]
+    assert [item.guess for item in found.ranked_items] == [False, False]
+
+
 async def test_guesses_follow_the_matches_and_only_if_those_are_few(memory):
     await tell_routine(memory)
     await memory.tell(*(f"The ferry took {number} minutes." for number in range(FEW_MATCHES + 1)))
@@ -170,6 +202,8 @@ async def test_reading_and_one_or_two_days_give_the_hour(memory):
     ]
 
     assert ["08:15" in result.text for result in results] == [False, False, True, True, True]
+    await memory.tell("Gave him another.", at="2026-04-30T09:40")
+    assert "09:40" in (await memory.look_up(since="2026-04-30")).text
 
 
 @pytest.mark.parametrize("form", ["#{}:*", "#{}:", "#{}"])
