@@ -161,7 +161,7 @@ class PassageWriter:
                 rest = self._describe_rest(position, written_count)
                 break
         if shown_count:
-            note = f"Not repeated: {shown_count} of the passages."
+            note = f"Not repeated: {shown_count} of the passages, which you have above."
             page.reserve(note)
             page.note_shown(note, f"{shown_count} of the passages")
         if rest:

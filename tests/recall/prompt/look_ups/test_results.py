@@ -97,7 +97,7 @@ async def test_a_masked_message_that_is_not_counted_follows_the_last_match(memor
     await memory.tell("The router's password is quokka77Zebra.")
     await memory.tell(*(f"Is my wifi router {number} slow?" for number in range(FEW_MATCHES + 10)))
 
-    pages = await read_pages(memory, query="wifi router", tokens=600)
+    pages = await read_pages(memory, query="wifi router", tokens=480)
 
     assert ["[hidden]" in page.text for page in pages] == [False, True]
 
