@@ -116,7 +116,7 @@ def test_the_support_agent_of_the_manual_calls_its_own_tool_and_looks_up_an_earl
     assert tracked["output"] == "Order 101 is in Porto."
     assert "my kettle" in asked["content"]
     assert looked_up["type"] == "function_call_output"
-    assert "matching messages" in looked_up["output"]
+    assert looked_up["output"].startswith("Found 1 matching message.")
 
 
 def test_150_steps_and_a_second_run_keep_the_budget_with_three_requests_each(model, node, session):
