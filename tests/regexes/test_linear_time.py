@@ -11,8 +11,8 @@ import pytest
 from engram.cli.ignore_rules import compile_glob
 from engram.inference.instruction_scope import SCOPE_PHRASES, compile_latin_hint, compile_limit
 from engram.learning.model_check import load_cases
+from engram.projections.primary.text_scan import compile_exact
 from engram.recall.files.selection import compile_name_pattern
-from engram.recall.prompt.look_ups.arguments import LookUp
 from engram.recall.text import instructions
 from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
@@ -28,10 +28,10 @@ BUILDERS = {
         for pattern in patterns
     ],
     "engram.knowledge.extraction._compile_rule": [],  # its patterns are in a table of the module
+    "engram.projections.primary.text_scan.compile_exact": [compile_exact(text) for text in ("a a b", "$", "café")],
     "engram.recall.files.selection.compile_name_pattern": [
         compile_name_pattern(name) for name in ("a.a", "2025/lease.pdf")
     ],
-    "engram.recall.prompt.look_ups.arguments.pattern": [LookUp(exact=text).pattern for text in ("a a b", "$")],
     "engram.recall.text.instructions.compile_patterns": [
         instructions.compile_patterns(language) for language in instructions.ALL_PHRASES
     ],

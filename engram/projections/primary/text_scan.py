@@ -33,7 +33,7 @@ _PLAIN_FORMS: Final = str.maketrans("øłđ\u0131ς\u2019\n\t\u00a0\u202f", "old
 """Of the characters that Unicode does not decompose."""
 
 _ACCENT_AFTER_FIRST: Final = re.compile(rf"(?<!\A)[{_ACCENTS}]")
-_JSON_ESCAPES: Final = re.compile(r'(?:\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt]))++')
+_JSON_ESCAPES: Final = re.compile(r'(?>\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt]))++')
 
 
 def compile_exact(text: str) -> re.Pattern[str]:
