@@ -304,7 +304,9 @@ def test_frontends_and_a_replay_give_the_same_context(node: ServerProcess, tmp_p
     node.stop()
 
     command = [sys.executable, "-m", "engram", "replay", "--to", str(context["index"]), "--serve", "--port", str(port)]
-    with subprocess.Popen([*command, "--data-dir", node.data], env=os.environ | AUTO, stderr=subprocess.PIPE) as replay:
+    # As bare as a node's environment: OPENBLAS_CORETYPE, for one, changes the last digit of a score.
+    environ = {"HOME": str(Path.home()), **local_node_environ(), **AUTO}
+    with subprocess.Popen([*command, "--data-dir", node.data], env=environ, stderr=subprocess.PIPE) as replay:
         next(line for line in replay.stderr if b"read-only" in line)
         replayed = read(ServerProcess(tmp_path, port))
         replay.terminate()
